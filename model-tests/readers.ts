@@ -30,6 +30,12 @@ function readable(model: Model, user: User): Entry[] {
   return model.visible(user, false).filter((entry) => !entry.isTrimmed);
 }
 
+/** A plain reader gets no edits. It gets each message and reaction with the text of its latest edit. */
+function plainTexts(model: Model, entries: Entry[]): Entry["text"][] {
+  const published = entries.filter(({ kind }) => kind !== "edit");
+  return published.map(({ kind, text, message }) => (kind === "part" ? text : model.latest(message)));
+}
+
 /** Reads until the end of the log or an error. Only an interruption is retried, so that a short-lived leak counts too. */
 async function readOnce(system: System, transport: TransportName, source: Omit<Source, "url" | "room">): Promise<Reader> {
   const open = () => openReader(transport, { ...source, url: system.cluster.next().url, room: system.room });
@@ -69,7 +75,8 @@ export async function checkReader(
 
   const who = `${credential.user} on ${name} from ${from}`;
   const refusal = refusalOf(model, system, credential, transport.action);
-  const expected = refusal ? [] : texts(entries.filter(({ kind }) => !transport.isPlain || kind !== "edit"));
+  const shown = transport.isPlain ? plainTexts(model, entries) : texts(entries);
+  const expected = refusal ? [] : shown;
   const found = model.withoutLingering(textsIn(items), credential.user, false);
   assertSubset(found, expected, `a transport leaks: ${who} reads`);
   assertSame(end, refusal, `a transport's access is wrong: ${who} gets`);

@@ -11,6 +11,12 @@ interface Frame {
   [method: string]: unknown;
 }
 
+interface Subscribed {
+  offset?: number;
+  epoch: string;
+  publications?: { data: Item }[];
+}
+
 /** The result of a command, or Roomkeeper's code for its error. */
 export type Reply<Result> = { result: Result; error?: undefined } | { error: string };
 
@@ -62,8 +68,10 @@ export class CentrifugeClient {
   /** Subscribes to whole items, and recovers them from this offset on. */
   async subscribe(channel: string, from: number, token?: string): Promise<void> {
     const fields = { channel, token, data: { items: true }, recover: true, offset: from - 1 };
-    this.#pushes = this.require<{ offset?: number; epoch: string }>("subscribe", fields).then((result) => {
-      if (result) this.#reader.begin((result.offset ?? 0) + 1, result.epoch);
+    this.#pushes = this.require<Subscribed>("subscribe", fields).then((result) => {
+      if (!result) return;
+      this.#reader.begin((result.offset ?? 0) + 1, result.epoch);
+      for (const { data } of result.publications ?? []) this.#reader.add([data]);
     });
     await this.#pushes;
   }

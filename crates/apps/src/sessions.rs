@@ -151,7 +151,7 @@ impl Sessions {
     /// The executor adds the access that the app declares.
     fn room_options(&self, room: &RoomName) -> RoomOptions {
         let config = self.rooms.config();
-        let defaults = RoomOptions::from(config.room_defaults);
+        let defaults = RoomOptions::from(config.defaults_of(room));
         let is_granted = config.granted_rooms.iter().any(|pattern| pattern.matches(room));
         let least = |default: Option<u64>, most| Some(default.map_or(most, |default| default.min(most)));
         RoomOptions {

@@ -1,4 +1,4 @@
-//! The bodies of Centrifugo's HTTP API. Unlike in the client protocol, results keep their default values.
+//! The bodies of Centrifugo's HTTP API. Results keep their default values.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,15 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use roomkeeper_protocol::{Error, Reply, RoomRef};
 use roomkeeper_types::{MessageId, RoomName};
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::wire::{self, ChannelRequest, HistoryRequest, Info, Publication, or_default, read_inline};
+use crate::order::Order;
+use crate::wire::{
+    self, ChannelRequest, Empty, HistoryRequest, HistoryResult, OVERHEAD_BYTES, PresenceResult,
+    PresenceStatsResult, Publication, or_default, read_body, read_inline,
+};
 use crate::{Runner, publication, runner};
 
 /// Most channels of a broadcast.
@@ -25,6 +29,9 @@ pub enum Request {
     History(HistoryRequest),
     Presence(ChannelRequest),
     PresenceStats(ChannelRequest),
+    HistoryRemove(ChannelRequest),
+    /// `subscribe`, `unsubscribe` or `disconnect`.
+    Order(Order),
 }
 
 /// The result of a request.
@@ -34,9 +41,10 @@ pub enum Request {
 pub enum Outcome {
     Publish { offset: u64, epoch: String },
     Broadcast { responses: Vec<Response> },
-    History { publications: Vec<Publication>, offset: u64, epoch: String },
-    Presence { presence: BTreeMap<String, Info> },
-    PresenceStats { num_clients: u32, num_users: u32 },
+    History(HistoryResult),
+    Presence(PresenceResult),
+    PresenceStats(PresenceStatsResult),
+    Done(Empty),
 }
 
 /// The body of a response.
@@ -55,15 +63,21 @@ impl From<Result<Outcome, Error>> for Response {
 }
 
 impl Response {
-    /// Whether it can be much longer than its request.
+    /// About how many bytes it has, if it can be much longer than its request.
     #[must_use]
-    pub fn may_be_long(&self) -> bool {
+    pub fn long_size(&self) -> Option<usize> {
         match self {
-            Self::Result(Outcome::History { .. } | Outcome::Presence { .. }) => true,
+            Self::Result(Outcome::History(history)) => {
+                Some(history.publications.iter().map(Publication::size).sum())
+            }
+            Self::Result(Outcome::Presence(members)) => Some(members.presence.len() * OVERHEAD_BYTES),
             Self::Result(
-                Outcome::Publish { .. } | Outcome::Broadcast { .. } | Outcome::PresenceStats { .. },
+                Outcome::Publish { .. }
+                | Outcome::Broadcast { .. }
+                | Outcome::PresenceStats(_)
+                | Outcome::Done(_),
             )
-            | Self::Error(_) => false,
+            | Self::Error(_) => None,
         }
     }
 }
@@ -79,24 +93,24 @@ impl Request {
             channels: Vec<String>,
         }
         Ok(match method {
-            "publish" => Self::Publish(read::<ChannelRequest>(body)?.channel, Message::decode(body)?),
+            "publish" => Self::Publish(read_body::<ChannelRequest>(body)?.channel, Message::decode(body)?),
             "broadcast" => {
-                let Channels { channels } = read(body)?;
+                let Channels { channels } = read_body(body)?;
                 if !(1..=CHANNELS_MAX).contains(&channels.len()) {
                     return Err(Error::bad_request(format!("channels: expected 1 to {CHANNELS_MAX}")).into());
                 }
                 Self::Broadcast(channels, Message::decode(body)?)
             }
-            "history" => Self::History(read(body)?),
-            "presence" => Self::Presence(read(body)?),
-            "presence_stats" => Self::PresenceStats(read(body)?),
+            "history" => Self::History(read_body(body)?),
+            "presence" => Self::Presence(read_body(body)?),
+            "presence_stats" => Self::PresenceStats(read_body(body)?),
+            "history_remove" => Self::HistoryRemove(read_body(body)?),
+            "subscribe" => Self::Order(Order::subscribe(body)?),
+            "unsubscribe" => Self::Order(Order::unsubscribe(body)?),
+            "disconnect" => Self::Order(Order::disconnect(body)?),
             _ => return Err(wire::Error::not_available("this method")),
         })
     }
-}
-
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
-    serde_json::from_slice(body).map_err(|error| Error::bad_request(format!("body: {error}")))
 }
 
 /// The message of a publish or a broadcast.
@@ -124,7 +138,7 @@ struct MessageFields {
 
 impl Message {
     fn decode(body: &[u8]) -> Result<Self, Error> {
-        let MessageFields { data, b64data, idempotency_key, skip_history, tags, version } = read(body)?;
+        let MessageFields { data, b64data, idempotency_key, skip_history, tags, version } = read_body(body)?;
         if skip_history {
             return Err(Error::bad_request(
                 "skip_history: every message is stored; set the room's retention",

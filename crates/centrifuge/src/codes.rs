@@ -68,7 +68,7 @@ pub enum Disconnect {
     Shutdown = 3001,
     /// The token has expired or was revoked.
     Expired = 3005,
-    /// A server-side subscription cannot go on without a gap.
+    /// A server-side subscription cannot go on without a gap, or a new token names other channels.
     InsufficientState = 3010,
     /// The token is not valid.
     InvalidToken = 3500,
@@ -76,6 +76,8 @@ pub enum Disconnect {
     BadRequest = 3501,
     /// No `connect` in time.
     Stale = 3502,
+    /// The backend has asked for it.
+    Forced = 3503,
     /// The user has too many connections.
     ConnectionLimit = 3504,
     /// `send`, which has no reply for an error.
@@ -103,6 +105,7 @@ impl From<Disconnect> for CloseCode {
             Disconnect::InsufficientState => Self::SessionEnded,
             Disconnect::Expired | Disconnect::InvalidToken | Disconnect::Stale => Self::Unauthorized,
             Disconnect::BadRequest | Disconnect::NotAvailable => Self::ProtocolError,
+            Disconnect::Forced => Self::Forbidden,
             Disconnect::ConnectionLimit => Self::TooManySockets,
         }
     }

@@ -1,20 +1,21 @@
-//! `history`: reads the log in either direction, past the items that are no publications.
+//! `history`: reads the log in either direction, past the items that are no publications. Each publication has the data of its latest edit.
 
 use std::ops::Range;
 
 use roomkeeper_protocol::{
-    Command, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
+    Command, Direction, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
 };
-use roomkeeper_types::{Life, Lineage, Offset};
+use roomkeeper_types::{ItemKind, Life, Lineage, Offset};
 
 use crate::codes::unrecoverable;
+use crate::edits::Edits;
 use crate::publication::{self, Content};
-use crate::wire::{HistoryRequest, HistoryResult, Position, Publication};
+use crate::wire::{HistoryRequest, HistoryResult, OVERHEAD_BYTES, Position, Publication};
 use crate::{Encoding, Runner, channel, runner};
 
 const LIMIT_MAX: usize = 1_000;
-/// A page ends after this many bytes of data.
-const BYTES_MAX: usize = 1 << 20;
+/// A page ends after this many bytes. With its last message, it stays below the 1 MiB that Apple's WebSocket accepts.
+const BYTES_MAX: usize = 928 << 10;
 /// A page ends after this many skipped items.
 const SKIPPED_MAX: usize = 10_000;
 
@@ -41,19 +42,22 @@ pub async fn read(
         return Err(unrecoverable());
     }
     let limit = usize::try_from(request.limit).map_or(LIMIT_MAX, |limit| limit.min(LIMIT_MAX));
-    let mut page = Page { publications: Vec::new(), limit, encoding, bytes: 0, skipped: 0 };
+    let mut page = Page { limit, ..Page::default() };
     match (request.since.map(|since| since.offset), request.reverse) {
         (since, true) => log.read_back(1..since.unwrap_or(head).min(head), &mut page).await?,
         (Some(since), false) if since >= head => return Err(unrecoverable()),
         (Some(since), false) => log.read_on(From::Offset(Offset(since + 1)), head, &mut page).await?,
         (None, false) => log.read_on(From::Beginning, head, &mut page).await?,
     }
-    if page.publications.is_empty() && page.skipped >= SKIPPED_MAX {
+    if page.messages.is_empty() && page.skipped >= SKIPPED_MAX {
         let text = format!("none of the next {SKIPPED_MAX} items is a message: move `since` by that many");
         return Err(Error::new(ErrorCode::TooLarge, text));
     }
+    let direction = if request.reverse { Direction::Backward } else { Direction::Forward };
+    let may_be_edited = page.has_edit || page.newest + 1 < head;
+    let edits = may_be_edited.then(|| Edits::new(runner, log.room, direction, &page.messages));
     Ok(HistoryResult {
-        publications: page.publications,
+        publications: page.into_publications(edits, encoding).await?,
         epoch: runner.epoch(&(&life).into()),
         offset: head - 1,
     })
@@ -65,34 +69,62 @@ fn is_in(life: &Life, position: &Position) -> bool {
     position.epoch.is_empty() || shared.is_some_and(|end| position.offset < end.get())
 }
 
+#[derive(Default)]
 struct Page {
-    publications: Vec<Publication>,
+    messages: Vec<Item>,
     limit: usize,
-    encoding: Encoding,
     bytes: usize,
     skipped: usize,
+    /// The highest offset among the messages and the skipped items.
+    newest: u64,
+    /// Whether an edit was skipped.
+    has_edit: bool,
 }
 
 impl Page {
     fn is_full(&self) -> bool {
-        self.publications.len() >= self.limit || self.bytes >= BYTES_MAX || self.skipped >= SKIPPED_MAX
+        self.messages.len() >= self.limit || self.bytes >= BYTES_MAX || self.skipped >= SKIPPED_MAX
     }
 
     /// Items for the next read. The number grows while items are skipped.
     fn wanted(&self) -> u64 {
-        (self.limit - self.publications.len() + self.skipped).min(LIMIT_MAX) as u64
+        (self.limit - self.messages.len() + self.skipped).min(LIMIT_MAX) as u64
     }
 
     fn fill<'i>(&mut self, mut items: impl Iterator<Item = &'i Item>) {
         while let Some(item) = items.next().filter(|_| !self.is_full()) {
-            match publication::of(item, Content::Data, self.encoding) {
-                Some(publication) => {
-                    self.bytes += publication.data.len();
-                    self.publications.push(publication);
-                }
-                None => self.skipped += 1,
+            self.newest = self.newest.max(item.offset.get());
+            self.has_edit |= item.kind() == ItemKind::Edit;
+            if publication::is_plain(item) {
+                self.bytes += item.data.bytes().len() + OVERHEAD_BYTES;
+                self.messages.push(item.clone());
+            } else {
+                self.skipped += 1;
             }
         }
+    }
+
+    /// Edits and base64 make messages longer, so this may end before the last one.
+    async fn into_publications<R: Runner>(
+        self,
+        mut edits: Option<Edits<'_, R>>,
+        encoding: Encoding,
+    ) -> Result<Vec<Publication>, Error> {
+        let mut publications = Vec::new();
+        let mut bytes = 0;
+        for mut message in self.messages {
+            if bytes >= BYTES_MAX {
+                break;
+            }
+            if let Some(edits) = &mut edits {
+                message.data = edits.latest(&message).await?;
+            }
+            if let Some(publication) = publication::of(&message, Content::Data, encoding) {
+                bytes += publication.size();
+                publications.push(publication);
+            }
+        }
+        Ok(publications)
     }
 }
 

@@ -4,16 +4,21 @@
 //! - [`codes`]: its errors and close codes.
 //! - [`channel`]: channels as rooms.
 //! - [`publication`]: items as publications, and publishes as ours.
+//! - [`backlog`]: the publications that a subscriber has missed.
 //! - [`history`], [`presence`], [`rpc`]: its requests as commands, which a [`Runner`] runs.
-//! - [`api`]: the requests of Centrifugo's HTTP API.
+//! - [`api`]: the requests of Centrifugo's HTTP API. [`order`]: those that act on sockets. [`batch`]: several in one body.
 //!
 //! Pure: sockets, tokens and subscriptions are in the gateway.
 
 pub mod api;
+pub mod backlog;
+pub mod batch;
 pub mod channel;
 pub mod codes;
+mod edits;
 mod encoding;
 pub mod history;
+pub mod order;
 pub mod presence;
 pub mod publication;
 pub mod rpc;

@@ -34,16 +34,20 @@ impl Content {
     }
 }
 
+/// Whether a subscriber of [`Content::Data`] gets the item.
+pub(crate) fn is_plain(item: &Item) -> bool {
+    item.kind() == ItemKind::Message && item.data != Data::Withheld
+}
+
 /// An item as a publication. `None`: it is skipped.
 pub(crate) fn of(item: &Item, content: Content, encoding: Encoding) -> Option<Publication> {
     let data = match (content, &item.data, encoding) {
         (Content::Items, ..) => encode_item_json(item),
-        _ if item.kind() != ItemKind::Message => return None,
-        (_, Data::Withheld, _) => return None,
+        _ if !is_plain(item) => return None,
         (_, Data::Binary(bytes), Encoding::Json) => {
             format!(r#"{{"data_b64":"{}"}}"#, STANDARD.encode(bytes)).into()
         }
-        (_, Data::Json(bytes) | Data::Binary(bytes), _) => bytes.clone(),
+        (_, data, _) => data.bytes().clone(),
     };
     let reference = item.attributes.as_ref().and_then(|attributes| attributes.reference);
     let tags = [("id", item.id)].into_iter().chain(reference.map(|id| ("ref", id)));

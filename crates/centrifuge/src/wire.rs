@@ -6,9 +6,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
-/// Declares messages for both encodings. In JSON, a default value is left out, `null` stands for it, and `data` is inline.
+/// Declares messages for both encodings. In JSON, `omit` names the function that finds the fields to leave out, `null` stands for a
+/// default value, and `data` is inline.
 macro_rules! messages {
-    ($(
+    (omit = $omit:tt; $(
         #[$doc:meta]
         $name:ident $((data = $data:tt))? { $($field:ident: $type:ty = [$($proto:tt)*],)* }
     )*) => {$(
@@ -19,7 +20,7 @@ macro_rules! messages {
         pub struct $name {
             $(
                 #[prost($($proto)*)]
-                #[serde(skip_serializing_if = "is_default", deserialize_with = "or_default")]
+                #[serde(skip_serializing_if = $omit, deserialize_with = "or_default")]
                 pub $field: $type,
             )*
             $(
@@ -32,6 +33,8 @@ macro_rules! messages {
 }
 
 messages! {
+    omit = "is_default";
+
     /// A client's command. It has one method, or none as a pong.
     Command {
         id: u32 = [uint32, tag = 1],
@@ -115,6 +118,7 @@ messages! {
         ttl: u32 = [uint32, tag = 2],
         recoverable: bool = [bool, tag = 3],
         epoch: String = [string, tag = 6],
+        publications: Vec<Publication> = [message, repeated, tag = 7],
         recovered: bool = [bool, tag = 8],
         offset: u64 = [uint64, tag = 9],
         positioned: bool = [bool, tag = 10],
@@ -145,28 +149,10 @@ messages! {
         reverse: bool = [bool, tag = 9],
     }
 
-    /// Publications, and the channel's last position.
-    HistoryResult {
-        publications: Vec<Publication> = [message, repeated, tag = 1],
-        epoch: String = [string, tag = 2],
-        offset: u64 = [uint64, tag = 3],
-    }
-
     /// A position in a channel. Its `epoch` is our life, with its lineage.
     Position {
         offset: u64 = [uint64, tag = 1],
         epoch: String = [string, tag = 2],
-    }
-
-    /// The members, by client.
-    PresenceResult {
-        presence: BTreeMap<String, Info> = [btree_map = "string, message", tag = 1],
-    }
-
-    /// Their numbers.
-    PresenceStatsResult {
-        num_clients: u32 = [uint32, tag = 1],
-        num_users: u32 = [uint32, tag = 2],
     }
 
     /// A call of a method.
@@ -184,6 +170,7 @@ messages! {
         join: Option<MemberEvent> = [message, optional, tag = 5],
         leave: Option<MemberEvent> = [message, optional, tag = 6],
         unsubscribe: Option<Unsubscribe> = [message, optional, tag = 7],
+        subscribe: Option<Subscribe> = [message, optional, tag = 9],
     }
 
     /// A message.
@@ -203,6 +190,37 @@ messages! {
     Unsubscribe {
         code: u32 = [uint32, tag = 2],
         reason: String = [string, tag = 3],
+    }
+
+    /// The server has begun a subscription.
+    Subscribe (data = 7) {
+        recoverable: bool = [bool, tag = 1],
+        epoch: String = [string, tag = 4],
+        offset: u64 = [uint64, tag = 5],
+        positioned: bool = [bool, tag = 6],
+    }
+}
+
+// The SDKs pass these fields to applications without supplying defaults.
+messages! {
+    omit = "never";
+
+    /// Publications, and the channel's last position.
+    HistoryResult {
+        publications: Vec<Publication> = [message, repeated, tag = 1],
+        epoch: String = [string, tag = 2],
+        offset: u64 = [uint64, tag = 3],
+    }
+
+    /// The members, by client.
+    PresenceResult {
+        presence: BTreeMap<String, Info> = [btree_map = "string, message", tag = 1],
+    }
+
+    /// Their numbers.
+    PresenceStatsResult {
+        num_clients: u32 = [uint32, tag = 1],
+        num_users: u32 = [uint32, tag = 2],
     }
 
     /// A sender or a member.
@@ -233,8 +251,29 @@ impl SubscribeRequest {
     }
 }
 
+/// About how many bytes a publication has besides its data, and a member's entry or event in all.
+pub const OVERHEAD_BYTES: usize = 192;
+
+impl Publication {
+    /// About how many bytes it adds to a frame.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.data.len() + OVERHEAD_BYTES
+    }
+}
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
+}
+
+fn never<T>(_: &T) -> bool {
+    false
+}
+
+/// Reads the body of a request of the HTTP API.
+pub(crate) fn read_body<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, roomkeeper_protocol::Error> {
+    serde_json::from_slice(body)
+        .map_err(|error| roomkeeper_protocol::Error::bad_request(format!("body: {error}")))
 }
 
 pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(

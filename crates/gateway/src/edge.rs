@@ -6,6 +6,7 @@ use parking_lot::RwLock;
 use roomkeeper_apps::{Executor, Sessions};
 use roomkeeper_rooms::Rooms;
 
+use crate::centrifuge_table::CentrifugeTable;
 use crate::fallback_table::FallbackTable;
 use crate::metrics::Metrics;
 use crate::origins::Origins;
@@ -16,6 +17,7 @@ pub(crate) struct Edge {
     pub(crate) executor: Arc<Executor>,
     pub(crate) sessions: Sessions,
     pub(crate) fallbacks: FallbackTable,
+    pub(crate) centrifuge_sockets: CentrifugeTable,
     pub(crate) metrics: Metrics,
     /// Which web pages may use the node.
     pub(crate) origins: RwLock<Origins>,

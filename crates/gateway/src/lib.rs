@@ -11,10 +11,11 @@
 //! - `follower`: a subscription that the node keeps up for its client.
 //! - `link`: the links of other nodes, and their channels.
 //! - `http`: the REST forms of commands, credentials, redirects.
-//! - `edge`, `fallback_table`, `origins`, `metrics`: what all transports share.
+//! - `edge`, `centrifuge_table`, `fallback_table`, `origins`, `metrics`: what all transports share.
 
 pub mod admin;
 mod centrifuge;
+mod centrifuge_table;
 mod edge;
 mod events;
 mod fallback;

@@ -51,6 +51,7 @@ const SEND: &str = "/v1/connection/send";
 const POLL: &str = "/v1/connection/poll";
 const CENTRIFUGE_SOCKET: &str = "/connection/websocket";
 const CENTRIFUGE_API: &str = "/api/{method}";
+const CENTRIFUGE_OLDER_API: &str = "/api";
 const SESSIONS: &str = "/v1/sessions/{kind}";
 const SESSION: &str = "/v1/session";
 
@@ -95,18 +96,25 @@ pub(crate) fn centrifuge(edge: &Arc<Edge>, config: Option<CentrifugeConfig>) -> 
         let off = || async {
             refused(&Error::new(ErrorCode::NotFound, "this path needs the setting centrifuge.enabled"))
         };
-        return Router::new().route(CENTRIFUGE_SOCKET, any(off)).route(CENTRIFUGE_API, any(off));
+        return Router::new()
+            .route(CENTRIFUGE_SOCKET, any(off))
+            .route(CENTRIFUGE_API, any(off))
+            .route(CENTRIFUGE_OLDER_API, any(off));
     };
     Router::new()
         .route(CENTRIFUGE_SOCKET, get(centrifuge::accept))
         .route(CENTRIFUGE_API, post(centrifuge::call))
+        .route(CENTRIFUGE_OLDER_API, post(centrifuge::call_older))
         .route_layer(from_fn_with_state(edge.clone(), check_client))
         .with_state(Arc::new(Centrifuge { edge: edge.clone(), config, subscribing: Default::default() }))
 }
 
 /// The paths on another node's link.
 pub(crate) fn link(edge: Arc<Edge>) -> Router {
-    let channels = Router::new().route(CHANNEL_PATH, post(link::channel)).with_state(edge.clone());
+    let channels = Router::new()
+        .route(CHANNEL_PATH, post(link::channel))
+        .merge(centrifuge::link_paths())
+        .with_state(edge.clone());
     client(edge).merge(channels).layer(map_response(word_refusal))
 }
 

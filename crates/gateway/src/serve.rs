@@ -36,6 +36,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::centrifuge::{API_KEY_HEADER, CentrifugeConfig};
+use crate::centrifuge_table::CentrifugeTable;
 use crate::edge::Edge;
 use crate::fallback_table::FallbackTable;
 use crate::http::HeadTimer;
@@ -90,6 +91,7 @@ impl Gateway {
             metrics,
             origins: origins.into(),
             fallbacks: FallbackTable::default(),
+            centrifuge_sockets: CentrifugeTable::default(),
         };
         Self { edge: Arc::new(edge), pages: Pages::default(), services: None, centrifuge: None }
     }

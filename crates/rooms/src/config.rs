@@ -8,7 +8,7 @@ use roomkeeper_auth::RoomPattern;
 use roomkeeper_protocol as protocol;
 use roomkeeper_protocol::Limits;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_types::Access;
+use roomkeeper_types::{Access, RoomName};
 use serde::{Deserialize, Serialize};
 
 /// The settings of the section `gateway`. Durations are written as `"250ms"`.
@@ -19,6 +19,8 @@ pub struct GatewayConfig {
     pub auto_create: bool,
     /// New rooms whose names match one of these patterns have the access `granted`.
     pub granted_rooms: Vec<RoomPattern>,
+    /// The retention of new rooms, by name. The first rule that matches applies.
+    pub retention: Vec<RetentionRule>,
     /// What is refused as too large.
     pub limits: Limits,
     /// A publish that names no `timeout_ms` is answered `timeout` after this long; so is every other command.
@@ -168,6 +170,7 @@ impl Default for GatewayConfig {
             max_sessions_per_node: 20_000,
             removed_app_grace: Duration::from_secs(3_600),
             audit_retain: Duration::from_secs(365 * 24 * 3_600),
+            retention: Vec::new(),
             room_defaults: RoomDefaults::default(),
             rates: RateLimits::default(),
         }
@@ -239,7 +242,15 @@ impl GatewayConfig {
                 "expected origins without a path, such as https://app.example or http://localhost:5173, or *";
             return wrong("allowed_origins", problem);
         }
+        self.retention.iter().try_for_each(RetentionRule::validate)?;
         self.room_defaults.validate()
+    }
+
+    /// The options of a new room of this name, unless its creator names others.
+    #[must_use]
+    pub fn defaults_of(&self, room: &RoomName) -> RoomDefaults {
+        let rule = self.retention.iter().find(|rule| rule.rooms.matches(room));
+        rule.map_or(self.room_defaults, |rule| rule.over(self.room_defaults))
     }
 }
 
@@ -344,6 +355,41 @@ impl RoomDefaults {
     }
 }
 
+/// The retention of new rooms whose names match a pattern. A limit that is left out comes from [`RoomDefaults`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RetentionRule {
+    /// The pattern.
+    pub rooms: RoomPattern,
+    /// As [`RoomDefaults::retain`].
+    #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    pub retain: Option<Duration>,
+    /// As [`RoomDefaults::retain_messages`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retain_messages: Option<u64>,
+    /// As [`RoomDefaults::retain_bytes`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retain_bytes: Option<u64>,
+}
+
+impl RetentionRule {
+    fn over(&self, defaults: RoomDefaults) -> RoomDefaults {
+        RoomDefaults {
+            retain: self.retain.or(defaults.retain),
+            retain_messages: self.retain_messages.or(defaults.retain_messages),
+            retain_bytes: self.retain_bytes.or(defaults.retain_bytes),
+            ..defaults
+        }
+    }
+
+    fn validate(&self) -> Result<(), ConfigError> {
+        self.over(RoomDefaults::default()).validate().map_err(|ConfigError { field, problem }| {
+            let name = field.trim_start_matches("room_defaults.");
+            ConfigError { field: "retention", problem: format!("{name} of {}: {problem}", self.rooms) }
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -415,6 +461,24 @@ mod tests {
             proofs: false,
         };
         assert_eq!(DEFAULTS.with(&said), expected);
+    }
+
+    #[test]
+    fn first_matching_retention_rule_overrides_the_limits_that_it_names() {
+        let with_rules = |rules| GatewayConfig {
+            retention: serde_json::from_str(rules).unwrap(),
+            room_defaults: DEFAULTS,
+            ..GatewayConfig::default()
+        };
+        let config = with_rules(
+            r#"[{ "rooms": "chat:vip*", "retain": "5m" }, { "rooms": "chat:*", "retain_messages": 2 }]"#,
+        );
+        let of = |room: &str| config.defaults_of(&room.parse().unwrap());
+        assert_eq!(of("chat:vip1"), RoomDefaults { retain: Some(Duration::from_secs(300)), ..DEFAULTS });
+        assert_eq!(of("chat:a"), RoomDefaults { retain_messages: Some(2), ..DEFAULTS });
+        assert_eq!(of("news"), DEFAULTS);
+        let error = with_rules(r#"[{ "rooms": "a*", "retain_bytes": 0 }]"#).validate().unwrap_err();
+        assert!(error.to_string().starts_with("retention: retain_bytes of a*"), "{error}");
     }
 
     #[test]

@@ -1,54 +1,105 @@
-//! `POST /api/{method}`: Centrifugo's HTTP API.
+//! `POST /api/{method}` and `POST /api`: Centrifugo's HTTP API.
 
 use std::sync::Arc;
 
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, StatusCode};
 use roomkeeper_auth::{Identity, api_sender};
 use roomkeeper_centrifuge::api::{self, Message, Outcome};
-use roomkeeper_centrifuge::wire::{HistoryResult, PresenceStatsResult};
+use roomkeeper_centrifuge::batch::Batch;
+use roomkeeper_centrifuge::wire::{self, Empty};
 use roomkeeper_centrifuge::{Encoding, channel, history, presence};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_rooms::limits::Charge;
 use roomkeeper_rooms::{Delivery, Rooms, Scope, Setup};
 use roomkeeper_types::{MessageId, Token};
 use subtle::ConstantTimeEq;
 
 use super::commands::{Commands, Waiter};
 use super::config::Centrifuge;
+use super::nodes;
+use crate::edge::Edge;
 use crate::http::credentials::{self, Caller};
 use crate::http::request::body;
-use crate::http::response::{Rejection, json, long_json};
+use crate::http::response::{Rejection, json_bytes};
 
 pub(crate) const API_KEY_HEADER: &str = "x-api-key";
 /// Publishes of one broadcast that are in flight.
 const CONCURRENT_PUBLISHES: usize = 64;
+/// Requests of one parallel batch that are in flight.
+const CONCURRENT_REQUESTS: usize = 16;
+/// Most bytes of histories and lists of members in one response.
+const LONG_BYTES_MAX: usize = 4 << 20;
 
+/// `POST /api/{method}`.
 pub(crate) async fn call(
     State(centrifuge): State<Arc<Centrifuge>>,
     Path(method): Path<String>,
     request: Request,
 ) -> Result<Response, Rejection> {
-    let Centrifuge { edge, config, .. } = &*centrifuge;
+    let body = authorised_body(&centrifuge, request).await?;
+    let batch = Batch::of_method(&method, &body)?;
+    Ok(answer(&centrifuge.edge, batch).await)
+}
+
+/// `POST /api`.
+pub(crate) async fn call_older(
+    State(centrifuge): State<Arc<Centrifuge>>,
+    request: Request,
+) -> Result<Response, Rejection> {
+    let body = authorised_body(&centrifuge, request).await?;
+    let batch = Batch::of_lines(&body)?;
+    Ok(answer(&centrifuge.edge, batch).await)
+}
+
+async fn authorised_body(centrifuge: &Centrifuge, request: Request) -> Result<Bytes, Error> {
+    let Centrifuge { edge, config, .. } = centrifuge;
     let (parts, unread) = request.into_parts();
     if !config.api_key.as_ref().is_some_and(|key| has_key(&parts.headers, key)) {
         let text = "expected the setting centrifuge.api_key in X-API-Key, or as `Authorization: apikey KEY`";
-        return Err(Error::new(ErrorCode::Unauthorized, text).into());
+        return Err(Error::new(ErrorCode::Unauthorized, text));
     }
     credentials::authenticated(&parts, &Caller::Client, &api_sender())?;
-    let body = body(edge, edge.rooms.limits(false).max_frame, unread).await?;
-    let response: api::Response = match api::Request::decode(&method, &body) {
-        Ok(request) => run(&edge.rooms, request).await.into(),
-        Err(error) => api::Response::Error(error),
-    };
-    Ok(match response.may_be_long().then(|| edge.rooms.limiter.reply(&api_sender())) {
-        None => json(StatusCode::OK, &response),
-        Some(Ok(charge)) => long_json(charge, &response),
-        Some(Err(exceeded)) => json(StatusCode::OK, &api::Response::Error(Error::from(exceeded).into())),
-    })
+    body(edge, edge.rooms.limits(false).max_frame, unread).await
+}
+
+async fn answer(edge: &Edge, Batch { requests, is_parallel, form }: Batch) -> Response {
+    let concurrency = if is_parallel { CONCURRENT_REQUESTS } else { 1 };
+    let mut running = stream::iter(requests).map(|request| respond(edge, request)).buffered(concurrency);
+    let mut responses = Vec::new();
+    let mut charge = None;
+    let mut long_bytes = 0;
+    while let Some(mut response) = running.next().await {
+        if let Some(bytes) = response.long_size() {
+            long_bytes += bytes;
+            if let Err(error) = admit_long(&edge.rooms, long_bytes, &mut charge) {
+                response = api::Response::Error(error.into());
+            }
+        }
+        responses.push(response);
+    }
+    let body = Bytes::from(form.encode(&responses));
+    match charge {
+        Some(charge) => json_bytes(StatusCode::OK, charge.hold(body)),
+        None => json_bytes(StatusCode::OK, body),
+    }
+}
+
+/// Checks that a response may have so many bytes of long results, and charges it to the budget of unread bytes once.
+fn admit_long(rooms: &Rooms, bytes: usize, charge: &mut Option<Charge>) -> Result<(), Error> {
+    if bytes > LONG_BYTES_MAX {
+        let text = "the results of this batch exceed 4 MiB: send this command in another one";
+        return Err(Error::new(ErrorCode::TooLarge, text));
+    }
+    if charge.is_none() {
+        *charge = Some(rooms.limiter.reply(&api_sender())?);
+    }
+    Ok(())
 }
 
 fn has_key(headers: &HeaderMap, key: &Token) -> bool {
@@ -59,7 +110,15 @@ fn has_key(headers: &HeaderMap, key: &Token) -> bool {
     given.is_some_and(|given| given.as_bytes().ct_eq(key.secret().as_bytes()).into())
 }
 
-async fn run(rooms: &Arc<Rooms>, request: api::Request) -> Result<Outcome, Error> {
+async fn respond(edge: &Edge, request: Result<api::Request, wire::Error>) -> api::Response {
+    match request {
+        Ok(request) => run(edge, request).await.into(),
+        Err(error) => api::Response::Error(error),
+    }
+}
+
+async fn run(edge: &Edge, request: api::Request) -> Result<Outcome, Error> {
+    let rooms = &edge.rooms;
     let reader = |name: &str| Ok::<_, Error>(connect(rooms, Identity::of_api_reader(&channel::room(name)?)));
     Ok(match request {
         api::Request::Publish(name, message) => publish(rooms, name, &message).await?,
@@ -72,19 +131,26 @@ async fn run(rooms: &Arc<Rooms>, request: api::Request) -> Result<Outcome, Error
         api::Request::History(request) => {
             let (commands, serving) = reader(&request.channel)?;
             let reading = history::read(&*commands, request, Encoding::Json);
-            let HistoryResult { publications, offset, epoch } = unless_closed(serving, reading).await?;
-            Outcome::History { publications, offset, epoch }
+            Outcome::History(unless_closed(serving, reading).await?)
         }
         api::Request::Presence(request) => {
             let (commands, serving) = reader(&request.channel)?;
             let listing = presence::list(&*commands, &request.channel);
-            Outcome::Presence { presence: unless_closed(serving, listing).await?.presence }
+            Outcome::Presence(unless_closed(serving, listing).await?)
         }
         api::Request::PresenceStats(request) => {
             let (commands, serving) = reader(&request.channel)?;
             let counting = presence::stats(&*commands, &request.channel);
-            let PresenceStatsResult { num_clients, num_users } = unless_closed(serving, counting).await?;
-            Outcome::PresenceStats { num_clients, num_users }
+            Outcome::PresenceStats(unless_closed(serving, counting).await?)
+        }
+        api::Request::HistoryRemove(request) => {
+            let room = channel::room(&request.channel)?;
+            Box::pin(nodes::trim(rooms, &room)).await?;
+            Outcome::Done(Empty {})
+        }
+        api::Request::Order(order) => {
+            Box::pin(nodes::order(edge, order)).await?;
+            Outcome::Done(Empty {})
         }
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! The connection enforces the end of each token. The session only tells its client.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use roomkeeper_auth::{Action, Actions, CentrifugeToken, Identity, Vouching};
@@ -20,6 +20,8 @@ pub(super) struct Rights {
     connection: Identity,
     /// The holder of each subscription token, which tells when it ends.
     subscriptions: BTreeMap<RoomName, Box<Identity>>,
+    /// The rooms to which the backend has subscribed the connection.
+    ordered: BTreeSet<RoomName>,
     /// The actions of a token for a channel.
     actions: Actions,
 }
@@ -30,6 +32,7 @@ impl Rights {
         Self {
             connection: Identity::new(UserId::anonymous(), Vec::new(), None),
             subscriptions: BTreeMap::new(),
+            ordered: BTreeSet::new(),
             actions: subscriber_actions.and([Action::Subscribe, Action::Create].into_iter().collect()),
         }
     }
@@ -39,13 +42,15 @@ impl Rights {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        self.with_subscriptions(self.connection.clone())
+        self.with_subscriptions(&self.connection)
     }
 
-    fn with_subscriptions(&self, connection: Identity) -> Identity {
-        let subscriptions = self.subscriptions.iter();
-        subscriptions
-            .fold(connection, |all, (room, holder)| all.with_channel(room.clone(), self.actions, holder))
+    fn with_subscriptions(&self, connection: &Identity) -> Identity {
+        let with_tokens = self.subscriptions.iter().map(|(room, holder)| (room, &**holder));
+        let ordered = self.ordered.iter().map(|room| (room, connection));
+        with_tokens.chain(ordered).fold(connection.clone(), |all, (room, holder)| {
+            all.with_channel(room.clone(), self.actions, holder)
+        })
     }
 
     /// Takes a connection token, and returns the rooms of its channels.
@@ -55,7 +60,7 @@ impl Rights {
         let open =
             |all: Identity, room: &RoomName| all.with_channel(room.clone(), self.actions, &token.identity);
         let connection = rooms.iter().fold(token.identity.clone(), open);
-        if !Vouching::has_room_for(&self.with_subscriptions(connection.clone())) {
+        if !Vouching::has_room_for(&self.with_subscriptions(&connection)) {
             return Err(too_many());
         }
         self.connection = connection;
@@ -80,6 +85,23 @@ impl Rights {
             return Err(too_many());
         }
         Ok(())
+    }
+
+    /// Opens a room at the backend's request, in place of a subscription token.
+    pub(super) fn open(&mut self, room: &RoomName) -> Result<(), Error> {
+        self.ordered.insert(room.clone());
+        if !Vouching::has_room_for(&self.identity()) {
+            self.ordered.remove(room);
+            return Err(too_many());
+        }
+        self.subscriptions.remove(room);
+        Ok(())
+    }
+
+    /// Takes back what the backend or a subscription token has allowed in a room.
+    pub(super) fn close(&mut self, room: &RoomName) {
+        self.ordered.remove(room);
+        self.subscriptions.remove(room);
     }
 
     pub(super) fn has_subscription_tokens(&self) -> bool {

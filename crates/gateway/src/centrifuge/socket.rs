@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use bytes::Bytes;
 use futures::future::OptionFuture;
-use futures::stream::{SplitSink, SplitStream};
+use futures::stream::SplitStream;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use roomkeeper_centrifuge::Encoding;
-use roomkeeper_centrifuge::codes::Disconnect;
 use roomkeeper_identity::{Access, Principal};
 use roomkeeper_net::Progress;
 use roomkeeper_rooms::limits::Peer;
@@ -19,20 +17,24 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep_until};
-use tokio_tungstenite::tungstenite::Message;
 
 use super::commands::Commands;
 use super::config::Centrifuge;
-use super::session::Session;
+use super::input::Input;
+use super::output::SocketWriter;
+use super::session::{Closing, Session};
+use crate::centrifuge_table::Tasks;
 use crate::http::credentials::offers;
 use crate::http::request::query;
 use crate::http::response::Rejection;
 use crate::metrics::ConnectionKind;
 use crate::socket::handshake::Handshake;
-use crate::socket::{CLOSE_TIMEOUT, Conn, Socket, WriteError, Writer, finish, frames, settled};
+use crate::socket::{CLOSE_TIMEOUT, Conn, Socket, WriteError, Writer, finish, settled};
 
-/// Deliveries in a row, after which commands and pings get a turn.
+/// Commands and timers get a turn after this many deliveries …
 const TURN: usize = 32;
+/// … or this many bytes.
+const TURN_BYTES: usize = 64 << 10;
 
 pub(crate) async fn accept(
     State(shared): State<Arc<Centrifuge>>,
@@ -100,21 +102,16 @@ async fn exchange(
     mut session: Box<Session>,
     mut deliveries: Box<Deliveries>,
     conn: &Conn,
-    writer: &mut Writer<SplitSink<Socket, Message>>,
+    writer: &mut SocketWriter,
     stream: &mut SplitStream<Socket>,
 ) -> Result<Option<()>, WriteError> {
-    // With its own waker, or each delivery would cost attempts to read the socket.
-    let mut incoming = pin!(stream::unfold(frames(stream, conn), |mut frames| async {
-        let frame = with_own_waker(pin!(frames.next())).await?;
-        Some((frame, frames))
-    }));
+    let mut input = Input::new(stream, conn);
     let mut revocations = pin!(revocations(session.access()));
-    // The commands of the last frame that the session has not taken yet.
-    let mut unread = Bytes::new();
     let mut check_at = Instant::now();
     let mut timer = pin!(sleep_until(check_at));
     loop {
         let mut is_busy = true;
+        let mut bytes = 0;
         for _ in 0..TURN {
             // Before the next delivery, so that long replies do not pile up.
             while !session.calls.is_empty()
@@ -122,27 +119,36 @@ async fn exchange(
             {
                 session.write(*reply);
             }
-            while let Some(frame) = session.frames.pop_front() {
-                writer.feed(frame).await?;
+            let output = session.take_output();
+            bytes += output.bytes();
+            if let Some(Closing { code, reason, counted_as }) = session.closing.take() {
+                output.write(writer).await?;
+                return writer.close(code, &reason, counted_as).await.map(Some);
+            }
+            if input.serve_during(pin!(output.write(writer)), &mut session).await?.is_none() {
+                return Ok(None);
             }
             session.claim = None;
-            if let Some((code, reason)) = session.closing.take() {
-                return writer.close(code as u16, &reason, code.into()).await.map(Some);
+            if bytes >= TURN_BYTES {
+                break;
             }
-            match deliveries.next().await {
-                Some(delivery) => session.on_delivery(delivery),
-                None => {
-                    is_busy = false;
-                    writer.flush().await?;
-                    session.on_flushed();
-                    break;
+            let Some(delivery) = deliveries.next().await else {
+                if input.serve_during(pin!(writer.flush()), &mut session).await?.is_none() {
+                    return Ok(None);
                 }
-            }
+                is_busy = session.has_output();
+                if !is_busy {
+                    session.on_flushed();
+                }
+                break;
+            };
+            session.on_delivery(delivery);
         }
         if timer.deadline() != check_at.min(session.due) {
             timer.as_mut().reset(check_at.min(session.due));
         }
         let takes_commands = session.takes_commands();
+        let is_connected = session.is_connected();
         tokio::select! {
             biased;
             () = &mut timer => {
@@ -154,36 +160,15 @@ async fn exchange(
                 }
             }
             Some(()) = revocations.next(), if session.rights.has_subscription_tokens() => session.on_time(),
+            Some(Some(task)) = OptionFuture::from(session.tasks.as_deref_mut().map(Tasks::next)), if is_connected => session.on_task(task),
             Some(reply) = session.calls.next(), if !session.calls.is_empty() => session.write(*reply),
-            () = consume_budget(), if takes_commands && !unread.is_empty() => Box::pin(take_command(&mut session, &mut unread)).await,
-            frame = incoming.next(), if unread.is_empty() => match frame {
-                Some(Ok(frame)) => unread = frame.into_bytes(),
-                Some(Err(refusal)) => session.close(refusal.code.into(), refusal.reason),
+            arrival = input.next(takes_commands), if session.closing.is_none() => match arrival {
+                Some(arrival) => input.take(arrival, &mut session).await,
                 None => return Ok(None),
             },
             () = consume_budget(), if is_busy => {}
             () = deliveries.ready() => {}
         }
-    }
-}
-
-async fn take_command(session: &mut Session, unread: &mut Bytes) {
-    let before = unread.len();
-    let command = match session.encoding.decode(unread) {
-        Ok(command) => command,
-        Err(why) => return session.close(Disconnect::BadRequest, format!("bad frame: {why}")),
-    };
-    if unread.is_empty() {
-        // Releases the socket's buffer.
-        *unread = Bytes::new();
-    }
-    let token =
-        command.connect.as_ref().map(|it| &*it.token).or(command.refresh.as_ref().map(|it| &*it.token));
-    session.access().find_key(token).await;
-    let is_connect = command.connect.is_some();
-    session.on_command(command, before - unread.len());
-    if is_connect {
-        session.earlier_subscribes().await;
     }
 }
 

@@ -1,32 +1,43 @@
 //! One subscription of a socket: its recovery, its rejoins, and its pushes.
 
+use std::sync::OnceLock;
+use std::time::Duration;
+
 use bytes::Bytes;
+use roomkeeper_centrifuge::backlog::{Backlog, Recovered};
 use roomkeeper_centrifuge::codes::unrecoverable;
 use roomkeeper_centrifuge::presence::Roster;
 use roomkeeper_centrifuge::publication::{self, Content};
-use roomkeeper_centrifuge::wire::{SubscribeRequest, SubscribeResult};
-use roomkeeper_centrifuge::{Encoding, Runner};
+use roomkeeper_centrifuge::wire::{self, OVERHEAD_BYTES, SubscribeRequest, SubscribeResult};
+use roomkeeper_centrifuge::{Encoding, Runner, channel};
 use roomkeeper_protocol::{
     Command, CommandId, Error, ErrorCode, Frame, From, Join, JoinOk, Push, Reply, RoomRef,
 };
 use roomkeeper_rooms::{SharedPush, errors};
 use roomkeeper_types::{Offset, RoomName};
-use std::sync::OnceLock;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::calls::REPLY_TIMEOUT;
 use super::commands::{Commands, Waiter};
+use crate::centrifuge_table::Task;
 use crate::follower::{Continuity, Follower, Step, Verdict};
 use crate::socket::to_message;
 
-/// Who made a subscription.
+/// Longest time for which a reply waits for its backlog.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Who made a subscription. No SDK renews one that the server has made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     /// The client, by the command `id`, with a token that it has to refresh after `ttl`.
     Client { id: u32, ttl: u32 },
-    /// The server, at `connect`. No SDK renews such a subscription.
-    Server,
+    /// The server at `connect`, because the token names the channel.
+    Token,
+    /// The server at `connect`, because it is the user's personal channel.
+    Personal,
+    /// The server, because the backend has asked for it.
+    Backend,
 }
 
 /// How the first join goes.
@@ -43,24 +54,47 @@ enum Recovery {
 
 /// A change that the client must learn of.
 pub(super) enum Change {
-    Subscribed(SubscribeResult),
+    Subscribed(Box<Begun>),
     /// It did not begin.
     Refused(Error),
     /// It cannot go on.
     Ended(Error),
 }
 
+/// The first things that a subscriber gets.
+pub(super) struct Begun {
+    pub(super) result: SubscribeResult,
+    /// Pushes that follow the result.
+    pub(super) later: Vec<wire::Push>,
+    /// Whether the result lacks some of the missed publications.
+    pub(super) is_partial: bool,
+    /// About how much memory this takes.
+    pub(super) bytes: usize,
+}
+
+/// A result that waits for the publications that its client has missed.
+struct Recovering {
+    result: SubscribeResult,
+    backlog: Backlog,
+    /// The joins and leaves of that time.
+    members: Vec<wire::Push>,
+}
+
 pub(super) struct Subscription {
     room: RoomName,
     pub(super) origin: Origin,
     follower: Follower,
-    /// `None` once it has begun.
+    /// The backend's request, until it is answered.
+    pub(super) task: Option<Task>,
+    /// `None` once it has joined.
     starting: Option<Recovery>,
+    recovering: Option<Box<Recovering>>,
     /// The follower's command. Other replies belong to an earlier subscription to the room.
     awaited: CommandId,
-    /// When to give up the first join, or to send a later one.
+    /// When to give up the first join or the backlog, or to send a later join.
     pub(super) due: Option<Instant>,
     content: Content,
+    encoding: Encoding,
     roster: Roster,
 }
 
@@ -70,6 +104,7 @@ impl Subscription {
         room: RoomName,
         origin: Origin,
         request: &SubscribeRequest,
+        encoding: Encoding,
         commands: &Commands,
     ) -> Result<Self, Error> {
         let lineage = request.epoch.parse().ok();
@@ -96,18 +131,32 @@ impl Subscription {
             room,
             origin,
             follower: Follower::new(join, lineage),
+            task: None,
             starting: Some(recovery),
+            recovering: None,
             awaited: 0,
             due: Some(Instant::now() + REPLY_TIMEOUT),
             content: Content::asked_by(request),
+            encoding,
             roster: Roster::default(),
         };
         subscription.join(commands);
         Ok(subscription)
     }
 
+    /// Whether the client has yet to be told that it has begun.
     pub(super) fn is_starting(&self) -> bool {
-        self.starting.is_some()
+        self.starting.is_some() || self.is_recovering()
+    }
+
+    /// Whether its pushes belong to [`Self::collect`].
+    pub(super) fn is_recovering(&self) -> bool {
+        self.recovering.is_some()
+    }
+
+    /// About how much it has collected.
+    pub(super) fn collected_bytes(&self) -> usize {
+        self.recovering.as_ref().map_or(0, |it| it.backlog.bytes() + it.members.len() * OVERHEAD_BYTES)
     }
 
     /// Joins at the position, after which the pushes that were not passed to [`Self::on_push`] come again.
@@ -127,6 +176,9 @@ impl Subscription {
 
     pub(super) fn on_due(&mut self, commands: &Commands) -> Option<Change> {
         self.due = None;
+        if self.is_recovering() {
+            return self.stop_collecting();
+        }
         if self.is_starting() {
             return Some(Change::Refused(errors::timed_out()));
         }
@@ -151,9 +203,7 @@ impl Subscription {
             (Step::Joined(..), None) => return Some(Change::Ended(unrecoverable())),
             (Step::Failed(error), None) => return Some(Change::Ended(error)),
             (Step::Joined(_, Continuity::Rewound(_)), Some(_)) => return self.give_up_position(commands),
-            (Step::Joined(joined, _), Some(recovery)) => {
-                return Some(self.begin(&joined, recovery, commands));
-            }
+            (Step::Joined(joined, _), Some(recovery)) => return self.begin(&joined, recovery, commands),
             (Step::Failed(error), Some(Recovery::Wanted | Recovery::Required)) if self.is_gap(&error) => {
                 return self.give_up_position(commands);
             }
@@ -183,10 +233,9 @@ impl Subscription {
         None
     }
 
-    fn begin(&mut self, joined: &JoinOk, recovery: Recovery, commands: &Commands) -> Change {
+    fn begin(&mut self, joined: &JoinOk, recovery: Recovery, commands: &Commands) -> Option<Change> {
         self.starting = None;
-        self.due = None;
-        Change::Subscribed(SubscribeResult {
+        let result = SubscribeResult {
             recoverable: true,
             positioned: true,
             epoch: commands.epoch(self.follower.lineage()),
@@ -194,11 +243,52 @@ impl Subscription {
             was_recovering: recovery != Recovery::NotAsked,
             recovered: matches!(recovery, Recovery::Wanted | Recovery::Required),
             ..SubscribeResult::default()
-        })
+        };
+        // The push that announces the backend's subscription has no place for publications.
+        if result.recovered && joined.from < joined.next && self.origin != Origin::Backend {
+            let backlog = Backlog::until(joined.next);
+            self.recovering = Some(Box::new(Recovering { result, backlog, members: Vec::new() }));
+            self.due = self.due.map(|due| due.min(Instant::now() + BACKLOG_TIMEOUT));
+            return None;
+        }
+        self.due = None;
+        Some(Change::Subscribed(Box::new(Begun { result, later: Vec::new(), is_partial: false, bytes: 0 })))
+    }
+
+    /// Takes a push for the reply, unless the push ends the join. `client` is the client's id.
+    pub(super) fn collect(&mut self, push: &Push, client: &str) -> Option<Change> {
+        let recovering = self.recovering.as_mut()?;
+        match (self.follower.on_push(push), push) {
+            (Verdict::Deliver, Push::Messages { items, .. }) => recovering.backlog.extend(items),
+            (Verdict::Deliver, Push::Presence(presence)) => {
+                recovering.members.extend(self.roster.update(presence, client));
+            }
+            _ => {}
+        }
+        if recovering.backlog.is_complete() { self.stop_collecting() } else { None }
+    }
+
+    /// Begins with the publications so far. The others follow as pushes.
+    pub(super) fn stop_collecting(&mut self) -> Option<Change> {
+        let bytes = self.collected_bytes();
+        let Recovering { result, backlog, members } = *self.recovering.take()?;
+        self.due = None;
+        let is_complete = backlog.is_complete();
+        let Recovered { in_reply, later } = backlog.finish(self.content, self.encoding);
+        let is_partial = !is_complete || !later.is_empty();
+        let plain = wire::Push { channel: channel::of(&self.room), ..wire::Push::default() };
+        let later = later.into_iter().map(|it| wire::Push { r#pub: Some(it), ..plain.clone() });
+        Some(Change::Subscribed(Box::new(Begun {
+            result: SubscribeResult { publications: in_reply, ..result },
+            later: later.chain(members).collect(),
+            is_partial,
+            bytes,
+        })))
     }
 
     /// The frame for a push of the room, if the client gets one. `client` is its id.
-    pub(super) fn on_push(&mut self, push: &SharedPush, encoding: Encoding, client: &str) -> Option<Message> {
+    pub(super) fn on_push(&mut self, push: &SharedPush, client: &str) -> Option<Message> {
+        let encoding = self.encoding;
         match (self.follower.on_push(push.push()), push.push()) {
             (Verdict::Deliver, Push::Messages { room, items }) => {
                 let shared = &push.encoded(|_| Frames::default()).0[encoding as usize][self.content as usize];

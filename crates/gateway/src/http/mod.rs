@@ -2,7 +2,7 @@
 
 pub(crate) mod commands;
 pub(crate) mod credentials;
-mod forward;
+pub(crate) mod forward;
 mod history;
 mod keep_alive;
 pub(crate) mod manage;

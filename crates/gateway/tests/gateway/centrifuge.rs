@@ -13,6 +13,11 @@ fn recover(epoch: &Value, offset: u64, flag: u8) -> Value {
     json!({ "channel": "a", "recover": true, "epoch": epoch, "offset": offset, "flag": flag })
 }
 
+/// One field of each publication of a result.
+pub(crate) fn each(result: &Value, field: &str) -> Vec<Value> {
+    result["publications"].as_array().into_iter().flatten().map(|it| it[field].clone()).collect()
+}
+
 #[tokio::test(start_paused = true)]
 async fn subscription_and_publishes_go_on_when_the_room_moves() {
     let (cluster, owner, other) = two_nodes().await;
@@ -44,8 +49,9 @@ async fn position_is_recovered_only_without_a_gap_and_never_creates_a_deleted_ro
             "{result}"
         );
     }
-    assert_eq!(client.ok("subscribe", recover(&epoch, 4, 2)).await["recovered"], true);
-    assert_eq!(client.push("pub").await["offset"], 5);
+    let result = client.ok("subscribe", recover(&epoch, 4, 2)).await;
+    assert!(result["recovered"] == true && result["offset"] == 4, "{result}");
+    assert_eq!(each(&result, "offset"), [5]);
     owner.rest().delete("/v1/rooms/a").await;
     assert_eq!(client.push("unsubscribe").await["code"], 2000);
     assert_eq!(client.code("subscribe", recover(&epoch, 0, 0)).await, 102);
@@ -100,10 +106,13 @@ async fn server_side_subscription_misses_nothing_while_connect_waits_for_another
     let token = Centrifuge::token(json!({ "sub": "ann", "channels": ["a", slow] }));
     client.client.send("connect", json!({ "token": token, "subs": { "a": { "recover": true } } })).await;
     until(&node, "subscriptions", 1.0).await;
-    cluster.set_owner(cluster.shard_of(slow), Some(node.id()));
-    assert_eq!(client.next().await.unwrap()["connect"]["subs"]["a"]["recovered"], true);
+    tokio::time::sleep(Duration::from_millis(100)).await;
     cluster.append(cluster.shard_of("a"), "a", json!(2));
-    for n in [1, 2] {
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.set_owner(cluster.shard_of(slow), Some(node.id()));
+    assert_eq!(each(&client.next().await.unwrap()["connect"]["subs"]["a"], "data"), [1]);
+    cluster.append(cluster.shard_of("a"), "a", json!(3));
+    for n in [2, 3] {
         assert_eq!(client.push("pub").await["data"], n);
     }
 }
@@ -131,9 +140,7 @@ async fn edits_reach_only_subscribers_of_items_and_history_reads_past_them() {
     assert_eq!(whole.push("pub").await["data"]["kind"], "edit");
     for (limit, reverse, expected) in [(2, false, [1, 32]), (2, true, [32, 1]), (-1, true, [32, 1])] {
         let result = plain.ok("history", json!({ "channel": "a", "limit": limit, "reverse": reverse })).await;
-        let offsets: Vec<_> =
-            result["publications"].as_array().unwrap().iter().map(|it| &it["offset"]).collect();
-        assert_eq!(offsets, expected);
+        assert_eq!(each(&result, "offset"), expected);
     }
 }
 
@@ -149,7 +156,7 @@ async fn commands_share_a_frame_and_nothing_follows_an_unsubscribe() {
     for id in 1..=4 {
         assert_eq!(client.next().await.unwrap()["id"], id);
     }
-    assert_eq!(client.ok("presence_stats", json!({ "channel": "a" })).await, json!({}));
+    assert_eq!(client.ok("presence_stats", json!({ "channel": "a" })).await["num_clients"], 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -198,6 +205,83 @@ async fn removed_text_is_neither_in_history_nor_recovered() {
     let mut reader = Centrifuge::connect(&node, "ann").await;
     let history = reader.ok("history", json!({ "channel": "a", "limit": -1 })).await;
     assert_eq!(history["publications"][0]["data"], "kept");
-    reader.ok("subscribe", recover(&history["epoch"], 0, 0)).await;
-    assert_eq!(reader.push("pub").await["data"], "kept");
+    assert_eq!(each(&reader.ok("subscribe", recover(&history["epoch"], 0, 0)).await, "data"), ["kept"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn history_and_recovery_have_the_data_of_the_latest_edit() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut writer = owner.room("a").await;
+    let [message, reaction] = [uuid(), uuid()];
+    writer.ok("publish", json!({ "messages": [{ "id": message, "data": "old" }] })).await;
+    let reacted = json!({ "id": reaction, "ref": message, "unread": false, "data": "old" });
+    writer.ok("publish", json!({ "messages": [reacted] })).await;
+    writer.publish(None, json!("last")).await;
+    for (id, data) in [(&message, "old"), (&message, "message"), (&reaction, "reaction")] {
+        writer.ok("edit", json!({ "messages": [{ "id": uuid(), "ref": id, "data": data }] })).await;
+    }
+    let mut reader = Centrifuge::connect(&other, "ann").await;
+    for (mut request, expected) in [
+        (json!({ "limit": -1 }), &["message", "reaction", "last"][..]),
+        (json!({ "limit": -1, "reverse": true }), &["last", "reaction", "message"][..]),
+        // These pages end before the edits.
+        (json!({ "limit": 1 }), &["message"][..]),
+        (json!({ "limit": 1, "since": { "offset": 1 } }), &["reaction"][..]),
+    ] {
+        request["channel"] = "a".into();
+        assert_eq!(each(&reader.ok("history", request).await, "data"), expected);
+    }
+    let recovered = reader.ok("subscribe", recover(&json!(""), 0, 0)).await;
+    assert_eq!(each(&recovered, "data"), ["message", "reaction", "last"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_beyond_the_bound_of_a_reply_follows_it_in_order() {
+    let (cluster, owner, other) = two_nodes().await;
+    (0..100).for_each(|_| cluster.append(cluster.shard_of("a"), "a", json!("x".repeat(10_000))));
+    let token = Centrifuge::token(json!({ "sub": "ann", "channels": ["a"] }));
+    for (node, is_server_side) in [(&owner, false), (&other, false), (&owner, true), (&other, true)] {
+        let position = recover(&json!(""), 0, 0);
+        let mut client = Centrifuge::open(node).await;
+        let result = if is_server_side {
+            client.ok("connect", json!({ "token": token, "subs": { "a": position } })).await["subs"]["a"]
+                .take()
+        } else {
+            client.ok("connect", json!({})).await;
+            client.ok("subscribe", position).await
+        };
+        let mut offsets = each(&result, "offset");
+        assert!((10..20).contains(&offsets.len()), "{}", offsets.len());
+        while offsets.len() < 100 {
+            offsets.push(client.push("pub").await["offset"].take());
+        }
+        assert_eq!(offsets, (1..=100).collect::<Vec<u64>>());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn results_of_an_empty_channel_have_all_their_fields() {
+    let (_cluster, node) = one_node().await;
+    let mut client = Centrifuge::connect(&node, "ann").await;
+    for (method, expected) in [
+        ("presence", json!({ "presence": {} })),
+        ("presence_stats", json!({ "num_clients": 0, "num_users": 0 })),
+        ("history", json!({ "publications": [], "epoch": "", "offset": 0 })),
+    ] {
+        assert_eq!(client.ok(method, json!({ "channel": "a" })).await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refresh_with_other_channels_makes_the_client_reconnect() {
+    let (_cluster, node) = one_node().await;
+    let with = |channels: Value| json!({ "token": Centrifuge::token(json!({ "sub": "ann", "channels": channels })) });
+    for changed in [json!(["a", "b"]), json!([])] {
+        let mut client = Centrifuge::open(&node).await;
+        client.ok("connect", with(json!(["a"]))).await;
+        client.ok("subscribe", json!({ "channel": "own" })).await;
+        client.ok("refresh", with(json!(["a"]))).await;
+        client.client.send("refresh", with(changed)).await;
+        assert_eq!(client.next().await, Err(3010));
+    }
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::Instant;
+use tokio_tungstenite::WebSocketStream;
 
 use crate::common::{API_KEY, Centrifuge, Served, config, one_node_with, two_nodes, uuid};
 
@@ -37,7 +38,7 @@ async fn ask(node: &Served, line: &str, header: &str, body: &str) -> TcpStream {
 }
 
 /// The same for a command of eve's in Centrifuge's protocol.
-async fn ask_centrifuge(node: &Served, command: Value) -> impl Sized + use<> {
+async fn ask_centrifuge(node: &Served, command: Value) -> WebSocketStream<TcpStream> {
     let url = format!("{}/connection/websocket", node.url.replacen("http", "ws", 1));
     let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(node).await).await.unwrap();
     let connect = json!({ "id": 1, "connect": { "token": Centrifuge::token(json!({ "sub": "eve" })) } });
@@ -107,6 +108,21 @@ async fn unread_histories_of_centrifuge_count_too() {
     assert_eq!(refused.body["error"]["code"], 111);
     drop(unread);
     until(&node, "eve", 200).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn centrifuge_socket_takes_commands_while_its_backlog_holds_up_a_write() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    fill(&node).await;
+    let subscribe = json!({ "id": 2, "subscribe": { "channel": "a", "recover": true } });
+    let mut socket = ask_centrifuge(&node, subscribe).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    socket
+        .send(json!({ "id": 3, "publish": { "channel": "b", "data": 1 } }).to_string().into())
+        .await
+        .unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(node.rest().get("/v1/rooms/b").await.body["next"], 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -139,6 +139,12 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         Kind::List,
         "Patterns of room names, such as chat:*. New rooms that match have the access `granted`; existing rooms keep theirs.",
     ),
+    (
+        "retention",
+        Kind::Tables,
+        "Retention of new rooms by name, such as [{ rooms = \"chat:*\", retain = \"5m\", retain_messages = 100 }]. The first match \
+         applies, and overrides gateway.room_defaults; existing rooms keep theirs.",
+    ),
     ("command_timeout", Kind::Text, "How long a command may take before it is answered with `timeout`."),
     ("hold", Kind::Text, "How long a request waits while a room's owner is being elected."),
     ("ping_interval", Kind::Text, "How long a socket may be idle before it is pinged."),

@@ -13,7 +13,8 @@ use roomkeeper_room::read::RoomInfo;
 use roomkeeper_room::{
     Command, Commit as CommitEntry, Create as CreateEntry, CursorId, Delete as DeleteEntry,
     Hold as HoldEntry, HoldId, HoldRef as HoldRefEntry, NewMessage as NewEntry, Outcome, Payload,
-    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, is_notice_room, read,
+    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, Trim, is_notice_room,
+    read,
 };
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{
@@ -66,7 +67,7 @@ impl LocalRoom {
         if let Some(app) = &app {
             check_app(&self.rooms, &self.name, app)?;
         }
-        let mut options = self.rooms.config().room_defaults.with(options);
+        let mut options = self.rooms.config().defaults_of(&self.name).with(options);
         options.access = self.access_of_new(options.access, app.as_ref()).await?;
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
@@ -126,6 +127,29 @@ impl LocalRoom {
         self.audited(act, set).await
     }
 
+    /// Trims every message that was acked before the call, and records that in the audit log. The caller has authorised it, and has
+    /// checked that the cluster has format 5. A missing room has no messages.
+    ///
+    /// # Errors
+    /// `unavailable`, …: some messages may be left.
+    pub async fn trim_all(&self, identity: &Identity) -> Result<(), Error> {
+        let Some(info) = self.find(None).await? else { return Ok(()) };
+        let trim = Trim { room: self.name.clone(), life: info.life, before: info.next };
+        let mut first = info.first;
+        let room = self.clone();
+        let trimming = async move {
+            while first < trim.before {
+                first = match room.submit(Command::Trim(trim.clone())).await? {
+                    Outcome::Trimmed { first } => first,
+                    other => return Err(unexpected(&other)),
+                };
+            }
+            Ok(())
+        };
+        let act = audit::Act::on_room("PATCH", &self.name, identity, None);
+        self.audited(audit::Act { note: Some("history_remove".to_owned()), ..act }, trimming).await
+    }
+
     /// Runs an operation that deletes messages, and records `act` unless the operation is known not to have happened.
     async fn audited<T: Send + 'static>(
         &self,
@@ -165,9 +189,10 @@ impl LocalRoom {
             false if is_notice_room(&self.name) => {
                 RoomOptions { retain_messages: Some(NOTICES_KEPT), presence: false, ..RoomOptions::default() }
             }
-            false => {
-                RoomOptions { access: self.access_by_name(), ..self.rooms.config().room_defaults.into() }
-            }
+            false => RoomOptions {
+                access: self.access_by_name(),
+                ..self.rooms.config().defaults_of(&self.name).into()
+            },
         }
     }
 

@@ -20,6 +20,9 @@ struct Subscribed {
     /// The position before the first publication. It is omitted if it is 0.
     #[serde(default)]
     offset: Offset,
+    /// The first of those that were missed.
+    #[serde(default)]
+    publications: Vec<Value>,
 }
 
 impl Subscriber {
@@ -35,14 +38,13 @@ impl Subscriber {
             for line in socket.text().await?.lines() {
                 let reply: Value = parse(line)?;
                 if let Some(publication) = reply["push"].get("pub") {
-                    // The SDKs recover from the publication's offset, not from the one in its data.
-                    let offset = decode(&publication["offset"])?;
-                    let mut item: WireItem = decode(&publication["data"])?;
-                    item.offset = offset;
-                    self.receive(vec![item])?;
+                    self.receive_publication(publication)?;
                 } else if let Some(result) = reply.get("subscribe") {
-                    let Subscribed { epoch, offset } = decode(result)?;
+                    let Subscribed { epoch, offset, publications } = decode(result)?;
                     self.joined(asked, Joined { life: epoch, from: offset.next() });
+                    for publication in &publications {
+                        self.receive_publication(publication)?;
+                    }
                 } else if reply == json!({}) {
                     socket.send_text("{}").await?;
                 } else if reply["error"]["code"] == PERMISSION_DENIED
@@ -54,6 +56,14 @@ impl Subscriber {
                 }
             }
         }
+    }
+
+    fn receive_publication(&mut self, publication: &Value) -> Result<()> {
+        let mut item: WireItem = decode(&publication["data"])?;
+        // The SDKs recover from the publication's offset, not from the one in its data.
+        item.offset = decode(&publication["offset"])?;
+        self.receive(vec![item])?;
+        Ok(())
     }
 
     /// The protocol has no `last`, so a new subscription recovers from a little before the end of the previous one. If the grant hides

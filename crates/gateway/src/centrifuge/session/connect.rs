@@ -24,10 +24,13 @@ pub(super) enum Phase {
 }
 
 /// A `connect` that waits for its `hello` and its joins.
+#[derive(Default)]
 pub(super) struct Connecting {
     id: u32,
     is_greeted: bool,
     pub(super) subs: BTreeMap<String, SubscribeResult>,
+    /// About how much `subs` has recovered.
+    pub(super) collected_bytes: usize,
     /// Rooms whose pushes came before the reply. Instead of a buffer, they are joined again.
     pub(super) behind: BTreeSet<RoomName>,
 }
@@ -35,19 +38,20 @@ pub(super) struct Connecting {
 impl Session {
     pub(super) fn connect(&mut self, id: u32, mut request: ConnectRequest) -> Result<(), wire::Error> {
         self.phase = Phase::Refused;
-        let Some(mut rooms) = self.take_token(&request.token)? else { return Ok(()) };
+        let Some(named) = self.take_token(&request.token)? else { return Ok(()) };
+        let mut rooms: BTreeMap<_, _> = named.into_iter().map(|room| (room, Origin::Token)).collect();
         let user = self.rights.connection().user();
         if self.shared.config.personal_channel && *user != UserId::anonymous() {
             // A name that is too long for a room has no such channel.
-            rooms.extend(channel::room(&format!("#{user}")).ok());
+            rooms.extend(channel::room(&format!("#{user}")).ok().map(|room| (room, Origin::Personal)));
         }
+        self.tasks = Some(self.shared.edge.centrifuge_sockets.add(user.clone(), self.id.clone()).into());
         self.greet(Waiter::Connect);
-        let connecting = Connecting { id, is_greeted: false, subs: BTreeMap::new(), behind: BTreeSet::new() };
-        self.phase = Phase::Connecting(connecting.into());
-        for room in rooms {
+        self.phase = Phase::Connecting(Box::new(Connecting { id, ..Connecting::default() }));
+        for (room, origin) in rooms {
             let position = request.subs.remove(&channel::of(&room)).unwrap_or_default();
             // Without flags, a subscription cannot fail before its join.
-            self.start(room, Origin::Server, SubscribeRequest { flag: 0, ..position })?;
+            self.start(room, origin, SubscribeRequest { flag: 0, ..position })?;
         }
         Ok(())
     }
@@ -70,6 +74,7 @@ impl Session {
         }
         for room in &connecting.behind {
             self.subscriptions.get_mut(room).expect("it has begun").join(&self.commands);
+            self.output.deferred.get_or_insert_default();
         }
         let id = connecting.id;
         let subs = std::mem::take(&mut connecting.subs);
@@ -80,6 +85,10 @@ impl Session {
 
     pub(super) fn refresh(&mut self, id: u32, token: &str) -> Result<(), wire::Error> {
         match self.take_token(token) {
+            // As in Centrifugo, the SDK reconnects with the new token.
+            Ok(Some(rooms)) if self.differs_from(&rooms) => {
+                self.close(Disconnect::InsufficientState, "the token names other channels")
+            }
             Ok(Some(_)) => {
                 self.greet(Waiter::Nobody);
                 self.write(Reply { id, refresh: Some(self.describe()), ..Reply::default() });
@@ -94,9 +103,15 @@ impl Session {
         Ok(())
     }
 
+    /// Whether a token with these rooms would add or end a subscription.
+    fn differs_from(&self, rooms: &BTreeSet<RoomName>) -> bool {
+        rooms.iter().any(|room| !self.subscriptions.contains_key(room))
+            || self.subscriptions.iter().any(|(room, it)| it.origin == Origin::Token && !rooms.contains(room))
+    }
+
     /// Takes a connection token, and returns the rooms of its channels. `None`: the socket closes.
     fn take_token(&mut self, token: &str) -> Result<Option<BTreeSet<RoomName>>, wire::Error> {
-        let known = matches!(self.phase, Phase::Connected).then(|| self.rights.connection().user());
+        let known = self.is_connected().then(|| self.rights.connection().user());
         let error = match self.access().by_centrifuge_token(token, &self.shared.config.tokens) {
             Ok(None) => return Err(wire::Error::token_expired()),
             Ok(Some(token)) if token.channel.is_some() => {

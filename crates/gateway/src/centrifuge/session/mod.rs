@@ -1,11 +1,12 @@
 //! The state of one socket. It takes commands, deliveries and the time, and leaves frames to write.
 //!
-//! `connect` has the commands about the connection, and `subscribe` those about subscriptions.
+//! `connect` has the commands about the connection, `subscribe` those about subscriptions, and `orders` the backend's requests.
 
 mod connect;
+mod orders;
 mod subscribe;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,19 +18,30 @@ use roomkeeper_protocol::{CloseCode, Error, RoomRef};
 use roomkeeper_rooms::{Claim, Client, Delivery};
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::time::Instant;
-use tokio_tungstenite::tungstenite::Message;
 
 use super::calls::{Call, Calls};
 use super::commands::{Commands, Waiter};
 use super::config::Centrifuge;
+use super::output::Output;
 use super::rights::Rights;
 use super::subscribing::Unanswered;
 use super::subscription::{Subscription, message};
+use crate::centrifuge_table::Tasks;
 use connect::Phase;
 
 /// The SDKs reconnect if a ping is late, whatever else arrives.
 const PING_INTERVAL_S: u32 = 25;
 const PING_INTERVAL: Duration = Duration::from_secs(PING_INTERVAL_S as u64);
+/// A socket is not read while this many frames wait for a write to end.
+const FRAMES_MAX: usize = 64;
+
+/// The close frame.
+pub(super) struct Closing {
+    pub(super) code: u16,
+    pub(super) reason: String,
+    /// For the metrics.
+    pub(super) counted_as: CloseCode,
+}
 
 pub(super) struct Session {
     shared: Arc<Centrifuge>,
@@ -44,15 +56,17 @@ pub(super) struct Session {
     subscriptions: HashMap<RoomName, Box<Subscription>>,
     unanswered: Option<Unanswered>,
     pub(super) calls: Calls,
+    /// The backend's requests, from `connect` on. They wait until that is answered.
+    pub(super) tasks: Option<Box<Tasks>>,
     ping_at: Instant,
     /// When to call [`Session::on_time`].
     pub(super) due: Instant,
-    /// The socket writes these before it passes on the next event.
-    pub(super) frames: VecDeque<Message>,
+    /// The socket writes this before it passes on the next delivery.
+    output: Output,
     /// The claim of the last reply, which the socket releases once it has written the frames.
     pub(super) claim: Option<Claim>,
     /// Why the socket has to close after them.
-    pub(super) closing: Option<(Disconnect, String)>,
+    pub(super) closing: Option<Closing>,
 }
 
 impl Session {
@@ -74,9 +88,10 @@ impl Session {
             subscriptions: HashMap::new(),
             unanswered: None,
             calls: Calls::new(),
+            tasks: None,
             ping_at,
             due: ping_at,
-            frames: VecDeque::new(),
+            output: Output::default(),
             claim: None,
             closing: None,
         }
@@ -87,7 +102,24 @@ impl Session {
     }
 
     pub(super) fn takes_commands(&self) -> bool {
-        !matches!(self.phase, Phase::Connecting(_)) && !self.calls.is_full() && !self.commands.is_full()
+        !matches!(self.phase, Phase::Connecting(_))
+            && !self.calls.is_full()
+            && !self.commands.is_full()
+            && self.output.frames.len() < FRAMES_MAX
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        matches!(self.phase, Phase::Connected)
+    }
+
+    pub(super) fn has_output(&self) -> bool {
+        !self.output.frames.is_empty() || self.closing.is_some()
+    }
+
+    /// What the socket writes next. Deferred pushes wait for the reply to `connect`.
+    pub(super) fn take_output(&mut self) -> Output {
+        let deferred = if self.is_connected() { self.output.deferred.take() } else { None };
+        Output { frames: std::mem::take(&mut self.output.frames), deferred }
     }
 
     /// Resolves when the subscribes on the user's other sockets are answered.
@@ -101,15 +133,24 @@ impl Session {
     }
 
     pub(super) fn write(&mut self, reply: Reply) {
-        self.frames.extend(self.encoding.encode([reply]).map(|frame| message(frame, self.encoding)));
+        let frame = self.encoding.encode([reply]);
+        self.output.frames.extend(frame.map(|frame| message(frame, self.encoding)));
     }
 
     /// The first reason counts. It must not parse as JSON, which some SDKs would take for advice.
     pub(super) fn close(&mut self, code: Disconnect, reason: impl Into<String>) {
-        self.closing.get_or_insert((code, reason.into()));
+        self.closing.get_or_insert(Closing {
+            code: code as u16,
+            reason: reason.into(),
+            counted_as: code.into(),
+        });
     }
 
     pub(super) fn on_command(&mut self, command: wire::Command, bytes: usize) {
+        self.take_tasks();
+        if self.closing.is_some() {
+            return;
+        }
         let id = command.id;
         let within_rates = self.client.count_command(bytes, Instant::now());
         if command.send.is_some() {
@@ -119,7 +160,7 @@ impl Session {
         if command == wire::Command::default() {
             return;
         }
-        if id == 0 || command.connect.is_some() == matches!(self.phase, Phase::Connected) {
+        if id == 0 || command.connect.is_some() == self.is_connected() {
             return self
                 .close(Disconnect::BadRequest, "expected connect first and once, and an id in each command");
         }
@@ -171,7 +212,9 @@ impl Session {
     }
 
     pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+        self.take_tasks();
         match delivery {
+            Delivery::Push(_) if self.closing.is_some() => {}
             Delivery::Push(push) => self.on_push(&push),
             Delivery::Reply(id, reply, claim) => match self.commands.answered(id) {
                 Waiter::Caller(caller) => {

@@ -1,11 +1,11 @@
 //! The commands about subscriptions, and how their changes reach the client. A channel's pushes lie between its two replies.
 
 use roomkeeper_auth::Action;
-use roomkeeper_centrifuge::channel;
 use roomkeeper_centrifuge::codes::{Disconnect, Unsubscribed};
 use roomkeeper_centrifuge::wire::{
     self, Empty, Reply, SubRefreshRequest, SubscribeRequest, SubscribeResult, Unsubscribe,
 };
+use roomkeeper_centrifuge::{backlog, channel};
 use roomkeeper_protocol::{Command, Error, ErrorCode, Push, RoomRef};
 use roomkeeper_rooms::SharedPush;
 use roomkeeper_types::RoomName;
@@ -15,7 +15,8 @@ use super::Session;
 use super::connect::Phase;
 use crate::centrifuge::commands::{Commands, Waiter};
 use crate::centrifuge::rights::ttl;
-use crate::centrifuge::subscription::{Change, Origin, Subscription};
+use crate::centrifuge::subscription::{Begun, Change, Origin, Subscription, message};
+use crate::centrifuge_table::Task;
 
 impl Session {
     pub(super) fn subscribe(&mut self, id: u32, request: SubscribeRequest) -> Result<(), wire::Error> {
@@ -41,7 +42,8 @@ impl Session {
     ) -> Result<(), Error> {
         request.join_leave = self.shared.config.join_leave
             || (request.join_leave && self.rights.identity().allows(Action::Presence, &room));
-        let subscription = Subscription::start(room.clone(), origin, &request, &self.commands)?;
+        let subscription =
+            Subscription::start(room.clone(), origin, &request, self.encoding, &self.commands)?;
         self.wake_at(subscription.due);
         self.subscriptions.insert(room, subscription.into());
         Ok(())
@@ -68,8 +70,14 @@ impl Session {
         }
     }
 
-    fn remove(&mut self, room: &RoomName) -> Option<Box<Subscription>> {
-        self.subscriptions.remove(room).inspect(|_| self.leave(room))
+    pub(super) fn remove(&mut self, room: &RoomName) -> Option<Box<Subscription>> {
+        let subscription = self.subscriptions.remove(room)?;
+        self.leave(room);
+        if subscription.origin == Origin::Backend {
+            self.rights.close(room);
+            self.greet(Waiter::Nobody);
+        }
+        Some(subscription)
     }
 
     fn leave(&self, room: &RoomName) {
@@ -110,7 +118,7 @@ impl Session {
                 Origin::Client { id, .. } if subscription.is_starting() => {
                     self.write(Reply::failed(id, error))
                 }
-                Origin::Client { .. } | Origin::Server => {
+                Origin::Client { .. } | Origin::Token | Origin::Personal | Origin::Backend => {
                     self.tell_end(room, Unsubscribed::Expired, error.message)
                 }
             }
@@ -125,18 +133,44 @@ impl Session {
 
     pub(super) fn on_push(&mut self, push: &SharedPush) {
         let room = push.push().room();
+        if self.subscriptions.get(room).is_some_and(|it| it.is_recovering()) {
+            if matches!(push.push(), Push::Moved(_) | Push::Deleted { .. }) {
+                self.update(room, |subscription, _| subscription.stop_collecting());
+            } else if self.collected_bytes() >= backlog::BYTES_MAX {
+                self.stop_collecting();
+            } else {
+                let client = self.id.clone();
+                return self.update(room, |subscription, _| subscription.collect(push.push(), &client));
+            }
+        }
         match (self.subscriptions.get_mut(room), &mut self.phase) {
             (Some(subscription), Phase::Connecting(connecting)) if !subscription.is_starting() => {
                 connecting.behind.insert(room.clone());
             }
             (Some(subscription), _) => {
-                self.frames.extend(subscription.on_push(push, self.encoding, &self.id));
+                self.output.push(subscription.on_push(push, &self.id));
                 let due = subscription.due;
                 self.wake_at(due);
             }
             // After a publish with an unknown outcome, the room takes no more until it is joined or left.
             (None, _) if matches!(push.push(), Push::Moved(_)) => self.leave(room),
             (None, _) => {}
+        }
+    }
+
+    /// The bytes that wait for replies to `subscribe` and `connect`. All subscriptions of a socket share one bound.
+    fn collected_bytes(&self) -> usize {
+        let for_connect = match &self.phase {
+            Phase::Connecting(connecting) => connecting.collected_bytes,
+            Phase::New | Phase::Refused | Phase::Connected => 0,
+        };
+        for_connect + self.subscriptions.values().map(|it| it.collected_bytes()).sum::<usize>()
+    }
+
+    fn stop_collecting(&mut self) {
+        let recovering = self.subscriptions.iter().filter(|(_, it)| it.is_recovering());
+        for room in recovering.map(|(room, _)| room.clone()).collect::<Vec<_>>() {
+            self.update(&room, |subscription, _| subscription.stop_collecting());
         }
     }
 
@@ -149,6 +183,7 @@ impl Session {
         let Some(subscription) = self.subscriptions.get_mut(room) else { return };
         let origin = subscription.origin;
         let change = event(subscription, &self.commands);
+        let task = subscription.task.take_if(|_| change.is_some());
         let due = subscription.due;
         self.wake_at(due);
         let Some(change) = change else { return };
@@ -160,15 +195,17 @@ impl Session {
         }
         match origin {
             Origin::Client { id, ttl } => self.report_client_side(room, id, ttl, change),
-            Origin::Server => self.report_server_side(room, change),
+            Origin::Token | Origin::Personal | Origin::Backend => self.report_server_side(room, task, change),
         }
     }
 
     fn report_client_side(&mut self, room: &RoomName, id: u32, ttl: u32, change: Change) {
         match change {
-            Change::Subscribed(result) => {
+            Change::Subscribed(begun) => {
+                let Begun { result, later, is_partial, .. } = *begun;
                 let result = SubscribeResult { expires: ttl > 0, ttl, ..result };
                 self.write(Reply { id, subscribe: Some(result), ..Reply::default() });
+                self.follow_reply(later, is_partial);
             }
             Change::Refused(error) => self.write(Reply::failed(id, error)),
             Change::Ended(error) if is_deletion(&error) => {
@@ -178,27 +215,43 @@ impl Session {
         }
     }
 
-    fn report_server_side(&mut self, room: &RoomName, change: Change) {
-        match change {
-            Change::Subscribed(result) => {
+    /// `task` is the backend's request, if it waits for this change.
+    fn report_server_side(&mut self, room: &RoomName, task: Option<Task>, change: Change) {
+        match (change, task) {
+            (Change::Subscribed(begun), Some(task)) => self.announce(task, begun.result),
+            (Change::Refused(error), Some(task)) => task.fail(error),
+            (Change::Subscribed(begun), None) => {
                 let Phase::Connecting(connecting) = &mut self.phase else {
                     unreachable!("connect waits for it")
                 };
+                let Begun { result, later, is_partial, bytes } = *begun;
                 connecting.subs.insert(channel::of(room), result);
+                connecting.collected_bytes += bytes;
+                let is_deferred = is_partial || !later.is_empty();
+                self.follow_reply(later, is_deferred);
             }
             // The reply to `connect` leaves the channel out.
-            Change::Refused(error) if !error.code.is_retryable() => {}
-            Change::Ended(error) if is_deletion(&error) || error.code == ErrorCode::Forbidden => {
+            (Change::Refused(error), None) if !error.code.is_retryable() => {}
+            (Change::Ended(error), _) if is_deletion(&error) || error.code == ErrorCode::Forbidden => {
                 self.tell_end(room, Unsubscribed::Final, error.to_string());
             }
-            Change::Refused(error) | Change::Ended(error) => {
+            (Change::Refused(error) | Change::Ended(error), _) => {
                 self.close(Disconnect::InsufficientState, error.to_string())
             }
         }
         self.finish_connect();
     }
 
-    fn tell_end(&mut self, room: &RoomName, code: Unsubscribed, reason: String) {
+    /// Writes the pushes that follow a subscription's result.
+    fn follow_reply(&mut self, pushes: Vec<wire::Push>, is_deferred: bool) {
+        if is_deferred {
+            self.output.deferred.get_or_insert_default();
+        }
+        let frame = self.encoding.encode(pushes.into_iter().map(Reply::from));
+        self.output.push(frame.map(|frame| message(frame, self.encoding)));
+    }
+
+    pub(super) fn tell_end(&mut self, room: &RoomName, code: Unsubscribed, reason: String) {
         let unsubscribe = Some(Unsubscribe { code: code as u32, reason });
         self.write(wire::Push { channel: channel::of(room), unsubscribe, ..wire::Push::default() }.into());
     }

@@ -193,7 +193,7 @@ async fn api_key_publishes_once_to_any_channel_but_reads_no_personal_one() {
         ("presence", json!({ "channel": "#bob" }), 103),
         ("publish", json!({ "channel": "a", "data": 2, "idempotency_key": "k" }), 107),
         ("publish", json!({ "channel": "a", "data": 2, "skip_history": true }), 107),
-        ("disconnect", json!({}), 108),
+        ("info", json!({}), 108),
     ] {
         assert_eq!(api.post(&format!("/api/{method}"), body).await.body["error"]["code"], code, "{method}");
     }

@@ -3,6 +3,7 @@
 mod apps;
 mod audit;
 mod centrifuge;
+mod centrifuge_api;
 mod grants;
 mod life;
 mod limits;
