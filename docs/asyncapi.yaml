@@ -191,6 +191,7 @@ components:
         device: {type: string}
         session: {type: string}
         client: {type: string}
+        background: {type: boolean}
     create:
       type: object
       additionalProperties: false
@@ -210,6 +211,7 @@ components:
         credit: {$ref: "#/components/schemas/Count"}
         isolation: {$ref: "#/components/schemas/Isolation"}
         presence: {type: boolean}
+        skip_items: {type: boolean}
     publish:
       type: object
       required: [messages]
@@ -326,6 +328,7 @@ components:
         offset: {$ref: "#/components/schemas/Count"}
         reset: {type: boolean}
         user: {type: string}
+        lazy: {type: boolean}
     credit:
       type: object
       required: [more]

@@ -502,6 +502,7 @@ paths:
                 offset: {type: integer, minimum: 0, maximum: 9007199254740991}
                 reset: {type: boolean, description: "Sets the cursor to exactly this offset, also back. 0 removes it. Needs the action `manage`."}
                 user: {type: string, description: "Whose consumer it is, if not your own. Needs the action `manage`."}
+                lazy: {type: boolean, description: "Allows the node to wait up to 250 ms for a log entry that it can share. For read marks."}
       responses:
         "200":
           description: The cursor's position.

@@ -37,6 +37,7 @@ impl Feed {
             credit,
             isolation: self.options.isolation,
             presence: self.options.presence,
+            skip_items: false,
         }
     }
 

@@ -118,7 +118,14 @@ impl Client {
         offset: Offset,
     ) -> Result<Offset, Error> {
         let room_ref = RoomRef::default();
-        let commit = Command::Commit(Commit { room: room_ref, consumer, offset, reset: false, user: None });
+        let commit = Command::Commit(Commit {
+            room: room_ref,
+            consumer,
+            offset,
+            reset: false,
+            user: None,
+            lazy: false,
+        });
         match self.command(Method::POST, room, "/cursors", &commit).await? {
             Reply::Commit(ok) => Ok(ok.committed),
             other => Err(wrong_reply("commit", &other)),

@@ -265,7 +265,7 @@ impl Room {
     /// `bad_request`: there is no such message yet; `forbidden`; [`Error::Deadline`].
     pub async fn commit(&self, consumer: ConsumerId, offset: Offset) -> Result<Offset, Error> {
         let room = RoomRef::default();
-        commit(&self.handle, Commit { room, consumer, offset, reset: false, user: None }).await
+        commit(&self.handle, Commit { room, consumer, offset, reset: false, user: None, lazy: false }).await
     }
 
     /// Sets a consumer's durable cursor to that offset, wherever it stands; 0 removes it. For operators: what the consumer has
@@ -280,7 +280,7 @@ impl Room {
         offset: Offset,
     ) -> Result<Offset, Error> {
         let room = RoomRef::default();
-        commit(&self.handle, Commit { room, consumer, offset, reset: true, user }).await
+        commit(&self.handle, Commit { room, consumer, offset, reset: true, user, lazy: false }).await
     }
 
     /// A consumer's durable cursor: the last message that counts as processed; 0 where it has committed
@@ -298,7 +298,8 @@ impl Room {
     /// As [`Room::commit`]; `forbidden` without the action `manage`.
     pub async fn cursor_of(&self, user: UserId, consumer: ConsumerId) -> Result<Offset, Error> {
         let (room, user) = (RoomRef::default(), Some(user));
-        commit(&self.handle, Commit { room, consumer, offset: Offset(0), reset: false, user }).await
+        commit(&self.handle, Commit { room, consumer, offset: Offset(0), reset: false, user, lazy: false })
+            .await
     }
 
     /// Who is in the room, one for each user and device. [`SubscribeOptions::presence`] follows it.

@@ -113,7 +113,8 @@ impl Subscription {
     /// [`Error::NoConsumer`], or as for [`Room::commit`](crate::Room::commit).
     pub async fn commit(&self, offset: Offset) -> Result<Offset, Error> {
         let (room, consumer) = (RoomRef::default(), self.consumer.clone().ok_or(Error::NoConsumer)?);
-        room::commit(&self.room, Commit { room, consumer, offset, reset: false, user: None }).await
+        room::commit(&self.room, Commit { room, consumer, offset, reset: false, user: None, lazy: false })
+            .await
     }
 }
 

@@ -30,12 +30,25 @@ pub struct Summary {
     pub actions: Option<Actions>,
     /// The room's option.
     pub retain_ms: Option<u64>,
+    /// For a subscriber: about how many clients have the room open.
+    pub(crate) readers: u64,
 }
 
 impl From<current::Summary> for Summary {
     fn from(summary: current::Summary) -> Self {
-        let current::Summary { life, first, head, committed, unread, last, actions, retain_ms } = summary;
-        Self { life, first, head, committed, unread, last: last.map(Into::into), actions, retain_ms }
+        let current::Summary {
+            life,
+            first,
+            head,
+            committed,
+            unread,
+            last,
+            actions,
+            retain_ms,
+            readers,
+            tag: _,
+        } = summary;
+        Self { life, first, head, committed, unread, last: last.map(Into::into), actions, retain_ms, readers }
     }
 }
 

@@ -169,7 +169,7 @@ mod tests {
         let commit = |reset, user: Option<&str>| {
             let (room, consumer) = (room.clone(), "c".parse().unwrap());
             let user = user.map(|user| user.parse().unwrap());
-            Command::Commit(Commit { room, consumer, offset: Offset(1), reset, user })
+            Command::Commit(Commit { room, consumer, offset: Offset(1), reset, user, lazy: false })
         };
         vec![
             (Command::Hello(Hello::default()), None),
@@ -220,6 +220,7 @@ mod tests {
             offset: Offset(1),
             reset: false,
             user: Some(ReservedName::Webhooks.user()),
+            lazy: false,
         });
         let manager = Identity::at_its_word("ann".parse().unwrap());
         let refusal = check(&manager, &commit, Some(&"lobby".parse().unwrap())).unwrap_err();

@@ -118,7 +118,7 @@ fn cases() -> Vec<(String, Box<dyn FnMut()>)> {
     );
     let room = RoomRef { room: Some("general".parse().unwrap()), life: None };
     let consumer = "worker".parse().unwrap();
-    let commit = Commit { room, consumer, offset: Offset(123_456), reset: false, user: None };
+    let commit = Commit { room, consumer, offset: Offset(123_456), reset: false, user: None, lazy: false };
     let frame = JSON.encode_request(&Request { id: 7, command: Command::Commit(commit) });
     case(
         "commit-decode".to_owned(),

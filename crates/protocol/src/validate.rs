@@ -76,6 +76,9 @@ fn check_join(join: &Join) -> Result<(), Error> {
     if join.from == From::Committed && join.consumer.is_none() {
         return Err(Error::bad_request("consumer: required when from is \"committed\""));
     }
+    if join.skip_items && join.from != From::Latest {
+        return Err(Error::bad_request("skip_items: only allowed when from is \"latest\""));
+    }
     Ok(())
 }
 

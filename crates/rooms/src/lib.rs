@@ -43,7 +43,9 @@ mod visibility;
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
-pub use connection::{Connection, Ended, HEARTBEAT_MS, Received, Setup, SingleCommand, with_own_waker};
+pub use connection::{
+    BACKGROUND_HEARTBEAT_MS, Connection, Ended, HEARTBEAT_MS, Received, Setup, SingleCommand, with_own_waker,
+};
 pub use draining::Draining;
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};

@@ -2,15 +2,17 @@
 
 // The protocol's `From` is a type of this module, so the trait is written with its path.
 use std::convert;
+use std::sync::Arc;
 
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    CommandId, Commit, CommitOk, CreateOk, Credit, Data, From, Heartbeat, Hello, HelloOk, History, HoldOk,
-    HoldRef, Isolation, Join, Limits, Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush,
-    PublishOk, RoomRef, Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
+    CommandId, CommitOk, CreateOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef,
+    Isolation, Limits, Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef,
+    Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
-    AppName, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
+    AppName, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, Token,
+    UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -100,6 +102,54 @@ released! {
         /// Its content.
         data: Data,
     } + attributes where withhold_other_kinds;
+
+    /// The first command of a connection.
+    #[derive(Default)]
+    struct Hello {
+        /// The token, where the cluster asks for one.
+        token: Option<Token>,
+        /// The user, in a cluster without tokens.
+        user: Option<UserId>,
+        /// The user's device.
+        device: Option<String>,
+        /// An earlier session to resume.
+        session: Option<String>,
+        /// Name and version of the client software, for the operator.
+        client: Option<String>,
+        /// Names of unknown fields that the server found: at most eight, and only in JSON. Never sent.
+        unknown: Option<Arc<Vec<String>>>,
+    } + background;
+
+    /// Receive a room's messages.
+    #[derive(Default)]
+    struct Join {
+        /// The room.
+        room: RoomRef,
+        /// Where to start.
+        from: From,
+        /// Whose cursor [`From::Committed`] starts after, and whose commits raise the credit.
+        consumer: Option<ConsumerId>,
+        /// How many offsets beyond the start may be sent before more credit is given; `None`: no limit.
+        credit: Option<u64>,
+        /// Which messages.
+        isolation: Isolation,
+        /// Whether to be counted and told of others; `None`: as the room says.
+        presence: Option<bool>,
+    } + skip_items;
+
+    /// Store a consumer's cursor. Each user has separate consumers.
+    struct Commit {
+        /// The room.
+        room: RoomRef,
+        /// Which consumer's cursor.
+        consumer: ConsumerId,
+        /// Everything up to here was processed. 0 changes nothing and reads the cursor.
+        offset: Offset,
+        /// Set the cursor to `offset` wherever it stands; 0 removes it. Else it only goes forward.
+        reset: bool,
+        /// Whose consumer; `None`: the client's own.
+        user: Option<UserId>,
+    } + lazy;
 
     /// Where a subscription begins.
     struct JoinOk {

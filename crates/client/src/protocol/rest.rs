@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    decode_commit_json, decode_error_json, decode_hold_json, decode_options_json, decode_signal_json,
-    encode_error_json, encode_redirect_json,
+    decode_error_json, decode_hold_json, decode_options_json, decode_signal_json, encode_error_json,
+    encode_redirect_json,
 };
 
 use super::command::check_access;
-use super::{Command, CommandKind, Create, Error, Limits, Publish, Reply, RoomSummary};
+use super::{Command, CommandKind, Commit, Create, Error, Limits, Publish, Reply, RoomSummary};
 
 /// Reads and checks the body of a publish.
 ///
@@ -16,6 +16,14 @@ use super::{Command, CommandKind, Create, Error, Limits, Publish, Reply, RoomSum
 /// `bad_request` or `too_large`, as for the command.
 pub fn decode_publish_json(body: &Bytes, limits: &Limits) -> Result<Publish, Error> {
     current::decode_publish_json(body, limits).map(Into::into)
+}
+
+/// Reads and checks the body of a commit.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_commit_json(body: &Bytes) -> Result<Commit, Error> {
+    current::decode_commit_json(body).map(Into::into)
 }
 
 /// Reads and checks the body of a create; an empty body asks for the defaults.

@@ -22,6 +22,10 @@ impl<J: AsRef<Command>> Backlog<J> {
         Self { jobs: VecDeque::new(), rooms: HashMap::new(), share: 1 }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.jobs.is_empty()
+    }
+
     pub(super) fn share(&self) -> usize {
         self.share
     }

@@ -1,6 +1,8 @@
 //! Batches commands for a shard's log: one batch is in flight while the next one collects.
 //!
-//! No timer: a batch is whatever queued while the one before it was on its way, or on a busy node its whole [round](super::rounds).
+//! A batch is whatever queued while the one before it was on its way, or on a busy node its whole [round](super::rounds). Only a batch
+//! of nothing but [lazy](Completion::lazy) commands waits for more.
+//!
 //! Commands of one caller keep their order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every
 //! command that was submitted before that was known ends in the same way. So a client that sends them again in order has them
 //! stored in order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
@@ -8,6 +10,7 @@
 //!
 //! Commands that an entry defers wait in the [`Backlog`]. Only commands of other rooms overtake them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -20,7 +23,7 @@ use roomkeeper_room::{Batch, Command, Outcome, Rules};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Tuning;
@@ -32,6 +35,8 @@ use roomkeeper_detector::Stamps;
 
 /// When ownership ends, how long the batch in flight may still turn out to be committed.
 const GRACE: Duration = Duration::from_millis(500);
+/// How long a lazy command waits for an entry that it can share.
+const LAZY_WAIT: Duration = Duration::from_millis(250);
 
 /// A shard's group as its owner uses it.
 pub(crate) trait ShardGroup: Send + Sync + 'static {
@@ -75,6 +80,12 @@ struct Job {
     submitted: Instant,
     /// Its share of the queue, until it is proposed.
     _bytes: Option<OwnedSemaphorePermit>,
+}
+
+impl Job {
+    fn is_lazy(&self) -> bool {
+        self.done.0.as_ref().is_some_and(Completion::is_lazy)
+    }
 }
 
 impl AsRef<Command> for Job {
@@ -177,8 +188,8 @@ pub(crate) struct Batcher {
     jobs: mpsc::Receiver<Job>,
     bytes: Arc<Semaphore>,
     verdicts: Arc<Verdicts>,
-    /// A command that did not fit into the batch before.
-    carried: Option<Job>,
+    /// Commands that have left `jobs` and are in no batch yet: at most as many as fit into one entry.
+    carried: VecDeque<Job>,
     backlog: Backlog<Job>,
     ended: CancellationToken,
     turn: Turn,
@@ -218,7 +229,7 @@ impl Batcher {
             jobs,
             bytes,
             verdicts,
-            carried: None,
+            carried: VecDeque::new(),
             backlog: Backlog::new(),
             ended,
             turn,
@@ -237,6 +248,9 @@ impl Batcher {
         while let Some(first) = self.first(&ended).await {
             // The commands behind a failure are refused one by one, and must not each wait for a round.
             if self.is_current(&first) {
+                if first.is_lazy() {
+                    self.gather_until(first.submitted + LAZY_WAIT, &ended).await;
+                }
                 path.rounds.wait().await;
             }
             // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
@@ -244,7 +258,9 @@ impl Batcher {
             if ended.is_cancelled() {
                 self.refuse(first);
             } else if let Some(first) = self.still_wanted(first) {
-                self.path.queue.observe(first.submitted.elapsed());
+                if !first.is_lazy() {
+                    self.path.queue.observe(first.submitted.elapsed());
+                }
                 let jobs = self.collect(first);
                 let _in_round = path.rounds.enter(jobs.len());
                 self.propose(jobs).await;
@@ -257,9 +273,20 @@ impl Batcher {
         if ended.is_cancelled() {
             return None;
         }
-        match self.backlog.pop_front().or_else(|| self.carried.take()) {
+        match self.backlog.pop_front().or_else(|| self.carried.pop_front()) {
             Some(job) => Some(job),
             None => ended.run_until_cancelled(self.jobs.recv()).await.flatten(),
+        }
+    }
+
+    /// Waits behind a lazy command until another kind is queued, an entry is full, or it is `due`.
+    async fn gather_until(&mut self, due: Instant, ended: &CancellationToken) {
+        let mut are_all_lazy = self.backlog.is_empty() && self.carried.iter().all(Job::is_lazy);
+        while are_all_lazy && self.carried.len() + 1 < self.entry_commands_max {
+            let next = timeout_at(due, ended.run_until_cancelled(self.jobs.recv())).await;
+            let Ok(Some(Some(job))) = next else { return };
+            are_all_lazy = job.is_lazy();
+            self.carried.push_back(job);
         }
     }
 
@@ -305,7 +332,7 @@ impl Batcher {
             jobs.push(job);
         }
         while jobs.len() < self.entry_commands_max {
-            let Some(job) = self.carried.take().or_else(|| self.jobs.try_recv().ok()) else { break };
+            let Some(job) = self.carried.pop_front().or_else(|| self.jobs.try_recv().ok()) else { break };
             let Some(job) = self.still_wanted(job) else { continue };
             if self.backlog.precedes(&job.command) {
                 self.backlog.push_back(job);
@@ -313,7 +340,7 @@ impl Batcher {
             }
             len += job.command.encoded_len();
             if len > self.entry_bytes_max {
-                self.carried = Some(job);
+                self.carried.push_front(job);
                 break;
             }
             jobs.push(job);
@@ -386,7 +413,7 @@ impl Batcher {
     async fn refuse_rest(mut self) {
         self.jobs.close();
         self.bytes.close();
-        while let Some(job) = self.backlog.pop_front().or_else(|| self.carried.take()) {
+        while let Some(job) = self.backlog.pop_front().or_else(|| self.carried.pop_front()) {
             self.refuse(job);
         }
         while let Some(job) = self.jobs.recv().await {

@@ -85,6 +85,15 @@ impl Bench {
         settle().await;
     }
 
+    async fn submit_lazily(&self, rooms: &str) {
+        for room in rooms.split_whitespace() {
+            let (name, said) = (room.to_owned(), self.said.clone());
+            let done = Completion::new(move |result| said.lock().push((name, result)));
+            self.queue.submit(confirm(room), done.lazy()).await;
+        }
+        settle().await;
+    }
+
     /// The batch in flight, which must be the only one.
     fn take(&self) -> (Vec<String>, Timestamp, oneshot::Sender<Answer>) {
         let mut proposed = self.group.proposed.lock();
@@ -156,6 +165,35 @@ async fn commands_during_a_batch_make_up_the_next() {
     assert_eq!(bench.commit().await, ["b", "c", "d"]);
     assert_eq!(bench.said(), "b:ok c:ok d:ok");
     assert_eq!(bench.proposals(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lazy_commands_wait_for_another_command_their_deadline_or_a_full_entry() {
+    let bench = Bench::new(|tuning| tuning.queue_commands_max = 4);
+    bench.submit_lazily("a b").await;
+    assert_eq!(bench.proposals(), 0);
+    bench.submit("c").await;
+    assert_eq!(bench.commit().await, ["a", "b", "c"]);
+
+    for room in ["d", "e"] {
+        bench.submit_lazily(room).await;
+        assert_eq!(bench.proposals(), 0);
+        tokio::time::sleep(LAZY_WAIT / 2 + Duration::from_millis(1)).await;
+    }
+    settle().await;
+    assert_eq!(bench.commit().await, ["d", "e"]);
+
+    bench.submit_lazily("f g h i").await;
+    assert_eq!(bench.commit().await, ["f", "g", "h", "i"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_lazy_commands_are_refused_when_the_ownership_ends() {
+    let bench = Bench::new(|_| {});
+    bench.submit_lazily("a b").await;
+    bench.ended.cancel();
+    settle().await;
+    assert_eq!((bench.said().as_str(), bench.proposals()), ("a:not b:not", 0));
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,12 +20,13 @@ pub struct Completion {
     report: Box<dyn FnOnce(Result<Outcome, SubmitError>) + Send>,
     sequence: Option<Sequence>,
     trace: Trace,
+    is_lazy: bool,
 }
 
 impl Completion {
     /// `report` must not block.
     pub fn new(report: impl FnOnce(Result<Outcome, SubmitError>) + Send + 'static) -> Self {
-        Self { report: Box::new(report), sequence: None, trace: Trace::default() }
+        Self { report: Box::new(report), sequence: None, trace: Trace::default(), is_lazy: false }
     }
 
     /// Makes the command the next one of a sequence.
@@ -38,6 +39,18 @@ impl Completion {
     #[must_use]
     pub fn traced(self, trace: Trace) -> Self {
         Self { trace, ..self }
+    }
+
+    /// Lets the command wait briefly for a log entry that it can share. It keeps its place in the order.
+    #[must_use]
+    pub fn lazy(self) -> Self {
+        Self { is_lazy: true, ..self }
+    }
+
+    /// See [`Completion::lazy`].
+    #[must_use]
+    pub fn is_lazy(&self) -> bool {
+        self.is_lazy
     }
 
     /// The command's trace.

@@ -320,7 +320,7 @@ pub(crate) async fn cursor(
     let user = user.map_err(|error| Error::bad_request(format!("user: {error}")))?;
     // The same as a commit that moves nothing.
     let (room, offset) = (RoomRef::default(), Offset(0));
-    let commit = Commit { room, consumer, offset, reset: false, user };
+    let commit = Commit { room, consumer, offset, reset: false, user, lazy: false };
     let id = CursorId {
         user: commit.user.clone().unwrap_or_else(|| identity.user().clone()),
         consumer: commit.consumer.clone(),

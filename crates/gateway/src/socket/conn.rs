@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_rooms::{Client, HEARTBEAT_MS};
+use roomkeeper_rooms::{BACKGROUND_HEARTBEAT_MS, Client, HEARTBEAT_MS};
 use tokio::time::Instant;
 
 use crate::edge::Edge;
@@ -29,7 +29,11 @@ impl Conn {
     }
 
     pub(super) fn ping_timeouts(&self) -> PingTimeouts {
-        PingTimeouts::with(self.edge.rooms.config().ping_interval, self.client.sends_heartbeats())
+        let interval = self.edge.rooms.config().ping_interval;
+        match self.client.is_in_background() {
+            true => PingTimeouts::in_background(interval),
+            false => PingTimeouts::with(interval, self.client.sends_heartbeats()),
+        }
     }
 
     /// When the client last gave a sign of life, in milliseconds since the socket was opened.
@@ -45,6 +49,7 @@ impl Conn {
 
 /// A heartbeat is overdue this long after the one before.
 const BEAT_OVERDUE: Duration = Duration::from_millis(HEARTBEAT_MS[1] as u64 + 250);
+const BACKGROUND_BEAT_OVERDUE: Duration = Duration::from_millis(BACKGROUND_HEARTBEAT_MS[1] as u64 + 250);
 
 /// How long a client may be silent before it is pinged, and before it is given up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +69,13 @@ impl PingTimeouts {
             return Self { quiet: BEAT_OVERDUE, answer: interval / 2 };
         }
         Self { quiet: interval, answer: interval }
+    }
+
+    /// The same for a client in the background. An operator who pings more often than clients send heartbeats still decides.
+    fn in_background(interval: Duration) -> Self {
+        let is_shortened = interval < Duration::from_millis(HEARTBEAT_MS[0].into());
+        let quiet = if is_shortened { interval } else { interval.max(BACKGROUND_BEAT_OVERDUE) };
+        Self { quiet, answer: interval }
     }
 }
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::io::AsyncReadExt;
+use tokio::time::Instant;
 
-use crate::common::{Client, Way, two_nodes, uuid};
+use crate::common::{Client, Way, one_node_with, two_nodes, uuid};
 
 const QUIET: Duration = Duration::from_millis(80);
 
@@ -276,4 +278,23 @@ async fn first_heartbeat_is_held_to_the_session_that_is_taken_up_by_every_way_an
         }
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_client_is_closed_later_while_it_is_in_the_background() {
+    let (_cluster, node) = one_node_with(|config| config.ping_interval = Duration::from_secs(4)).await;
+    for (hellos, heartbeat_ms, closed_s) in
+        [(&[true][..], [20_000, 25_000], 25..35), (&[true, false][..], [3_500, 7_000], 4..12)]
+    {
+        let mut client = node.client("/v1/ws").await;
+        let mut welcome = Value::Null;
+        for background in hellos {
+            welcome = client.ok("hello", json!({ "background": background })).await;
+        }
+        assert_eq!(welcome["heartbeat_ms"], json!(heartbeat_ms));
+        let began = Instant::now();
+        // Read without the WebSocket protocol, so that no ping is answered. A reset is an end too.
+        drop(client.socket.into_inner().read_to_end(&mut Vec::new()).await);
+        assert!(closed_s.contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    }
 }

@@ -91,6 +91,9 @@ pub struct Hello {
     /// Name and version of the client software, for the operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
+    /// Asks for slower heartbeats and pings, until a `hello` without it.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub background: bool,
     /// Names of unknown fields that the server found: at most eight, and only in JSON. Never sent. Behind a pointer to keep
     /// [`Command`] small.
     #[serde(flatten, skip_serializing, deserialize_with = "fields::unknown_names")]
@@ -149,6 +152,9 @@ pub struct Join {
     /// Whether to be counted and told of others; `None`: as the room says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub presence: Option<bool>,
+    /// Send presence and signals, but no stored items. Only with [`From::Latest`].
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub skip_items: bool,
 }
 
 /// One message, edit or redaction to append.
@@ -272,6 +278,9 @@ pub struct Commit {
     /// Whose consumer; `None`: the client's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<UserId>,
+    /// It may wait briefly to share a log entry, and later reads may overtake it. For read marks.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub lazy: bool,
 }
 
 /// List a room's members.

@@ -10,6 +10,8 @@ use crate::codec::fields;
 
 /// The view that every room has. It takes [`SummaryArgs`], and its value is a [`Summary`].
 pub const SUMMARY_VIEW: &str = "~cluster:summary";
+/// Stands for the summary that [`SummaryArgs::known`] names.
+pub const SUMMARY_UNCHANGED: &str = r#"{"unchanged":true}"#;
 
 /// Read messages in their latest state. JSON also spells it as `history` with `"current": true`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -102,6 +104,12 @@ pub struct SummaryArgs {
     /// The client receives the room's items, so it needs neither `last` nor a push for new items.
     #[serde(deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
     pub joined: bool,
+    /// With `joined`: push every trim, also of messages that the user has read.
+    #[serde(deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub trims: bool,
+    /// The [`Summary::tag`] of the value that the client has, or empty. A value with that tag is sent as [`SUMMARY_UNCHANGED`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known: Option<String>,
 }
 
 impl SummaryArgs {
@@ -134,4 +142,10 @@ pub struct Summary {
     /// The room's option.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retain_ms: Option<u64>,
+    /// With [`SummaryArgs::joined`]: how many joined clients watch their read position, rounded down to hundreds.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub readers: u64,
+    /// Identifies the other fields, if the arguments have `known`. Opaque.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tag: Option<String>,
 }

@@ -234,6 +234,7 @@ fn requests_have_the_contracts_shape() {
         credit: Some(5),
         isolation: Isolation::Uncommitted,
         presence: Some(true),
+        skip_items: false,
     };
     request_is(
         Command::Join(join),

@@ -46,8 +46,10 @@ fn command_with_every_field_returns() {
         device: text("phone\n"),
         session: text("s-1"),
         client: text("roomkeeper-rs/0.1"),
+        background: true,
         unknown: None,
     }));
+    request_returns(Command::Join(Join { skip_items: true, ..Join::default() }));
     request_returns(Command::Join(Join {
         room: room_ref(),
         from: From::Committed,
@@ -55,6 +57,7 @@ fn command_with_every_field_returns() {
         credit: Some(0),
         isolation: Isolation::Uncommitted,
         presence: Some(false),
+        skip_items: false,
     }));
     request_returns(Command::Publish(Publish {
         room: room_ref(),
@@ -116,6 +119,7 @@ fn command_with_as_few_fields_as_can_be_returns() {
         offset: Offset(0),
         reset: false,
         user: None,
+        lazy: true,
     }));
     request_returns(Command::Credit(Credit { room: room.clone(), more: 1 }));
     request_returns(Command::Heartbeat(Heartbeat::default()));

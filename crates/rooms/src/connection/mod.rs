@@ -32,7 +32,7 @@ use target::Target;
 
 pub use own_waker::with_own_waker;
 pub use single::SingleCommand;
-pub use welcome::HEARTBEAT_MS;
+pub use welcome::{BACKGROUND_HEARTBEAT_MS, HEARTBEAT_MS};
 
 /// What a transport knows of a new connection.
 pub struct Setup {

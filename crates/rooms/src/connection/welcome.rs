@@ -7,6 +7,8 @@ use crate::pipeline::Client;
 
 /// Shortest and longest time between a client's heartbeats, milliseconds.
 pub const HEARTBEAT_MS: [u32; 2] = [3_500, 7_000];
+/// The same for a client in the background. The HTTP fallback ends a connection after 30 s without a request.
+pub const BACKGROUND_HEARTBEAT_MS: [u32; 2] = [20_000, 25_000];
 
 /// The reply to a `hello` that was accepted.
 pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
@@ -22,7 +24,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         user,
         session: format!("{:032x}", client.id),
         time: rooms.access.now(),
-        heartbeat_ms: HEARTBEAT_MS,
+        heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
         limits: if client.is_relay { rooms.config().limits } else { client.limits() },
         features: ["apps", "views", "grants", "edits"].into_iter().chain(newer).map(str::to_owned).collect(),
         expires: principal.identity().expires(),

@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::from_memory;
-use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{GrantChange, Refusal, RowsError};
@@ -226,12 +225,7 @@ impl LocalRoom {
         let user = identity.user().clone();
         Ok(match command {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
-            Command::Commit(mut commit) => {
-                let manages = commit.reset || is_of_another(&commit, &user);
-                let action = if manages { Action::Manage } else { Action::Subscribe };
-                commit.room.life = self.check_grant((identity, action), commit.room.life).await?;
-                Reply::Commit(self.commit(user, commit).await?)
-            }
+            Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };

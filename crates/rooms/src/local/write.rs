@@ -1,9 +1,11 @@
 //! Commands that change a room: they go through the shard's log. Signals, which are not stored, are here too.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{
     self as protocol, Commit, CommitOk, CreateOk, Data, Error, ErrorCode, HoldOk, HoldRef, Publish,
     PublishOk, Push, Signal, SignalPush,
@@ -433,21 +435,52 @@ impl Cursor {
 }
 
 impl LocalRoom {
-    /// Moves a consumer's cursor: of the user who asks, unless the command names another one. The caller has checked
-    /// whether that is allowed, and a reset.
+    /// Moves a consumer's cursor: of the user who asks, unless the command names another one.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `rate_limited`; `bad_request` beyond the last message; `unavailable`, …
-    pub(crate) async fn commit(&self, asks: UserId, commit: Commit) -> Result<CommitOk, Error> {
-        let Commit { room, consumer, offset, reset, user } = commit;
+    pub(crate) async fn commit(&self, identity: &Identity, commit: Commit) -> Result<CommitOk, Error> {
+        let offset = commit.offset;
+        let entry = self.commit_entry(identity, commit).await?;
         if sabotage::is(Bug::CommitNotStored) && offset.get() % 3 == 1 {
             return Ok(CommitOk { committed: offset });
         }
-        let (name, life) = (self.name.clone(), room.life);
-        let cursor = CursorId { user: user.unwrap_or(asks), consumer };
-        let entry = CommitEntry { room: name, life, cursor, offset, reset };
-        match self.submit(Command::Commit(entry)).await? {
+        self.committed(self.submit(entry).await?)
+    }
+
+    /// Queues a commit that may wait for a log entry to share, and returns. `answer` gets the result of [`LocalRoom::commit`].
+    pub(crate) async fn commit_lazily(
+        self: Arc<Self>,
+        identity: &Identity,
+        commit: Commit,
+        answer: impl FnOnce(Result<CommitOk, Error>) + Send + 'static,
+    ) {
+        let entry = match self.commit_entry(identity, commit).await {
+            Ok(entry) => entry,
+            Err(error) => return answer(Err(error)),
+        };
+        let room = self.clone();
+        let done = Completion::new(move |outcome| {
+            let outcome = outcome.map_err(|error| errors::unsubmitted(&error));
+            answer(outcome.and_then(|outcome| room.committed(outcome)));
+        });
+        self.owned.submit(entry, done.lazy()).await;
+    }
+
+    /// The log's form of a commit, if the client's grant allows it.
+    async fn commit_entry(&self, identity: &Identity, commit: Commit) -> Result<Command, Error> {
+        let manages = commit.reset || is_of_another(&commit, identity.user());
+        let action = if manages { Action::Manage } else { Action::Subscribe };
+        let life = self.check_grant((identity, action), commit.room.life).await?;
+        let Commit { consumer, offset, reset, user, .. } = commit;
+        let cursor = CursorId { user: user.unwrap_or_else(|| identity.user().clone()), consumer };
+        Ok(Command::Commit(CommitEntry { room: self.name.clone(), life, cursor, offset, reset }))
+    }
+
+    fn committed(&self, outcome: Outcome) -> Result<CommitOk, Error> {
+        match outcome {
             Outcome::Committed { offset, .. } => Ok(CommitOk { committed: offset }),
+            Outcome::Refused(refusal) => Err(self.refused(&refusal)),
             other => Err(unexpected(&other)),
         }
     }

@@ -157,6 +157,7 @@ pub struct Client {
     /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
     limits: Limits,
     sends_heartbeats: AtomicBool,
+    is_in_background: AtomicBool,
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
@@ -193,6 +194,7 @@ impl Client {
             id: rand::random(),
             limits: rooms.config().limits,
             sends_heartbeats: AtomicBool::new(false),
+            is_in_background: AtomicBool::new(false),
             stop: rooms.stop.child_token(),
             publishes: rooms.publishes.for_socket(),
             rooms,
@@ -227,6 +229,12 @@ impl Client {
     #[must_use]
     pub fn sends_heartbeats(&self) -> bool {
         self.sends_heartbeats.load(Ordering::Relaxed)
+    }
+
+    /// Whether the client's last `hello` has asked for slower heartbeats.
+    #[must_use]
+    pub fn is_in_background(&self) -> bool {
+        self.is_in_background.load(Ordering::Relaxed)
     }
 
     /// Counts a command against the connection's rates, for a transport that translates its client's commands.
@@ -298,6 +306,7 @@ impl Client {
             // The first one counts.
             self.resumed.get_or_init(|| earlier.clone());
         }
+        self.is_in_background.store(hello.background, Ordering::Relaxed);
         self.renewed.notify_one();
         let Some(peer) = &self.peer else { return Ok(()) };
         let party = if self.is_relay { Party::Relay } else { Party::Client };

@@ -229,8 +229,9 @@ impl RemoteUpstream {
         };
         let source = Source::Remote(followed, None);
         let credit = join.credit.map(|ahead| Credit::new(ahead, ok.from, join.consumer.clone()));
-        let mut subscription =
-            Subscription::new(id, subscriber, waiter, source, (&ok, to), identity).with_credit(credit);
+        let mut subscription = Subscription::new(id, subscriber, waiter, source, (&ok, to), identity)
+            .with_credit(credit)
+            .skipping_items(join.skip_items);
         if let Some((responder, events)) = answering {
             subscription = subscription.with_events(events, &ok);
             responder.answer(Ok(Reply::Join(ok)));

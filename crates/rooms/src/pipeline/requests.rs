@@ -150,6 +150,14 @@ impl Pipeline {
             }
             None => return Some(responder),
         };
+        let command = match command {
+            Command::Commit(commit) if commit.lazy => {
+                let answer = move |ok: Result<_, Error>| responder.answer(ok.map(Reply::Commit));
+                upstream.room.clone().commit_lazily(&self.client.identity(), commit, answer).await;
+                return None;
+            }
+            command => command,
+        };
         let is_repeatable = properties.is_repeatable() && !self.client.is_relay;
         let mut reply = upstream.execute(&self.client, command, deadline).await;
         if properties.effect == Effect::Read && reply.is_ok() && !upstream.is_current() {

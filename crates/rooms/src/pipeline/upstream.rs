@@ -344,8 +344,9 @@ async fn subscribe(
     };
     let source = Source::Local(room.owned.clone());
     let credit = join.credit.map(|ahead| Credit::new(ahead, span.from, join.consumer.clone()));
-    let mut subscription =
-        Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity).with_credit(credit);
+    let mut subscription = Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity)
+        .with_credit(credit)
+        .skipping_items(join.skip_items);
     if let Some(mut events) = events {
         if join.isolation == Isolation::Uncommitted {
             let name = room.name.clone();

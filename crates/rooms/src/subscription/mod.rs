@@ -58,6 +58,8 @@ pub(crate) struct Subscription {
     _alive: Option<Arc<()>>,
     /// `None`: unlimited.
     credit: Option<Credit>,
+    /// Whether the client wants only events. The position still moves, so that a revocation ends the subscription.
+    skips_items: bool,
     heartbeats: HeartbeatState,
     /// The heartbeat that is being answered.
     beat: Option<Beat>,
@@ -134,6 +136,7 @@ impl Subscription {
             must_rejoin: false,
             _alive: None,
             credit: None,
+            skips_items: false,
             heartbeats: HeartbeatState::new(from),
             beat: None,
             synced: Bucket::default(),
@@ -147,6 +150,11 @@ impl Subscription {
     /// Limits the subscription by credit.
     pub(crate) fn with_credit(self, credit: Option<Credit>) -> Self {
         Self { credit, ..self }
+    }
+
+    /// Drops the items instead of delivering them, if set.
+    pub(crate) fn skipping_items(self, skips_items: bool) -> Self {
+        Self { skips_items, ..self }
     }
 
     /// For a client that received everything from `past` on over this connection before the room moved.
@@ -178,7 +186,7 @@ impl Subscription {
         }
         let mut beat = self.heartbeats.beat(self.position, seen, resumed);
         beat.go_on_at(self.at_join.start);
-        self.beat = Some(beat);
+        self.beat = (!self.skips_items).then_some(beat);
     }
 
     /// Adds credit. The caller must queue the subscription.
@@ -214,6 +222,15 @@ impl Subscription {
     /// # Errors
     /// The subscription cannot continue without skipping messages.
     pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
+        loop {
+            match self.next_turn(rooms).await? {
+                Turn::Push(push) if self.skips_items && matches!(push.push(), Push::Messages { .. }) => {}
+                turn => return Ok(turn),
+            }
+        }
+    }
+
+    async fn next_turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
         if self.must_rejoin || self.subscriber.has_new_retention() {
             return Ok(Turn::Rejoin);
         }
@@ -469,7 +486,9 @@ impl Subscription {
         let to = self.until(end.unwrap_or(last));
         self.must_rejoin = end == Some(to);
         self.position = to.next();
-        rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
+        if !self.skips_items {
+            rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
+        }
         if let Source::Remote(_, reading) = &mut self.source {
             // A page that an earlier heartbeat left behind may hold content that this batch redacts.
             *reading = None;

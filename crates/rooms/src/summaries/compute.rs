@@ -53,6 +53,8 @@ pub(super) fn summarise(
             last: last.as_ref().filter(|last| !args.joined && last.item.offset >= room.first).cloned(),
             actions,
             retain_ms: room.options.retain_ms,
+            readers: 0,
+            tag: None,
         }))
     };
     queries.iter().map(summary).collect()

@@ -4,11 +4,12 @@
 //! the owner's work has a bound however many watch.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{Error, Summary, SummaryArgs, encode_summary_json};
+use bytes::Bytes;
+use roomkeeper_protocol::{Error, SUMMARY_UNCHANGED, Summary, SummaryArgs, encode_summary_json};
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{Offset, RoomName, UserId};
 use tokio::time::Instant;
@@ -22,6 +23,8 @@ const ROUND_MAX: usize = 250;
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 /// Pause after all watchers have had their turn.
 const PAUSE: Duration = Duration::from_millis(200);
+/// `readers` is a multiple of this. It paces read marks, and must not reveal who is present in a small room.
+const READERS_STEP: u64 = 100;
 
 /// What an effect means for a room's summaries.
 #[derive(Clone, Copy)]
@@ -68,8 +71,9 @@ pub(super) struct Watcher {
     /// Until it has the first value.
     first: Option<FirstValue>,
     show: NextValue,
-    /// The hash of its last value, and the cursor in it.
+    /// The hash of its last value.
     shown: Option<u64>,
+    /// While it is joined, it needs no push for trims up to this offset.
     committed: Offset,
 }
 
@@ -79,6 +83,8 @@ pub(super) struct Watchers {
     added: u64,
     /// How many are not joined, and so depend on every new item.
     inboxes: usize,
+    /// How many are joined, and watch the read position.
+    readers: u64,
     /// They go into the next round.
     urgent: BTreeSet<WatcherId>,
     /// They wait for their turn.
@@ -108,6 +114,7 @@ impl Watchers {
         let id = WatcherId { user: reader().user, number: self.added };
         self.added += 1;
         self.inboxes += usize::from(!args.joined);
+        self.readers += u64::from(is_reader(&args));
         self.urgent.insert(id.clone());
         self.all.insert(
             id.clone(),
@@ -119,6 +126,7 @@ impl Watchers {
     pub(super) fn remove(&mut self, id: &WatcherId) -> Option<Watcher> {
         let watcher = self.all.remove(id)?;
         self.inboxes -= usize::from(!watcher.args.joined);
+        self.readers -= u64::from(is_reader(&watcher.args));
         self.urgent.remove(id);
         Some(watcher)
     }
@@ -201,8 +209,13 @@ impl Watchers {
         summary: Result<Summary, Error>,
     ) -> Option<impl FnOnce() + use<>> {
         let watcher = self.all.get_mut(id)?;
-        watcher.committed = summary.as_ref().map_or(Offset(0), |summary| summary.committed);
-        let value = summary.map(|summary| encode_summary_json(&summary));
+        watcher.committed = match &summary {
+            Ok(summary) if !watcher.args.trims => summary.committed,
+            Ok(_) | Err(_) => Offset(0),
+        };
+        let readers = if watcher.args.joined { self.readers - self.readers % READERS_STEP } else { 0 };
+        let value =
+            summary.map(|summary| encode(Summary { readers, ..summary }, watcher.args.known.as_deref()));
         let hash = self.hasher.hash_one(value.as_ref().map_err(|error| &error.message));
         if watcher.shown.replace(hash) == Some(hash) {
             return None;
@@ -215,4 +228,21 @@ impl Watchers {
             None => show(view.event(&value)),
         })
     }
+}
+
+fn is_reader(args: &SummaryArgs) -> bool {
+    args.joined && args.consumer() == SummaryArgs::default().consumer()
+}
+
+/// The value for a client that has the summary with the tag `known`. Without that argument, the value has no tag.
+fn encode(summary: Summary, known: Option<&str>) -> Bytes {
+    let untagged = encode_summary_json(&summary);
+    let Some(known) = known else { return untagged };
+    // Equal on all nodes of one build. Where it differs, the client only gets the value again.
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&untagged);
+    let tag = format!("{:012x}", hash >> 16);
+    if tag == known {
+        return Bytes::from_static(SUMMARY_UNCHANGED.as_bytes());
+    }
+    encode_summary_json(&Summary { tag: Some(tag), ..summary })
 }

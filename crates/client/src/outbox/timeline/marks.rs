@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use futures::StreamExt;
+use roomkeeper_protocol::{Commit, RoomRef};
 use roomkeeper_types::UserId;
 use tokio::time::{sleep, timeout};
 
 use super::log::Counted;
 use super::{Inner, State, read_position};
+use crate::room::commit;
 use crate::{Error, Room};
 
 /// The pause after a commit grows with the room, so that up to 1,500 members commit 50 times a second together.
@@ -21,6 +23,11 @@ impl State {
     pub(super) fn is_read_unsent(&self) -> bool {
         self.read > self.committed
     }
+
+    fn pause_after_commit(&self) -> Duration {
+        let pause_ms = self.members.max(self.readers).saturating_mul(PAUSE_MS_PER_MEMBER);
+        Duration::from_millis(pause_ms.clamp(PAUSE_MS_MIN, PAUSE_MS_MAX))
+    }
 }
 
 impl Inner {
@@ -31,15 +38,15 @@ impl Inner {
             if !self.state.lock().is_read_unsent() {
                 continue;
             }
-            if let Err(error) = self.commit_read(room).await {
+            if let Err(error) = self.commit_read(room, true).await {
                 if error.is_retryable() {
                     return error;
                 }
                 // Without the permission, the position stays on this machine.
                 tracing::debug!(room = %self.room, %error, "the read position is not shared");
             }
-            let pause_ms = self.state.lock().members.saturating_mul(PAUSE_MS_PER_MEMBER);
-            sleep(Duration::from_millis(pause_ms.clamp(PAUSE_MS_MIN, PAUSE_MS_MAX))).await;
+            let pause = self.state.lock().pause_after_commit();
+            sleep(pause).await;
         }
     }
 
@@ -67,6 +74,7 @@ impl Inner {
             if first.replace(summary.first) != Some(summary.first) {
                 state.log.first = summary.first;
             }
+            state.readers = summary.readers;
             state.committed = state.committed.max(summary.committed);
             state.read = state.read.max(summary.committed);
             let offsets = summary.committed.next()..summary.head;
@@ -84,15 +92,17 @@ impl Inner {
             state.connection.clone().filter(|_| state.is_read_unsent())
         };
         let Some(room) = room else { return };
-        let result = timeout(LAST_COMMIT, self.commit_read(&room)).await;
+        let result = timeout(LAST_COMMIT, self.commit_read(&room, false)).await;
         if !matches!(result, Ok(Ok(()))) {
             tracing::debug!(room = %self.room, ?result, "the read position waits for the next connection");
         }
     }
 
-    async fn commit_read(&self, room: &Room) -> Result<(), Error> {
-        let read = self.state.lock().read;
-        let committed = room.commit(read_position(), read).await?;
+    async fn commit_read(&self, room: &Room, lazy: bool) -> Result<(), Error> {
+        let offset = self.state.lock().read;
+        let consumer = read_position();
+        let mark = Commit { room: RoomRef::default(), consumer, offset, reset: false, user: None, lazy };
+        let committed = commit(&room.handle, mark).await?;
         self.state.lock().committed = committed;
         Ok(())
     }

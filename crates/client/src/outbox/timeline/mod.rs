@@ -261,6 +261,8 @@ struct State {
     committed: Offset,
     /// The room's size at the last join.
     members: u64,
+    /// How many clients have the room open, by the last summary. Unlike `members`, it needs no presence.
+    readers: u64,
     /// The newest message when the room was joined: with that the timeline is up to date.
     head: Offset,
     /// Older items may still be loaded for this join.

@@ -178,6 +178,7 @@ impl Story {
             offset: Offset(offset),
             reset: false,
             user: None,
+            lazy: false,
         });
         self.session.call(commit, 70, self.now + Duration::from_secs(30), false);
     }

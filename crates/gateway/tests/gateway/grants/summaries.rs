@@ -83,6 +83,96 @@ async fn joined_client_hears_of_its_cursor_and_of_a_move_but_not_of_messages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn returning_client_gets_only_a_summary_that_it_does_not_know() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    grant(&mut ann, "bob").await;
+    let id = uuid();
+    ann.ok("publish", json!({ "room": "team", "messages": [{ "id": id, "data": "tow" }] })).await;
+    let mut new_device = socket(&first, "bob").await;
+    let value = new_device.ok("watch", summary("team", json!({ "known": "" }))).await["value"].take();
+    assert_eq!(value["last"]["data"], "tow");
+    let watch = summary("team", json!({ "known": value["tag"] }));
+
+    let mut phone = socket(&second, "bob").await;
+    assert_eq!(phone.ok("watch", watch.clone()).await["value"], json!({ "unchanged": true }));
+    ann.ok("edit", json!({ "room": "team", "messages": [{ "id": uuid(), "ref": id, "data": "two" }] })).await;
+    assert_eq!(line(&mut phone).await, json!([1, "two"]));
+    let edited = socket(&second, "bob").await.ok("watch", watch.clone()).await["value"].take();
+    assert_eq!(edited["last"]["data"], "two");
+    assert_ne!(edited["tag"], value["tag"]);
+
+    revoke(&mut ann, "bob").await;
+    assert_no_grant(&socket(&second, "bob").await.call("watch", watch).await.unwrap_err(), "revoked");
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_client_hears_of_trims_of_read_messages_only_if_it_asks() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    let mut ann = node.client("/v1/ws").await;
+    ann.ok("create", json!({ "room": "feed", "options": { "retain_messages": 1 } })).await;
+    let offset = ann.publish(Some("feed"), json!(1)).await;
+    ann.ok("commit", json!({ "room": "feed", "consumer": "read", "offset": offset })).await;
+    ann.ok("watch", summary("feed", json!({ "joined": true }))).await;
+    ann.ok("watch", summary("feed", json!({ "joined": true, "trims": true }))).await;
+    ann.publish(Some("feed"), json!(2)).await;
+    let push = ann.push().await.unwrap()["view"].take();
+    assert_eq!((&push["args"]["trims"], &push["value"]["first"]), (&json!(true), &json!(2)));
+    assert!(ann.is_quiet_for(QUIET).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_client_learns_how_many_hundreds_read_the_room() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    let mut ann = create_team(&node).await;
+    ann.ok("watch", summary("team", json!({}))).await;
+    ann.ok("watch", summary("team", json!({ "joined": true, "consumer": "other" }))).await;
+    for number in 1..=101 {
+        let args = json!({ "joined": true, "known": number.to_string() });
+        let value = ann.ok("watch", summary("team", args)).await["value"].take();
+        assert_eq!(value["readers"].as_u64(), (number >= 100).then_some(100), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lazy_commit_is_checked_and_stored_like_any_other() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    for (node, user) in [(&first, "bob"), (&second, "kim")] {
+        let mark =
+            |offset: u64| json!({ "room": "team", "consumer": "read", "offset": offset, "lazy": true });
+        let mut phone = socket(node, user).await;
+        assert_no_grant(&phone.call("commit", mark(0)).await.unwrap_err(), "stranger");
+        let offset = grant(&mut ann, user).await;
+        assert_eq!(phone.code("commit", mark(offset + 1)).await, "bad_request");
+        assert_eq!(phone.ok("commit", mark(offset)).await["committed"], offset);
+        assert_eq!(phone.ok("watch", summary("team", json!({}))).await["value"]["committed"], offset);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_that_skips_items_gets_signals_and_ends_with_the_grant() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    for node in [&first, &second] {
+        grant(&mut ann, "bob").await;
+        let mut phone = socket(node, "bob").await;
+        let from_beginning = json!({ "room": "team", "skip_items": true, "from": "beginning" });
+        assert_eq!(phone.code("join", from_beginning).await, "bad_request");
+        phone.ok("join", json!({ "room": "team", "skip_items": true })).await;
+        ann.publish(Some("team"), json!("text")).await;
+        for _ in 0..2 {
+            assert!(phone.is_quiet_for(QUIET).await);
+            phone.ok("heartbeat", json!({ "rooms": { "team": {} } })).await;
+        }
+        ann.ok("signal", json!({ "room": "team", "data": "typing" })).await;
+        assert_eq!(phone.push().await.unwrap()["signal"]["data"], "typing");
+        revoke(&mut ann, "bob").await;
+        assert_eq!(phone.push().await.unwrap()["moved"]["room"], "team");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn summaries_have_their_own_limit_reach_every_watcher_and_create_no_room() {
     let (_cluster, node) = one_node_with(|config| config.max_rooms_per_socket = 300).await;
     let mut ann = create_team(&node).await;

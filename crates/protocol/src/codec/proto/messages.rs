@@ -73,12 +73,12 @@ messages! {
 }
 
 commands! {
-    Join = Join { from, consumer, credit, isolation, presence }
+    Join = Join { from, consumer, credit, isolation, presence, skip_items }
     Publish = Publish { messages, expect, hold_ms, timeout_ms }
     Signal = Signal { data }
     History = History { from, limit, isolation }
     Page = Page { from, direction, limit, thread, only }
-    Commit = Commit { consumer, offset, reset, user }
+    Commit = Commit { consumer, offset, reset, user, lazy }
     Presence = Presence { after }
     Credit = Credit { more }
     HoldRef = Confirm { ids }
@@ -265,13 +265,14 @@ impl Convert for Hello {
             device: self.device.write(),
             session: self.session.write(),
             client: self.client.write(),
+            background: self.background,
         }
     }
 
     fn read(form: pb::Hello) -> Result<Self, Wrong> {
-        let pb::Hello { token, user, device, session, client } = form;
+        let pb::Hello { token, user, device, session, client, background } = form;
         let (token, user) = (read("token", token)?, read("user", user)?);
-        Ok(Self { token, user, device, session, client, unknown: None })
+        Ok(Self { token, user, device, session, client, background, unknown: None })
     }
 }
 

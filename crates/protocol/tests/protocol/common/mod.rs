@@ -242,6 +242,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
             offset: Offset(4),
             reset: true,
             user: Some("ann".parse().unwrap()),
+            lazy: true,
         }),
         Command::Credit(Credit { room: room_ref(), more: 100 }),
         Command::Heartbeat(Heartbeat { rooms: vec![(None, seen), (Some(room("general")), empty)] }),
@@ -473,7 +474,7 @@ pub(crate) fn any_small_command() -> impl Strategy<Value = Command> {
         (room(), any_data()).prop_map(|(room, data)| Command::Signal(Signal { room, data })),
         (room(), consumer, 0..=MAX, any::<bool>(), of(any_user())).prop_map(
             |(room, consumer, offset, reset, user)| {
-                Command::Commit(Commit { room, consumer, offset: Offset(offset), reset, user })
+                Command::Commit(Commit { room, consumer, offset: Offset(offset), reset, user, lazy: false })
             }
         ),
         (room(), 1..=MAX).prop_map(|(room, more)| Command::Credit(Credit { room, more })),
