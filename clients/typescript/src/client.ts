@@ -160,7 +160,8 @@ class ClientState {
     });
     this.#closed = new ClosedRooms(this.#account, this.#connection, this.#vault, options.keepExpired ?? false, {
       cache: (name) => this.#cache(name),
-      isOpen: (name) => this.#isOpen(name),
+      isOpen: (name) => this.#rooms.get(name)?.subscription.isFollowed === true,
+      round: () => this.#inbox.eraseUnwatched(),
       summary: (name) => this.#summaries.current(name),
       redacted: (name, ids) => this.#redact(name, ids),
       unload: (name) => this.#rooms.get(name)?.copy.unload(),
@@ -169,10 +170,11 @@ class ClientState {
       noGrant: (name) => this.#suspect(name),
     });
     this.#summaries = new Summaries(this.#connection, {
-      value: (name, summary, isWhole) => {
+      value: (name, summary) => {
         this.#rooms.get(name)?.summary(summary);
-        if (isWhole) this.#inbox.summary(name, summary);
+        if (this.#summaries.isInInbox(name)) this.#inbox.summary(name, summary);
       },
+      hasLast: (name) => this.#inbox.preview(name) !== undefined,
       failed: (name, error) => this.#inbox.summaryFailed(name, error),
     });
     this.#inbox = new Inbox({
@@ -204,7 +206,7 @@ class ClientState {
       // An app's types exist only at compile time.
       room: ((name: string, options?: RoomOptions<unknown>) => this.#rooms.open(name, options).api) as Client["room"],
       rooms: async (query = {}) => {
-        this.#flushMarks();
+        await Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
         const page = await listRooms(this.#connection, query);
         void this.#addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
@@ -226,7 +228,11 @@ class ClientState {
         if (!this.#connection.isBusy) this.#account.asking();
         this.#connection.connect();
       },
-      disconnect: () => this.#disconnect(),
+      disconnect: () => {
+        this.#disconnect();
+        this.#inbox.park();
+      },
+      setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
       close: () => this.#close(),
       wipe: () => this.#wipe(),
     };
@@ -314,6 +320,7 @@ class ClientState {
 
   /** Deletes the messages of all rooms from the device. Without a token, it would never learn of their removal. */
   #forgetHistory(): void {
+    this.#summaries.known.clear();
     void this.#vault.rewrite((rows) => this.#account.cached(rows).map((key) => [key, undefined]), ROWS);
   }
 
@@ -481,6 +488,7 @@ class ClientState {
     this.#expiry.check();
     if (document.visibilityState !== "hidden") return this.#connection.wake();
     this.#flushMarks();
+    this.#inbox.park();
     void this.#vault.flush();
   };
 
@@ -526,6 +534,7 @@ class ClientState {
     this.#listen(false);
     this.#expiry.close();
     this.#disconnect("closed");
+    if (!this.#isEnded) this.#inbox.park();
     for (const room of this.#rooms.values()) room.close();
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);

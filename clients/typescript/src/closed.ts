@@ -19,10 +19,12 @@ const TROUBLE_MS = 30_000;
 
 export interface ClosedRoomsHost {
   cache: (name: string) => RoomCache;
-  /** Whether something subscribes to a room. */
+  /** Whether a subscription keeps a room's copy current. */
   isOpen: (name: string) => boolean;
   /** A room's summary, if the inbox keeps it current. */
   summary: (name: string) => Summary | undefined;
+  /** A round over all closed rooms begins. */
+  round: () => void;
   /** These messages were redacted or erased. */
   redacted: (name: string, ids: ReadonlySet<string>) => void;
   /** Memory may hold content that the device has removed. */
@@ -74,6 +76,7 @@ export class ClosedRooms {
   }
 
   async #list(): Promise<string[]> {
+    this.host.round();
     const names = this.account.lives((await this.vault.list(METAS)) ?? []).map(([name]) => name);
     return names.filter((name) => !this.host.isOpen(name));
   }

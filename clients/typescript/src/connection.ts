@@ -101,6 +101,7 @@ export class Connection {
   readonly #addresses: Addresses;
   readonly transports: TransportSelector;
   #hasLearned = false;
+  #isInBackground = false;
   readonly #budget = new RetryBudget();
   #silenceMs = SILENCE_MS_MIN;
   #link: Link | undefined;
@@ -219,6 +220,22 @@ export class Connection {
   wake(): void {
     if (this.#snapshot.retryAt !== undefined) this.#open();
     else if (this.isOnline) this.#beat(PROBE_MS);
+  }
+
+  /** Asks for slower heartbeats, or returns to the usual ones. */
+  setBackground(isInBackground: boolean): void {
+    if (isInBackground === this.#isInBackground) return;
+    this.#isInBackground = isInBackground;
+    if (this.#link && this.isOnline) this.#askForPace(this.#link);
+    if (!isInBackground) this.wake();
+  }
+
+  /** An older node answers with its usual interval. */
+  #askForPace(link: Link): void {
+    const schedule = ({ heartbeat_ms }: HelloOk) => this.#scheduleBeat(heartbeat_ms);
+    this.#send(link, "hello", { client: CLIENT, background: this.#isInBackground }, schedule).catch(() => {
+      // The former interval stays. The node pings a client that is slower than it expects.
+    });
   }
 
   /** Sends a command. Rejects with a {@link RoomkeeperError}. `taken` gets the result before anything else is received. */
@@ -359,6 +376,7 @@ export class Connection {
     this.#tokensRefused = 0;
     this.#renewBefore(hello.expires);
     this.#scheduleBeat(hello.heartbeat_ms);
+    if (this.#isInBackground) this.#askForPace(link);
     this.host.greeted(hello.user, token);
     this.#show({ status: "online", user: hello.user, node: hello.node, url, transport, clockAheadMs: this.#aheadMs });
     this.host.online();
@@ -484,6 +502,7 @@ export class Connection {
 
   #scheduleBeat([min, max]: [number, number]): void {
     const wait = min + Math.random() * (max - min) * 0.8;
+    clearTimeout(this.#beatTimer);
     this.#beatTimer = later(() => {
       const link = this.#link;
       // A reconnect would reject the pending commands.
@@ -536,7 +555,7 @@ export class Connection {
       // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
       if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
       const fields = { token, client: CLIENT };
-      const hello = await this.#send(link, "hello", fields);
+      const hello = await this.#send(link, "hello", { ...fields, ...(this.#isInBackground && { background: true }) });
       link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
       if (link !== this.#link) return;
       if (hello.user !== this.#snapshot.user) return reconnect();

@@ -19,9 +19,12 @@ export async function listRooms(connection: Connection, query: Query): ReturnTyp
 }
 
 /** Lists all rooms in which the user has a grant. If the cluster can, it leaves out shards without an owner instead of waiting for them. */
-export async function listGranted(connection: Connection): Promise<{ rooms: RoomInfo[]; isComplete: boolean }> {
+export async function listGranted(
+  connection: Connection,
+  { last }: { last: boolean },
+): Promise<{ rooms: RoomInfo[]; isComplete: boolean }> {
   connection.require("grants");
-  const query = { granted: true, last: true, consumer: READER, limit: LIMIT_MAX, ...(connection.has("pages") && { partial: true }) };
+  const query = { granted: true, last, consumer: READER, limit: LIMIT_MAX, ...(connection.has("pages") && { partial: true }) };
   const rooms: RoomInfo[] = [];
   let isComplete = true;
   let after: string | undefined;

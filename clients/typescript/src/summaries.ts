@@ -2,13 +2,13 @@
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import { atLeast, background } from "./time.js";
-import { isGone, READER, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
+import { isGone, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
 
 export const SUMMARY_VIEW = "~cluster:summary";
 /** Pauses before looking again for a missing room, which a restore may be replacing. After the last, only a notice or a reconnect does. */
 const MISSING_MS = [1_000, 4_000, 15_000, 60_000];
 
-/** The inbox needs the whole summary. A joined room needs no push for new items. */
+/** A joined room needs no push for new items. Nor does the inbox, while it can take the last message from that room. */
 type Watcher = "inbox" | "room";
 
 interface Watch {
@@ -16,6 +16,10 @@ interface Watch {
   readonly watchers: Set<Watcher>;
   /** What the server was last asked for on this connection. Each new watch is another object. */
   ref?: ViewRef | undefined;
+  /** The value that `ref` names. It stands in whenever the server answers `unchanged`. */
+  named?: Summary | undefined;
+  /** Whether the owner has sent a tag. It then also reports every trim to a joined client. */
+  hasTags?: boolean;
   /** Set while the server keeps it current. */
   value?: Summary | undefined;
   /** The last request. */
@@ -24,13 +28,16 @@ interface Watch {
 }
 
 export interface SummariesHost {
-  /** @param isWhole whether it is the inbox's kind */
-  value: (room: string, summary: Summary, isWhole: boolean) => void;
+  value: (room: string, summary: Summary) => void;
+  /** Whether a joined room has its last message, and keeps that current. */
+  hasLast: (room: string) => boolean;
   /** Also called for errors that are retried. */
   failed: (room: string, error: RoomkeeperError) => void;
 }
 
 export class Summaries {
+  /** The last whole summary of each room of the inbox. It may be outdated, so it is used only after the server has confirmed its tag. */
+  readonly known = new Map<string, Summary>();
   readonly #watches = new Map<string, Watch>();
 
   constructor(
@@ -38,10 +45,19 @@ export class Summaries {
     private readonly host: SummariesHost,
   ) {}
 
-  /** A room's summary, if the server pushes all its changes. */
+  isInInbox(room: string): boolean {
+    return this.#watches.get(room)?.watchers.has("inbox") === true;
+  }
+
+  /** The summary of a room of the inbox. That of a joined room may lack the last message and the newest items. */
   current(room: string): Summary | undefined {
+    return this.isInInbox(room) ? this.#watches.get(room)?.value : undefined;
+  }
+
+  /** Replaces a running watch if the other kind is needed now. */
+  review(room: string): void {
     const watch = this.#watches.get(room);
-    return watch?.watchers.has("inbox") ? watch.value : undefined;
+    if (watch?.ref && isJoined(watch.ref) !== this.#mayBeJoined(watch)) void this.#start(watch);
   }
 
   /** Resolves when the requests in flight have succeeded or failed. */
@@ -56,13 +72,16 @@ export class Summaries {
     this.#watches.set(room, watch);
     watch.watchers.add(watcher);
     if (!isShared) void this.#start(watch);
-    else if (watch.value) this.host.value(room, watch.value, true);
+    else if (watch.value) this.host.value(room, watch.value);
+    this.review(room);
   }
 
   unwatch(room: string, watcher: Watcher): void {
     const watch = this.#watches.get(room);
-    if (!watch?.watchers.delete(watcher) || watch.watchers.has("inbox")) return;
-    if (watch.watchers.size > 0) void this.#start(watch);
+    if (!watch?.watchers.delete(watcher)) return;
+    if (watcher === "inbox") this.known.delete(room);
+    if (watch.watchers.has("inbox")) this.review(room);
+    else if (watch.watchers.size > 0) void this.#start(watch);
     else {
       this.#sendUnwatch(watch);
       this.#end(watch);
@@ -96,6 +115,7 @@ export class Summaries {
     }
     const cause = new ServerError(error);
     watch.value = undefined;
+    if (!cause.retry) this.known.delete(room);
     if (cause.retry || isGone(cause)) void this.#start(watch, 0, cause);
     this.host.failed(room, cause);
   }
@@ -109,11 +129,17 @@ export class Summaries {
     const { connection } = this;
     const { room } = watch;
     if (!connection.isOnline || !connection.has("pages")) return;
-    // The consumer is the default. Naming it keeps this watch apart from one that the application starts.
-    const ref = { room, view: SUMMARY_VIEW, args: { consumer: READER, joined: !watch.watchers.has("inbox") } };
+    const joined = this.#mayBeJoined(watch);
+    // It would miss a redaction of its last message.
+    if (joined) this.known.delete(room);
+    const named = this.known.get(room);
+    // `known` also keeps this watch apart from one that the application starts.
+    const args = { known: named?.tag ?? "", ...(joined && { joined, trims: watch.watchers.has("inbox") }) };
+    const ref = { room, view: SUMMARY_VIEW, args };
     if (JSON.stringify(ref) !== JSON.stringify(watch.ref)) this.#sendUnwatch(watch);
     this.#end(watch);
     watch.ref = ref;
+    watch.named = named;
     const isOver = () => watch.ref !== ref;
     const retry = connection.retrying({ kind: "read", room, isOver });
     if (cause) await retry.wait(cause);
@@ -130,6 +156,7 @@ export class Summaries {
           // The watch that pushed the error is still registered.
           if (cause) this.#sendUnwatch(watch);
           this.#end(watch);
+          this.known.delete(room);
           const ms = isGone(error) ? MISSING_MS[misses] : undefined;
           if (ms !== undefined) watch.timer = background(() => void this.#start(watch, misses + 1), atLeast(ms));
         }
@@ -140,13 +167,21 @@ export class Summaries {
   }
 
   #take(watch: Watch, value: unknown): void {
-    watch.value = value as Summary;
-    this.host.value(watch.room, watch.value, watch.watchers.has("inbox"));
+    const summary = (value as { unchanged?: true }).unchanged ? watch.named! : (value as Summary);
+    watch.value = summary;
+    watch.hasTags = summary.tag !== undefined;
+    if (watch.hasTags && !isJoined(watch.ref!)) this.known.set(watch.room, summary);
+    this.host.value(watch.room, summary);
+    this.review(watch.room);
+  }
+
+  #mayBeJoined({ room, watchers, hasTags = false }: Watch): boolean {
+    return !watchers.has("inbox") || (hasTags && watchers.has("room") && this.host.hasLast(room));
   }
 
   #end(watch: Watch): void {
     clearTimeout(watch.timer);
-    watch.ref = watch.value = undefined;
+    watch.ref = watch.named = watch.value = undefined;
   }
 
   #sendUnwatch({ ref }: Watch): void {
@@ -155,4 +190,8 @@ export class Summaries {
       // The server ends the watch with the connection.
     });
   }
+}
+
+function isJoined({ args }: ViewRef): boolean {
+  return "joined" in (args as object);
 }

@@ -590,6 +590,11 @@ export interface Client {
   readonly connect: () => void;
   /** Goes offline until `connect`. Messages are queued. */
   readonly disconnect: () => void;
+  /**
+   * Call this with `true` while the application is in the background, to save battery: heartbeats slow down from about 5 s to about 22 s.
+   * Messages still arrive at once, but a lost connection is noticed later, and the user's presence ends later.
+   */
+  readonly setBackground: (isInBackground: boolean) => void;
   /** Ends the client. Unsent messages stay on the device, and the next client sends them. This one refuses further messages. */
   readonly close: () => Promise<void>;
   /**

@@ -70,6 +70,10 @@ export interface Summary {
   last?: Current;
   actions?: Action[];
   retain_ms?: number;
+  /** How many clients have the room open, from 100 on. */
+  readers?: number;
+  /** Names this value in a later watch. Older servers give none. */
+  tag?: string;
 }
 
 /** A message of a publish, an edit or a redaction. */
@@ -148,8 +152,8 @@ export interface Life {
 
 /** Fields and reply of each command. */
 export interface Commands {
-  hello: [{ token?: string; user?: string; device?: string; client: string }, HelloOk];
-  join: [Target & { from: From; consumer?: string; credit?: number; presence?: boolean }, JoinOk];
+  hello: [{ token?: string; user?: string; device?: string; client: string; background?: boolean }, HelloOk];
+  join: [Target & { from: From | "latest"; consumer?: string; credit?: number; presence?: boolean; skip_items?: boolean }, JoinOk];
   life: [{ room: string }, Life];
   leave: [{ room: string }, unknown];
   publish: [
@@ -165,7 +169,7 @@ export interface Commands {
   signal: [Target & { data: Json }, unknown];
   history: [Target & { from: From; limit?: number }, { items: Item[]; next: number }];
   page: [Target & PageQuery, Page];
-  commit: [Target & { consumer: string; offset: number }, { committed: number }];
+  commit: [Target & { consumer: string; offset: number; lazy?: boolean }, { committed: number }];
   heartbeat: [{ rooms: Record<string, { here: boolean; upto?: number; seen?: string[] }> }, unknown];
   confirm: [{ room: string; ids: string[] }, { offsets: number[] }];
   rollback: [{ room: string; ids: string[] }, unknown];

@@ -1,7 +1,7 @@
 /** The requests of the inbox, with a paused clock and scripted replies. */
-import { beforeEach, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Client } from "../src/index.js";
-import { close, connect, page, pass, server } from "./support/fake-device.js";
+import { close, connect, disk, page, pass, server } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 
 const NOTICES = "~ann:grants";
@@ -104,4 +104,118 @@ it("polls a cluster without pages", async () => {
   await vi.advanceTimersByTimeAsync(30_000);
   expect(client.grantedRooms.getSnapshot()).toMatchObject({ status: "live", rooms: [{ name: "b", unread: 9 }] });
   expect(count("watch")).toBe(0);
+});
+
+it("lists last messages only after a summary was refused", async () => {
+  const lasts: unknown[] = [];
+  let isRefused = false;
+  server.intercept = (command, { last, room }) => {
+    if (command === "rooms") lasts.push(last);
+    if (command === "watch" && room === "c" && isRefused) throw new Refusal("forbidden");
+  };
+  const client = await open();
+  [granted, isRefused] = [["a", "c"], true];
+  await Promise.all([client.grantedRooms.refresh(), pass()]);
+  expect([lasts, names(client), client.grantedRooms.getSnapshot().status]).toEqual([[false, false, true], ["a", "c"], "live"]);
+});
+
+it("sends fewer heartbeats in the background, also after a reconnect", async () => {
+  const client = await open();
+  const beatsPerMinute = async () => {
+    await pass();
+    server.commands.length = 0;
+    await vi.advanceTimersByTimeAsync(60_000);
+    return count("heartbeat");
+  };
+  client.setBackground(true);
+  expect(await beatsPerMinute()).toBeLessThan(4);
+  server.closeSockets(1006, "");
+  expect(await beatsPerMinute()).toBeLessThan(4);
+  client.setBackground(false);
+  expect(await beatsPerMinute()).toBeGreaterThan(8);
+});
+
+describe("with a node that tags summaries", () => {
+  /** The kinds of value that the node has sent. */
+  let sent: string[];
+  let retainMs: number | undefined;
+  const line = (client: Client) => client.grantedRooms.getSnapshot().rooms[0];
+
+  beforeEach(() => {
+    [granted, sent, retainMs] = [["a"], [], undefined];
+    const { respond } = server;
+    server.respond = (command, fields) => {
+      const reply = respond(command, fields) as { value: object } | undefined;
+      if (command !== "watch") return reply;
+      const tag = `t${server.items.length}`;
+      const kind = fields.args?.joined ? "joined" : fields.args?.known === tag ? "unchanged" : "whole";
+      const last = kind === "whole" ? server.items.findLast(({ data }) => data !== undefined) : undefined;
+      sent.push(kind);
+      return { value: kind === "unchanged" ? { unchanged: true } : { ...reply?.value, tag, last, retain_ms: retainMs } };
+    };
+  });
+
+  it("a reconnect and a reload download only what has changed", async () => {
+    server.say("one");
+    const first = await open();
+    server.closeSockets(1006, "");
+    await pass();
+    await close(first);
+    const second = await open();
+    expect(line(second)?.last).toMatchObject({ data: "one" });
+    await close(second);
+    server.say("two");
+    expect(line(await open())?.last).toMatchObject({ data: "two" });
+    expect(sent).toEqual(["whole", "unchanged", "unchanged", "whole"]);
+  });
+
+  it("a parked last message is not shown offline, and leaves the device when the next client runs", async () => {
+    server.say("secret");
+    for (const isShown of [true, false]) {
+      await close(await open());
+      expect(await disk()).toContain("secret");
+      const client = connect({ connect: !isShown });
+      if (isShown) client.grantedRooms.subscribe(() => {});
+      await vi.advanceTimersByTimeAsync(5_000);
+      expect(await disk()).not.toContain("secret");
+      expect(line(client)?.last).toBeUndefined();
+      await close(client);
+    }
+  });
+
+  it.each(["wipe", "retention", "a later redaction"])("%s leaves no last message on the device", async (cause) => {
+    const [ref] = server.say("secret");
+    if (cause === "retention") retainMs = 3_600_000;
+    const client = await open();
+    client.disconnect();
+    if (cause === "wipe") void client.wipe();
+    if (cause === "a later redaction") {
+      server.add({ kind: "redaction", ref: ref! });
+      client.connect();
+    }
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect(await disk()).not.toContain("secret");
+  });
+
+  it("an open room's line follows its items, and returns to summaries without a last message or a reader", async () => {
+    const [one] = server.say("one");
+    const client = await open();
+    const leave = client.room("a").subscribe(() => {});
+    await pass();
+    const ref = server.add({ data: "two", stream: "open" });
+    for (let data = 0; data < 40; data++) server.add({ data, ref, stream: "part" });
+    server.add({ kind: "edit", ref, content: "edited" });
+    await pass();
+    expect(line(client)).toMatchObject({ messages: 43, unread: 2, last: { data: "edited", progress: "streaming", parts: { length: 32 } } });
+    server.add({ kind: "redaction", ref });
+    await pass();
+    expect([line(client)?.last, sent]).toMatchObject([{ data: "one" }, ["whole", "joined"]]);
+    server.add({ kind: "redaction", ref: one! });
+    await pass();
+    server.say("three");
+    await pass();
+    leave();
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect([line(client)?.last, sent.slice(2)]).toMatchObject([{ data: "three" }, ["whole", "joined", "whole"]]);
+  });
 });

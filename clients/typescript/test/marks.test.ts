@@ -48,6 +48,24 @@ it.each([
   expect(server.commits).toEqual([1, 40, 41]);
 });
 
+it("the pause follows the readers in the summary, and only marks that nothing waits for are lazy", async () => {
+  const lazy: unknown[] = [];
+  server.features.push("pages");
+  server.intercept = (command, fields) => command === "commit" && lazy.push(fields.lazy);
+  server.respond = (command) => (command === "watch" ? { value: { readers: 500 } } : undefined);
+  const { client, room } = await page();
+  for (let n = 0; n < 2; n++) await read(room);
+  await wait(9_000);
+  expect(server.commits).toEqual([1]);
+  await wait(1_000);
+  await read(room);
+  await Promise.all([client.rooms(), pass()]);
+  expect([server.commits, lazy]).toEqual([
+    [1, 2, 3],
+    [true, true, false],
+  ]);
+});
+
 it("the pause follows the count of members", async () => {
   const { room } = await page();
   server.announce({ count: 500 });

@@ -40,6 +40,48 @@ it("a plain room opens without a further read", async () => {
   expect([shown((await page()).room), reads()]).toEqual([[7, 8, 9], 0]);
 });
 
+it("a window takes its messages from the room's copy, and after a reload from the device", async () => {
+  servePages(() => ({ items: [], next: 1, head: 1 }));
+  filler(10);
+  for (const expected of [["join", "history"], ["join"]]) {
+    server.commands.length = 0;
+    const client = connect();
+    const window = await open(client.room("a", { page: 3 }), { page: 6 });
+    expect([window.getSnapshot().status, window.getSnapshot().hasOlder, texts(window)]).toEqual(["live", true, [4, 5, 6, 7, 8, 9]]);
+    expect(server.commands.filter((command) => ["join", "history", "page"].includes(command))).toEqual(expected);
+    await close(client);
+  }
+});
+
+it.each([
+  ["subscribes", (room: Room) => room.subscribe(() => {})],
+  ["polls", (room: Room) => room.getSnapshot()],
+])("entering a room loads no messages until the application %s", async (_, read) => {
+  server.say("secret");
+  const starts: unknown[] = [];
+  server.intercept = (command, { room, from }) => command === "join" && room === "a" && starts.push(from);
+  const room = connect().room("a");
+  room.enter();
+  await pass();
+  // Like an older node, this one sends new items anyway.
+  server.say("later");
+  await pass();
+  expect([starts, await disk()]).toEqual([["latest"], expect.not.stringMatching(/secret|later/)]);
+  read(room);
+  expect(room.getSnapshot().status).toBe("loading");
+  await pass();
+  expect([room.getSnapshot().status, shown(room)]).toEqual(["live", ["secret", "later"]]);
+});
+
+it("a redaction reaches the cached messages of a room that is only entered", async () => {
+  const [ref] = server.say("secret");
+  await close((await page()).client);
+  server.add({ kind: "redaction", ref: ref! });
+  connect().room("a").enter();
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await disk()).not.toContain("secret");
+});
+
 it("loadOlder never shows a text that the rest of a short reply has edited", async () => {
   const [ref] = server.say("old", "other");
   server.add({ kind: "edit", ref: ref!, content: "new" });
@@ -68,9 +110,9 @@ it.each(["pages", "the action history"])("without %s, windows show the room's co
   const [old, , , root] = server.say("a", "b", "c", "root");
   const reply = server.add({ data: "reply", ref: root! });
   const { room } = await page();
-  const [roots, thread, far] = [await open(room, { only: "roots" }), await open(room, { ref: root }), await open(room, { around: old })];
+  expect((await open(room, { around: old })).getSnapshot().status).toBe("failed");
+  const [roots, thread] = [await open(room, { only: "roots" }), await open(room, { ref: root })];
   expect(thread.getSnapshot()).toMatchObject({ status: "live", root: { replies: 1 }, messages: [{ data: "reply" }], hasOlder: false });
-  expect(far.getSnapshot().status).toBe("failed");
   server.add({ kind: "redaction", ref: reply });
   await Promise.all([roots.loadOlder(), pass()]);
   expect(thread.getSnapshot()).toMatchObject({ root: { replies: 0 }, items: [] });

@@ -16,8 +16,10 @@ import type { Summaries } from "../summaries.js";
 import { background, LEAVE_MS } from "../time.js";
 import type { GrantedRooms, GrantedRoomsSnapshot, RoomInfo } from "../types.js";
 import type { Vault } from "../vault.js";
-import { isGone, isNoGrant, type Summary } from "../wire.js";
+import { type Current, isGone, isNoGrant, type Summary } from "../wire.js";
 import { Lines } from "./lines.js";
+import { ParkedSummaries } from "./parked.js";
+import { previewOf } from "./preview.js";
 import { SavedValue } from "./saved.js";
 
 /** Pause between listings without summaries or notices, and after a refusal. */
@@ -46,6 +48,7 @@ export class Inbox {
   readonly api: GrantedRooms;
   readonly #store: Store<GrantedRoomsSnapshot>;
   readonly #lines: Lines;
+  readonly #parked: ParkedSummaries;
   readonly #saved: SavedValue<Partial<Checkpoint> & { readonly names: readonly string[] }>;
   /** A room has no line while its summary is refused. */
   readonly #names = new Set<string>();
@@ -59,6 +62,8 @@ export class Inbox {
   /** Whether the names have been brought up to date on this connection. */
   #hasNames = false;
   #isListingDue = false;
+  /** Whether listings must have the last messages, because a summary was refused. */
+  #listsLast = false;
   /** Paces the listings while they are incomplete. */
   #retry: Retry | undefined;
   #pause: Promise<void> | undefined;
@@ -75,7 +80,13 @@ export class Inbox {
       () => host.connection.withFailure({ status: this.#status, rooms: this.#lines.all(), ...(this.#error && { error: this.#error }) }),
       (used) => this.#use(used),
     );
-    this.#lines = new Lines(new SavedValue("rooms", host.account, host.vault), host.expiry, () => this.#store.changed());
+    this.#parked = new ParkedSummaries(new SavedValue("summaries", host.account, host.vault));
+    this.#lines = new Lines(
+      new SavedValue("rooms", host.account, host.vault),
+      host.expiry,
+      () => this.#store.changed(),
+      () => this.#parked.erase(),
+    );
     this.#saved = new SavedValue("names", host.account, host.vault);
     this.api = { subscribe: this.#store.subscribe, getSnapshot: this.#store.getSnapshot, refresh: () => this.#refresh() };
   }
@@ -101,6 +112,23 @@ export class Inbox {
     if (this.#status === "live") this.#show("stale");
   }
 
+  /** The client may be about to end. */
+  park(): void {
+    this.#lines.flush();
+    this.#parked.park(this.host.summaries.known);
+  }
+
+  /** Deletes the parked summaries, unless watches tell when they are outdated. */
+  eraseUnwatched(): void {
+    if (!this.#isLoaded) this.#parked.erase();
+  }
+
+  /** The last message of a joined room, if its copy is current and has it. */
+  preview(name: string): Current | undefined {
+    const room = this.host.loaded(name);
+    return room?.subscription.isLive ? previewOf(room.copy.log, this.host.connection.now()) : undefined;
+  }
+
   /** The connection has failed, or is tried again. */
   connectionChanged(): void {
     this.#store.changed();
@@ -116,6 +144,7 @@ export class Inbox {
 
   /** The user cannot read this room any more. */
   revoked(name: string): void {
+    this.#forgetSummary(name);
     // Its watch tells, in order with a new grant.
     if ((this.#hasSummaries && this.#names.has(name)) || !this.#lines.get(name)) return;
     this.#lines.delete(name);
@@ -124,6 +153,7 @@ export class Inbox {
 
   /** Removes a last message that was redacted. */
   redact(name: string, ids: ReadonlySet<string>): void {
+    this.#forgetSummary(name);
     const last = this.#lines.get(name)?.last;
     if (last?.kind !== "message" || !ids.has(last.id)) return;
     this.#lines.dropLast(name);
@@ -132,6 +162,7 @@ export class Inbox {
 
   /** The room was deleted or restored. */
   outdated(name: string): void {
+    this.#forgetSummary(name);
     this.#lines.dropLast(name);
     if (!this.#hasSummaries) void this.update();
     else if (this.#names.has(name)) this.host.summaries.watch(name, "inbox");
@@ -141,6 +172,7 @@ export class Inbox {
   roomChanged(name: string): void {
     const line = this.#lines.get(name);
     if (line) this.#setLine(line);
+    this.host.summaries.review(name);
   }
 
   summary(name: string, { first, head, unread, last, actions, retain_ms: retainMs }: Summary): void {
@@ -167,8 +199,14 @@ export class Inbox {
     const listed = this.#awaited.get(name);
     const line = listed ?? this.#lines.get(name);
     if (isGone(error) || (isNoGrant(error) && line?.actions?.includes("subscribe"))) this.#lines.delete(name);
-    else if (listed) this.#setLine(listed);
-    else if (!error.retry) this.#lines.dropLast(name);
+    else if (listed) {
+      this.#setLine(listed);
+      if (!error.retry && !this.#listsLast) {
+        this.#listsLast = true;
+        this.#hasNames = false;
+        void this.#refresh();
+      }
+    } else if (!error.retry) this.#lines.dropLast(name);
     this.#answered(name);
   }
 
@@ -176,14 +214,23 @@ export class Inbox {
     return this.host.connection.has("pages");
   }
 
+  #forgetSummary(name: string): void {
+    this.host.summaries.known.delete(name);
+    this.#parked.erase();
+  }
+
   /** Shows a line, with what its room knows sooner than the server. */
   #setLine(line: RoomInfo): void {
     const room = this.host.loaded(line.name);
-    if (room?.subscription.status !== "live") {
+    if (room?.subscription.status !== "live" || room.subscription.skipsItems) {
       const hasMarked = room?.subscription.status === "stale" && room.copy.meta.isReadUnsent;
       this.#lines.set(hasMarked ? { ...line, unread: room.copy.unread } : line);
-    } else if (this.#hasSummaries) this.#lines.set({ ...line, unread: room.copy.unread });
-    else {
+    } else if (this.#hasSummaries) {
+      const { unread, log } = room.copy;
+      const last = previewOf(log, this.host.connection.now());
+      const newest = last && { messages: log.last! + 1 - log.first, ...toLast(last, this.host.account.user) };
+      this.#lines.set({ ...line, unread, ...newest });
+    } else {
       const { unread, log, meta } = room.copy;
       const { retainMs, ...rest } = line;
       const last = log.newest();
@@ -250,13 +297,20 @@ export class Inbox {
   }
 
   async #load(isOver: () => boolean): Promise<void> {
-    const [saved, hasLines] = await Promise.all([this.#saved.read(), this.#status === "loading" && this.#lines.load(isOver)]);
+    const [saved, parked, hasLines] = await Promise.all([
+      this.#saved.read(),
+      this.#parked.take(),
+      this.#status === "loading" && this.#lines.load(isOver),
+    ]);
     if (isOver()) return;
     this.#isLoaded = true;
     const { names, life, next, listed } = saved ?? {};
     const isIntact = Array.isArray(names);
     if (isIntact && life && next && listed) this.#checkpoint = { life, next, listed };
-    for (const name of new Set([...(isIntact ? names : []), ...this.#lines.all().map(({ name }) => name)])) this.#add(name);
+    for (const name of new Set([...(isIntact ? names : []), ...this.#lines.all().map(({ name }) => name)])) {
+      if (parked.has(name)) this.host.summaries.known.set(name, parked.get(name)!);
+      this.#add(name);
+    }
     void this.host.known.addPrivate([...this.#names]);
     if (hasLines) this.#show("stale");
   }
@@ -283,7 +337,7 @@ export class Inbox {
     const { position } = notices;
     this.#isListingDue = false;
     this.#checkpoint = undefined;
-    const { rooms, isComplete } = await listGranted(connection);
+    const { rooms, isComplete } = await listGranted(connection, { last: this.#listsLast || !this.#hasSummaries });
     if (isOver()) return;
     const listed = new Set(rooms.map(({ name }) => name));
     if (isComplete) for (const name of this.#names) if (!listed.has(name)) this.#remove(name);

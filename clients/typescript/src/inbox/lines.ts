@@ -1,4 +1,4 @@
-/** What the inbox shows of each room. The device stores it without content: it would not learn of a redaction. */
+/** What the inbox shows of each room. The device stores it without content, which it must not show before it has learned of redactions. */
 import type { Expiry } from "../expiry.js";
 import { background } from "../time.js";
 import type { RoomInfo } from "../types.js";
@@ -16,6 +16,7 @@ export class Lines {
     private readonly saved: SavedValue<readonly RoomInfo[]>,
     private readonly expiry: Expiry,
     private readonly changed: () => void,
+    private readonly saving: () => void,
   ) {}
 
   /** Sorted by name. */
@@ -71,6 +72,7 @@ export class Lines {
   save(): void {
     clearTimeout(this.#saveTimer);
     this.#saveTimer = undefined;
+    this.saving();
     this.saved.write(this.all().map(withoutLast));
   }
 

@@ -3,6 +3,8 @@ import type { Vault } from "../vault.js";
 
 /** One value in the current user's cache. It may be missing or damaged. */
 export class SavedValue<T> {
+  #writes = 0;
+
   constructor(
     private readonly name: string,
     private readonly account: Account,
@@ -15,7 +17,15 @@ export class SavedValue<T> {
   }
 
   write(value: T): void {
+    this.#writes++;
     if (this.account.user !== undefined) this.vault.cache([[this.#key, value]]);
+  }
+
+  /** Also removes it from the medium, unless a later `write` comes first. */
+  erase(): void {
+    const writes = this.#writes;
+    if (this.account.user !== undefined)
+      void this.vault.rewrite((entries) => (writes === this.#writes ? entries.map(([key]) => [key, undefined]) : []), this.#key);
   }
 
   get #key(): string {

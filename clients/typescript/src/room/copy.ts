@@ -112,18 +112,25 @@ export class RoomCopy<T> {
 
   /** A subscription begins. If it skips items, any of them may have edited or redacted an older message, so those are deleted. */
   begin(ok: JoinOk): void {
-    const { cache, connection, expiry, known } = this.host;
-    const { log, meta } = this;
+    const { cache, connection } = this.host;
+    const { log } = this;
     if (this.isIncomplete || (connection.has("edits") && ok.from > (log.last ?? 0) + 1)) {
       this.#discard(ok.from);
       void cache.forget(ok.from);
     }
-    // These were stored in an earlier room of this name.
-    if (meta.life === undefined) for (const [id, { row }] of this.acked) if (row.offset >= ok.next) this.acked.delete(id);
     log.first = Math.max(ok.first, (log.expired?.offset ?? 0) + 1);
     this.joinedAt = ok.next;
     if (!log.counted?.isExact) log.counted = ok.unread === undefined ? undefined : { unread: ok.unread, next: ok.next };
-    const facts = { life: ok.life, current: ok.current, since: ok.since, retainMs: ok.retain_ms, isOpen: ok.current?.access === "token" };
+    this.identify(ok, { since: ok.since });
+  }
+
+  /** Takes the room's life, retention and read position from any join, also one that delivers no items. */
+  identify(ok: JoinOk, ofItems?: Pick<Meta, "since">): void {
+    const { cache, expiry, known } = this.host;
+    const { meta } = this;
+    // These were stored in an earlier room of this name.
+    if (meta.life === undefined) for (const [id, { row }] of this.acked) if (row.offset >= ok.next) this.acked.delete(id);
+    const facts = { life: ok.life, current: ok.current, ...ofItems, retainMs: ok.retain_ms, isOpen: ok.current?.access === "token" };
     this.meta = { ...meta, read: Math.max(meta.read, ok.committed ?? 0) };
     if (JSON.stringify({ ...meta, ...facts }) !== JSON.stringify(meta)) this.save(facts);
     else known.set(this.name, meta);

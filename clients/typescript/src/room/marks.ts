@@ -13,9 +13,12 @@ const PAUSE_MS_MAX = 30_000;
 export class ReadMarks<T> {
   /** The room's size, as last reported. */
   members = 0;
+  /** How many clients have the room open, by its summary. Unlike `members`, this needs no presence. */
+  readers = 0;
   /** Whether the server lacks the read position, and no commit is carrying it. */
   #isDue = false;
   #pause: ReturnType<typeof setTimeout> | undefined;
+  #sent: Promise<unknown> | undefined;
   readonly #room: string;
   readonly #copy: RoomCopy<T>;
   readonly #host: RoomHost;
@@ -30,11 +33,17 @@ export class ReadMarks<T> {
   commit(): void {
     if (!this.#isDue) this.#host.hold(true);
     this.#isDue = true;
-    if (this.#pause === undefined) this.flush();
+    if (this.#pause === undefined) this.flush({ isLazy: true });
   }
 
-  /** Commits a waiting position now, if there is a connection. */
-  flush(): void {
+  /** Commits a waiting position, and resolves when the last commit is answered. */
+  async settle(): Promise<void> {
+    this.flush();
+    await this.#sent;
+  }
+
+  /** Commits a waiting position now, if there is a connection. A lazy commit may wait at the server, to share a log entry. */
+  flush({ isLazy } = { isLazy: false }): void {
     const copy = this.#copy;
     const { read: offset, life } = copy.meta;
     if (!this.#isDue || life === undefined || !this.#host.connection.isOnline) return;
@@ -44,11 +53,11 @@ export class ReadMarks<T> {
     this.#pause = background(
       () => {
         this.#pause = undefined;
-        this.flush();
+        this.flush({ isLazy: true });
       },
-      Math.min(Math.max(this.members * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX),
+      Math.min(Math.max(this.members * MEMBER_MS, this.readers * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX),
     );
-    this.#host.connection.request("commit", { room: this.#room, life, consumer: READER, offset }).then(
+    this.#sent = this.#host.connection.request("commit", { room: this.#room, life, consumer: READER, offset, lazy: isLazy }).then(
       () => copy.meta.life === life && copy.meta.read === offset && copy.save({ isReadUnsent: undefined }),
       // After a refusal, the next join tries again.
       (error: RoomkeeperError) => error.retry && this.commit(),

@@ -36,6 +36,8 @@ export class RoomState<T> {
   readonly #windows: Windows<T>;
   /** Number of subscribed stores that show messages: the room's own, and its windows. */
   #readers = 0;
+  /** Whether the application has taken a snapshot since its last reader left. It may enter the room and poll its messages. */
+  #isPolled = false;
   /** While the room watches its summary: the copy's `resets` when it began. */
   #watchedAt: number | undefined;
   #entered = 0;
@@ -52,6 +54,7 @@ export class RoomState<T> {
     const copy = new RoomCopy(name, reader, host, changed);
     const subscription = new Subscription(name, copy, host, {
       presence: () => ({ isShown: this.#people.isUsed, isMember: this.#entered > 0 }),
+      isRead: () => this.#readers > 0 || this.#isPolled,
       changed,
       ended: (error) => {
         this.#people.push({ room: name, members: [], settled: false });
@@ -64,8 +67,11 @@ export class RoomState<T> {
     const history = new History(name, host, () => copy.meta.life);
     const use = (used: boolean) => {
       this.#readers += used ? 1 : -1;
+      this.#isPolled = false;
       subscription.use(used);
-      if (used) this.changed();
+      if (!used) return;
+      subscription.needItems();
+      this.changed();
     };
     const markRead = (offset: number) => this.markRead(offset);
     this.#older = new OlderPages(copy, history, host, changed);
@@ -80,7 +86,11 @@ export class RoomState<T> {
       ...commands<T>(name, host, () => subscription.deletedLife?.life),
       name,
       subscribe: this.#store.subscribe,
-      getSnapshot: this.#store.getSnapshot,
+      getSnapshot: () => {
+        this.#isPolled = true;
+        subscription.needItems();
+        return this.#store.getSnapshot();
+      },
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
@@ -130,7 +140,8 @@ export class RoomState<T> {
 
   /** This room's part of a heartbeat. */
   get seen(): { here: boolean; upto?: number } {
-    const upto = this.copy.log.last;
+    const { skipsItems, skippedUpTo } = this.subscription;
+    const upto = skipsItems ? skippedUpTo : this.copy.log.last;
     return { here: this.#entered > 0, ...(upto !== undefined && { upto }) };
   }
 
@@ -148,7 +159,9 @@ export class RoomState<T> {
   }
 
   summary(summary: Summary): void {
-    if (this.subscription.isJoined) this.copy.summary(summary);
+    const { isJoined, skipsItems, marks } = this.subscription;
+    marks.readers = summary.readers ?? 0;
+    if (isJoined && !skipsItems) this.copy.summary(summary);
   }
 
   /** Removes the content of these messages, with their edits and parts, from memory. */
@@ -219,6 +232,7 @@ export class RoomState<T> {
 
   messages(items: readonly Row[]): void {
     const { copy, subscription, host } = this;
+    subscription.skippedUpTo = Math.max(subscription.skippedUpTo, items.at(-1)?.offset ?? 0);
     const fresh = subscription.isReceiving ? copy.add(items) : [];
     if (fresh.length === 0) return;
     const own = [];
@@ -254,7 +268,7 @@ export class RoomState<T> {
     // The message has created the room, or found a new one.
     if (subscription.status === "deleted") subscription.join();
     // Programs that only send messages need no copies.
-    return subscription.isUsed && !subscription.isRevoked && subscription.status !== "deleted" ? this.copy.stored(group, first) : [];
+    return subscription.isFollowed && !subscription.isRevoked && subscription.status !== "deleted" ? this.copy.stored(group, first) : [];
   }
 
   /** Marks messages up to `offset` as read. `isOwn` is false if another tab did. */
@@ -274,11 +288,11 @@ export class RoomState<T> {
   /** A room that is shown needs a full first page and its summary. The watch lasts as long as the subscription. */
   #serveReaders(): void {
     const { name, subscription, copy, host } = this;
-    if (!subscription.isJoined) {
+    if (!subscription.isJoined || subscription.skipsItems) {
       this.#watchedAt = undefined;
       host.summaries.unwatch(name, "room");
     } else if (name !== noticesOf(host.account.user ?? "")) {
-      if (this.#watchedAt !== copy.resets && (this.#readers > 0 || host.summaries.current(name))) {
+      if (this.#watchedAt !== copy.resets && (this.#readers > 0 || host.summaries.isInInbox(name))) {
         this.#watchedAt = copy.resets;
         host.summaries.watch(name, "room");
       }

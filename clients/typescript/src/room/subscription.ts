@@ -18,12 +18,16 @@ const MISSING_MS = [1_000, 30_000] as const;
 export interface Subscriber {
   /** Whether the application shows the members, and whether the user is one. */
   presence: () => { readonly isShown: boolean; readonly isMember: boolean };
+  /** Whether the application reads the room's messages, or only needs presence and signals. */
+  isRead: () => boolean;
   changed: () => void;
   /** The room was deleted, or the user has lost it. */
   ended: (error: RoomkeeperError) => void;
   /** The views have ended with the subscription. */
   watchAgain: () => void;
 }
+
+type Start = Exclude<From, string> | "latest";
 
 export class Subscription<T> {
   readonly marks: ReadMarks<T>;
@@ -33,6 +37,10 @@ export class Subscription<T> {
   isJoined = false;
   /** Whether pushed items belong to the copy. Those of a life that has ended may still arrive. */
   isReceiving = false;
+  /** Whether the last join asked only for presence and signals. */
+  skipsItems = false;
+  /** The newest offset that such a join has passed. An older server sends the items anyway, and repeats those that no heartbeat confirms. */
+  skippedUpTo = 0;
   /** Whether the user has no grant. The room then waits for a notice. */
   isRevoked = false;
   /** Until `rejoin`, commands name the deleted life, so that they reach a restored room but no other successor. */
@@ -67,9 +75,14 @@ export class Subscription<T> {
     return this.#uses > 0;
   }
 
-  /** Unlike the status, this is false while the room changes its owner. */
+  /** Whether something uses the room, and its joins keep the copy current. */
+  get isFollowed(): boolean {
+    return this.isUsed && !this.skipsItems;
+  }
+
+  /** Whether the copy is current. Unlike the status, this is false while the room changes its owner. */
   get isLive(): boolean {
-    return this.isJoined && this.status === "live";
+    return this.isJoined && !this.skipsItems && this.status === "live";
   }
 
   /** The life that joins and new messages name. */
@@ -94,6 +107,11 @@ export class Subscription<T> {
       if (this.#joining === joining) this.#joining = undefined;
     });
     this.#joining = joining;
+  }
+
+  /** The application reads the messages, which a join for presence and signals does not deliver. */
+  needItems(): void {
+    if (this.skipsItems) this.join();
   }
 
   /** Resolves when no join is in progress. */
@@ -207,6 +225,10 @@ export class Subscription<T> {
   /** Shows the stored messages, then joins; repeats that until it succeeds or is refused. */
   async #tryJoin(): Promise<void> {
     const { copy, host } = this;
+    if (this.skipsItems && this.subscriber.isRead()) {
+      this.skipsItems = false;
+      this.offline();
+    }
     const join = ++this.#joins;
     const isOver = () => join !== this.#joins;
     if (this.status !== "live" && this.status !== "deleted" && !this.isRevoked)
@@ -219,7 +241,9 @@ export class Subscription<T> {
       try {
         copy.isIncomplete &&= host.connection.has("edits");
         const last = copy.isIncomplete ? undefined : copy.log.resumeAfter(CATCH_UP_MAX);
-        return await retry.track(this.#ask(last === undefined ? { last: copy.page } : { offset: last + 1 }, isOver));
+        const from = last === undefined ? { last: copy.page } : { offset: last + 1 };
+        this.skipsItems = !this.subscriber.isRead();
+        return await retry.track(this.#ask(this.skipsItems ? "latest" : from, isOver));
       } catch (error) {
         if (isOver() || !(error instanceof RoomkeeperError)) return;
         if (isNoGrant(error) && notices !== this.#notices) continue;
@@ -253,7 +277,7 @@ export class Subscription<T> {
     return !known.has(this.room) || this.room === noticesOf(account.user ?? "");
   }
 
-  async #ask(from: Exclude<From, string>, isOver: () => boolean): Promise<void> {
+  async #ask(from: Start, isOver: () => boolean): Promise<void> {
     const { copy, room } = this;
     const life = this.life?.life;
     const { connection, known } = this.host;
@@ -263,12 +287,13 @@ export class Subscription<T> {
     try {
       // Taken at once: messages may arrive before a promise goes on.
       const begin = (ok: JoinOk) => [life, ok.life].includes(this.life?.life) && this.#begin(ok, from);
-      const join = (life: string | undefined) => connection.request("join", { room, life, from, ...presence, consumer: READER }, begin);
+      const fields = { room, from, ...presence, consumer: READER, ...(from === "latest" && { skip_items: true }) };
+      const join = (life: string | undefined) => connection.request("join", { ...fields, life }, begin);
       ok = await (life === undefined && !this.#mayCreate ? known.ifExists(room, join) : join(life));
     } catch (error) {
       // The next message was trimmed, or the server's log is shorter than ours: start over with the newest page.
       const isBehind = error instanceof RoomkeeperError && (error.code === "trimmed" || error.code === "bad_request");
-      if (!isBehind || "last" in from || isOver()) throw error;
+      if (!isBehind || !isResumed(from) || isOver()) throw error;
       copy.isIncomplete ||= error.code === "bad_request";
       return this.#ask({ last: copy.page }, isOver);
     }
@@ -276,7 +301,7 @@ export class Subscription<T> {
       if (!this.isUsed) this.#sendLeave();
       return;
     }
-    if ("offset" in from && (copy.isIncomplete || ok.next - ok.from > CATCH_UP_MAX)) return this.#ask({ last: copy.page }, isOver);
+    if (isResumed(from) && (copy.isIncomplete || ok.next - ok.from > CATCH_UP_MAX)) return this.#ask({ last: copy.page }, isOver);
     this.isJoined = true;
     this.owner = ok.owner;
     this.#head = ok.from < ok.next ? ok.next - 1 : 0;
@@ -289,11 +314,17 @@ export class Subscription<T> {
     this.catchUp();
   }
 
-  #begin(ok: JoinOk, from: Exclude<From, string>): void {
+  #begin(ok: JoinOk, from: Start): void {
     if (this.isRevoked || this.status === "deleted") this.#show("loading");
     this.#setRevoked(false);
     this.deletedLife = undefined;
     this.#isRejoining = false;
+    if (from === "latest") {
+      this.isReceiving = false;
+      this.skippedUpTo = ok.from - 1;
+      this.copy.identify(ok);
+      return;
+    }
     this.copy.isIncomplete ||= this.copy.differsFrom(ok);
     // An incomplete log is replaced by the newest page.
     this.isReceiving = !this.copy.isIncomplete || "last" in from;
@@ -339,6 +370,10 @@ export class Subscription<T> {
     this.error = error;
     this.subscriber.changed();
   }
+}
+
+function isResumed(from: Start): boolean {
+  return from !== "latest" && "offset" in from;
 }
 
 function ignoreOffline(): void {

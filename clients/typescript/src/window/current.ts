@@ -6,6 +6,8 @@ import type { WindowItem } from "./types.js";
 
 /** As many as a page has. */
 const REACTIONS_MAX = 100;
+/** The server's limit for a stream without a new part. */
+export const ABANDONED_MS = 15 * 60_000;
 
 /** The state of a message that nothing refers to yet. */
 export function toCurrent(row: Row): Current {

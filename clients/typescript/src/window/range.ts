@@ -3,14 +3,12 @@ import type { Log } from "../log.js";
 import { roleOf } from "../roles.js";
 import type { Reader, Row } from "../rows.js";
 import type { Current, Page } from "../wire.js";
-import { hasUnlistedReactions, isSame, present, toCurrent, withItem, without } from "./current.js";
+import { ABANDONED_MS, hasUnlistedReactions, isSame, present, toCurrent, withItem, without } from "./current.js";
 import type { WindowItem, WindowMessage, WindowOptions } from "./types.js";
 
 /** Beyond the first number, messages are dropped down to the second, so that this is rare. */
 const MESSAGES_MAX = 10_000;
 const MESSAGES_KEPT = 9_000;
-/** The server's limit for a stream without a new part. */
-const ABANDONED_MS = 15 * 60_000;
 
 interface Slot<T> {
   message: Current;

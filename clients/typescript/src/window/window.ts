@@ -10,6 +10,7 @@ import type { Subscription } from "../room/subscription.js";
 import { Store } from "../store.js";
 import { background, LEAVE_MS, pause } from "../time.js";
 import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire.js";
+import { newestFromCopy } from "./newest.js";
 import { MessageRange } from "./range.js";
 import { type TrimmedRoom, watchTrims } from "./trims.js";
 import type { RoomWindow, WindowOptions, WindowSnapshot } from "./types.js";
@@ -41,7 +42,7 @@ export class LiveWindow<T> {
   readonly #store: Store<WindowSnapshot<T>>;
   readonly #overlay = new UnsentOverlay<T>();
   #range: MessageRange<T> | undefined;
-  /** Whether the range came from the server. */
+  /** Whether the range has the start that was asked for, and grows by pages. */
   #isPaged = false;
   /** Whether the first load is complete. */
   #isLoaded = false;
@@ -156,7 +157,7 @@ export class LiveWindow<T> {
   /** Starts or ends the watch. The summary of the inbox already reports every trim. */
   #watchTrims(): void {
     const { name, host, subscription } = this.room;
-    if (this.active.has(this) && subscription.isLive && host.connection.has("pages") && !host.summaries.current(name)) {
+    if (this.active.has(this) && subscription.isLive && host.connection.has("pages") && !host.summaries.isInInbox(name)) {
       this.#unwatchTrims ??= watchTrims(this.room);
     } else {
       this.#unwatchTrims?.();
@@ -250,16 +251,11 @@ export class LiveWindow<T> {
   }
 
   async #loadFirst(): Promise<void> {
-    const { log, reader } = this.room.copy;
     const isOver = this.#begin();
     const from = this.#start();
     const limit = Math.min(Math.max(this.#page, this.#size), LIMIT_MAX);
-    const direction = from === "latest" ? "backward" : "around";
-    const [page, root] = await Promise.all([this.#read({ from, direction, limit }, isOver), this.#readRoot(isOver)]);
-    if (!page || isOver()) return;
-    const range = new MessageRange(this.options, log, reader);
-    range.addPage(page, "first");
-    range.setRoot(root);
+    const range = (await newestFromCopy(this.room, this.options, { from, limit })) ?? (await this.#firstPage(from, limit, isOver));
+    if (!range || isOver()) return;
     if (this.#range) range.inherit(this.#range);
     this.#range = range;
     this.#isPaged = true;
@@ -267,6 +263,17 @@ export class LiveWindow<T> {
     await this.#extend(range, "forward", limit - range.items.length, isOver);
     await this.#extend(range, "backward", limit - range.items.length, isOver);
     this.#isLoaded = !isOver();
+  }
+
+  async #firstPage(from: PageQuery["from"], limit: number, isOver: () => boolean): Promise<MessageRange<T> | undefined> {
+    const { log, reader } = this.room.copy;
+    const direction = from === "latest" ? "backward" : "around";
+    const [page, root] = await Promise.all([this.#read({ from, direction, limit }, isOver), this.#readRoot(isOver)]);
+    if (!page) return undefined;
+    const range = new MessageRange(this.options, log, reader);
+    range.addPage(page, "first");
+    range.setRoot(root);
+    return range;
   }
 
   #start(): PageQuery["from"] {
@@ -300,7 +307,15 @@ export class LiveWindow<T> {
     if (!range) return;
     if (this.#isPaged) {
       const offset = direction === "backward" ? range.previous : range.next;
-      await this.#extend(range, direction, this.#page, isOver);
+      try {
+        await this.#extend(range, direction, this.#page, isOver);
+      } catch (error) {
+        // A window that began with the copy finds out only now that it gets no pages. The device may have older messages.
+        if (!(error instanceof RoomkeeperError) || error.code !== "forbidden" || !range.isAtEnd) throw error;
+        this.#discard({ keepsPlace: true });
+        this.#error = error;
+        return this.#loadMore(direction);
+      }
       if (isOver()) return;
       this.#focus = range.isAtEnd ? Number.POSITIVE_INFINITY : (offset ?? this.#focus);
       this.#size = range.items.length;

@@ -6,7 +6,11 @@ interface Fields {
   readonly user?: string;
   readonly room?: string;
   readonly life?: string;
-  readonly from?: From;
+  readonly from?: From | "latest";
+  readonly args?: { readonly known?: string; readonly joined?: boolean };
+  readonly background?: boolean;
+  readonly lazy?: boolean;
+  readonly last?: boolean;
   readonly offset?: number;
   readonly messages?: readonly NewMessage[];
 }
@@ -183,14 +187,14 @@ export class FakeRoom {
     if (scripted) return scripted;
     const next = this.items.length + 1;
     if (command === "hello") {
-      session.user = fields.user!;
+      session.user = fields.user ?? session.user;
       const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
       return {
         node: 1,
         time: Date.now() + this.clockMs,
         user: session.user,
         features: this.features,
-        heartbeat_ms: [3_500, 7_000],
+        heartbeat_ms: fields.background ? [20_000, 25_000] : [3_500, 7_000],
         limits,
       };
     }
@@ -205,8 +209,8 @@ export class FakeRoom {
       this.#cursor = Math.max(this.#cursor, fields.offset);
     }
     if (command === "leave") session.next = undefined;
-    if (typeof fields.from !== "object") return {};
-    const { from } = fields;
+    const from = fields.from === "latest" && command === "join" ? { offset: next } : fields.from;
+    if (typeof from !== "object") return {};
     const [start, end] = "range" in from ? from.range : ["last" in from ? Math.max(this.first, next - from.last) : from.offset, next - 1];
     if (start < this.first) throw new Refusal("trimmed");
     if (command === "history") return { items: this.items.slice(start - 1, end), next: end + 1 };

@@ -1,0 +1,23 @@
+/** Finds in a joined room's log what its summary has as `last`, so that the server need not send that message again. */
+import type { Log } from "../log.js";
+import { isCounted } from "../roles.js";
+import { ABANDONED_MS, toCurrent, withItem } from "../window/current.js";
+import type { Current } from "../wire.js";
+
+/** As many as a summary has. */
+const PARTS_MAX = 32;
+
+/** `undefined` if the log lacks that message, or some items after it. */
+export function previewOf(log: Log<unknown>, now: number): Current | undefined {
+  const row = log.findLast(isCounted);
+  if (!row || row.offset < log.first || row.offset < (log.missing()?.[1] ?? 0)) return undefined;
+  const later = log.rows(row.offset + 1).filter(({ ref }) => ref === row.id);
+  let message = toCurrent(row);
+  let grown = row.time;
+  for (const item of later) {
+    message = withItem(message, item);
+    if (message.parts) message.parts = message.parts.slice(0, PARTS_MAX);
+    if (item.stream) grown = item.time;
+  }
+  return message.progress === "streaming" && grown + ABANDONED_MS <= now ? { ...message, progress: "abandoned" } : message;
+}
