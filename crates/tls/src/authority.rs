@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, PublicKeyData, SubjectPublicKeyInfo,
+    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SubjectPublicKeyInfo,
 };
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -81,7 +81,7 @@ impl Authority {
     /// # Errors
     /// No key can be made.
     pub fn found(name: &str, until: SystemTime) -> Result<(Self, Issued), AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let mut params = params(&[], until)?;
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -200,8 +200,13 @@ fn seal_key(key: &KeyPair) -> [u8; 32] {
 /// # Errors
 /// No key can be made.
 pub fn new_key() -> Result<(String, Vec<u8>), AuthorityError> {
-    let key = KeyPair::generate()?;
+    let key = generate_key()?;
     Ok((key.serialize_pem(), key.subject_public_key_info()))
+}
+
+/// A key on the curve P-256. Handshakes with rcgen's default, P-384, take many times as long.
+pub(crate) fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
 /// A certificate for these names that begins to be valid now.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rcgen::{DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
+use rcgen::{DnType, ExtendedKeyUsagePurpose, KeyUsagePurpose};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -20,7 +20,7 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::pem::parse_x509_pem;
 use x509_parser::x509::AttributeTypeAndValue;
 
-use crate::authority::params;
+use crate::authority::{generate_key, params};
 use crate::files::{File, Watched};
 use crate::{Authority, AuthorityError, Certificate, FileError, Issued, Stream, provider, roots};
 
@@ -91,7 +91,7 @@ impl Authority {
     /// # Errors
     /// The name is invalid.
     pub fn issue_to(&self, name: &str, role: &str, until: SystemTime) -> Result<Issued, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let mut params = params(&[], until)?;
         // It counts as the time of issue when certificates are revoked.
         params.not_before = SystemTime::now().min(until).into();
