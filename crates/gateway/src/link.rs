@@ -6,11 +6,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use http::header::{CONNECTION, UPGRADE};
 use http::{HeaderValue, StatusCode, request};
 use hyper::body::Incoming;
@@ -86,7 +86,7 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         hide_tokens(request.headers_mut());
-        router.call(request)
+        router.call(request).map_ok(|response| response.map(without_empty_chunks))
     });
     let connection = http2::Builder::new(ClientTasks(edge.rooms.clone()))
         .initial_stream_window_size(Lane::Clients.window())
@@ -116,6 +116,14 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
             Err(io::Error::other("the node gives no sign of life"))
         }
     }
+}
+
+/// hyper sends an empty chunk as an empty DATA frame, and h2 closes a connection that has received a hundred of those.
+fn without_empty_chunks(body: Body) -> Body {
+    if body.size_hint().exact().is_some() {
+        return body;
+    }
+    Body::from_stream(body.into_data_stream().try_filter(|chunk| ready(!chunk.is_empty())))
 }
 
 /// Runs each stream of a link as a client's task.

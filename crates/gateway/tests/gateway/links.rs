@@ -48,6 +48,24 @@ async fn clients_and_requests_share_two_links_which_outlast_a_crowd_that_leaves_
     assert_eq!(stays.offsets(1).await, [1]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn links_outlast_the_channels_that_a_stopping_owner_closes() {
+    let (_cluster, owner, relay) = two_nodes().await;
+    let mut crowd = Vec::new();
+    for number in 0..120 {
+        let mut client = relay.client(&format!("/v1/ws?user=user{number}")).await;
+        client.publish(Some("a"), json!(number)).await;
+        crowd.push(client);
+    }
+    let links = || owner.scrape().value("connections{kind=\"relay\"}");
+    assert_eq!(relay.rest().get("/v1/rooms/a/messages?route=proxy").await.status, 200);
+    let before = links();
+    owner.drain.dismiss(Duration::ZERO).await;
+    until_channels(&owner, 0.0).await;
+    sleep(Duration::from_millis(100)).await;
+    assert_eq!(links(), before);
+}
+
 /// A client that reads held messages gets all messages over its own channel.
 #[tokio::test(start_paused = true)]
 async fn stalled_client_delays_no_other_and_misses_nothing() {
