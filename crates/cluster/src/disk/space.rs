@@ -29,11 +29,15 @@ use roomkeeper_storage::{Ballast, LogOptions, open_files};
 use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::config::Tuning;
 
 /// How often the disk is asked.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Before Linux 6.2 and on macOS, counting the open files lists them all. The next count waits this many times as long as the last one took.
+const COUNT_PAUSE_FACTOR: u32 = 200;
+const COUNT_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The reserve is this part of the disk, or more where the configuration says so.
 const PART: u64 = 100;
 /// The ballast is at most this part of the disk.
@@ -172,10 +176,15 @@ pub(crate) struct SpaceWatch {
 /// Watches the disk until the node stops.
 pub(crate) async fn watch_space(watch: SpaceWatch) {
     let watch = Arc::new(watch);
+    let mut files = None;
     loop {
         let looking = watch.clone();
-        match tokio::task::spawn_blocking(move || looking.observe()).await {
-            Ok(Ok(())) => {}
+        let observe = move || {
+            let files = FileCount::refreshed(files)?;
+            looking.observe(files.left).map(|()| files)
+        };
+        match tokio::task::spawn_blocking(observe).await {
+            Ok(Ok(counted)) => files = Some(counted),
             Ok(Err(error)) => tracing::warn!(%error, "cannot tell how much of the disk is free"),
             Err(error) => tracing::error!(%error, "the disk check failed"),
         }
@@ -183,10 +192,28 @@ pub(crate) async fn watch_space(watch: SpaceWatch) {
     }
 }
 
+/// How many more files this process may open.
+#[derive(Clone, Copy)]
+struct FileCount {
+    left: u64,
+    expires: Instant,
+}
+
+impl FileCount {
+    /// Counts again, unless the last count is recent enough. Blocks.
+    fn refreshed(last: Option<Self>) -> io::Result<Self> {
+        let began = Instant::now();
+        if let Some(recent) = last.filter(|last| began < last.expires) {
+            return Ok(recent);
+        }
+        let left = open_files::left()?;
+        Ok(Self { left, expires: began + COUNT_PAUSE_MAX.min(began.elapsed() * COUNT_PAUSE_FACTOR) })
+    }
+}
+
 impl SpaceWatch {
     /// Blocks.
-    fn observe(&self) -> io::Result<()> {
-        let left_files = open_files::left()?;
+    fn observe(&self, left_files: u64) -> io::Result<()> {
         if self.space.observe_reserve(&self.space.few_files, left_files, Watermarks::new(open_files::RESERVE))
         {
             self.tell_files(left_files);

@@ -4,6 +4,9 @@
 //! introduce themselves to each other: to all until meta has a majority that knows where they are, and from then on
 //! to some, to notice when these do not reach them any more.
 //!
+//! That check uses the connections that are open, because handshakes are expensive. It dials while there is trouble, and otherwise only
+//! rarely, to find a firewall or a name that fails only new connections.
+//!
 //! Nobody is taken at their word. An address counts when that very node answers there, by the process that this one
 //! speaks with or its successor. So neither an old address nor a copy of a data directory displaces the present one.
 //!
@@ -18,10 +21,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_consensus::ask_address;
+use roomkeeper_consensus::{PeerError, ask_address};
 use roomkeeper_net::Credentials;
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{ClusterId, NodeId};
+use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::StartError;
@@ -36,6 +40,10 @@ pub(crate) const INTRODUCED_WITHIN: Duration = Duration::from_secs(3);
 const FILLED_AFTER: Duration = Duration::from_secs(1);
 /// How often this node checks whether others still reach it.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How often that check opens new connections while all is well.
+const DIAL_INTERVAL: Duration = Duration::from_secs(600);
+/// A node that does not answer on an open connection in this time is dialled.
+const CONNECTED_WITHIN: Duration = Duration::from_millis(500);
 /// Pause before a second check. Operators are told only of trouble that both checks find.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
 /// Nodes that are asked in one check.
@@ -122,10 +130,19 @@ pub(crate) async fn find_as_non_member(
 pub(crate) async fn keep_in_touch(contacts: Arc<Contacts>, seeds: Vec<String>) {
     tokio::time::sleep(FILLED_AFTER).await;
     let (mut backoff, mut was_troubled) = (Backoff::patient(), false);
+    let mut dial_at = Instant::now();
     loop {
         let is_known = contacts.is_known();
-        let addresses = if is_known { contacts.witnesses() } else { contacts.everywhere(&seeds) };
-        let said = contacts.introduce(addresses).await;
+        let said = if is_known && Instant::now() < dial_at {
+            contacts.ask_witnesses().await
+        } else {
+            let addresses = if is_known { contacts.witness_addresses() } else { contacts.everywhere(&seeds) };
+            dial_at = Instant::now() + DIAL_INTERVAL;
+            contacts.introduce(addresses).await
+        };
+        if said != Some(Ok(())) {
+            dial_at = Instant::now();
+        }
         let is_troubled = matches!(said, Some(Err(_)));
         if let Some(said) = said
             && (was_troubled || !is_troubled)
@@ -186,10 +203,14 @@ impl Contacts {
         self.recorded(self.me).as_ref() == Some(&self.spec.peer) && self.meta_leader().is_some()
     }
 
-    /// Addresses of other nodes that are heard.
-    fn witnesses(&self) -> BTreeSet<String> {
+    /// Other nodes that are heard.
+    fn witnesses(&self) -> Vec<NodeId> {
         let heard = self.meta.other_nodes().into_iter().filter(|node| self.pings.is_alive(*node));
-        heard.take(WITNESSES).filter_map(|node| self.address(node)).collect()
+        heard.take(WITNESSES).collect()
+    }
+
+    fn witness_addresses(&self) -> BTreeSet<String> {
+        self.witnesses().into_iter().filter_map(|node| self.address(node)).collect()
     }
 
     /// All addresses at which other nodes may be.
@@ -210,8 +231,20 @@ impl Contacts {
         let (credentials, introduction) = (&self.credentials, self.introduction());
         let asking =
             addresses.iter().map(|at| ask_address(at, credentials, introduction.clone(), INTRODUCED_WITHIN));
+        self.learn_from(join_all(asking).await).await
+    }
+
+    /// As [`Contacts::introduce`], on the open connections to the witnesses.
+    async fn ask_witnesses(&self) -> Option<Result<(), Trouble>> {
+        let ask = |node| self.consensus.ask(node, self.introduction(), INTRODUCED_WITHIN);
+        let answers = join_all(self.witnesses().into_iter().map(ask)).await;
+        self.learn_from(answers).await
+    }
+
+    /// Evaluates the answers to an introduction.
+    async fn learn_from(&self, answers: Vec<Result<Bytes, PeerError>>) -> Option<Result<(), Trouble>> {
         let (mut told, mut is_reached, mut why) = (BTreeSet::new(), false, None);
-        for answer in join_all(asking).await {
+        for answer in answers {
             match answer.map(|answer| Answer::decode(&answer)) {
                 Ok(Ok(Answer::Peers(peers))) => {
                     is_reached = true;
@@ -236,6 +269,12 @@ impl Contacts {
             Some(why) => Some(Err(Trouble { why, is_unreached: !is_reached })),
             None => is_reached.then_some(Ok(())),
         }
+    }
+
+    /// Whether this is a node's known address, and the node answers on the connection that this one has dialled.
+    pub(crate) async fn is_connected_to(&self, node: NodeId, address: &str) -> bool {
+        self.address(node).as_deref() == Some(address)
+            && self.consensus.ask(node, Request::WhoAreYou.encode(), CONNECTED_WITHIN).await.is_ok()
     }
 
     /// Checks whether a node answers at a peer address, and remembers that it is there.
