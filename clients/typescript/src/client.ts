@@ -445,6 +445,7 @@ class ClientState {
     if (view) this.#rooms.get(view.room)?.view(view);
     if (view?.view === SUMMARY_VIEW) this.#summaries.push(view);
     if (resumed) this.#rooms.get(resumed.room)?.subscription.resumed(resumed.owner);
+    if (moved) this.#inbox.moved(moved.room);
     if (moved) this.#summaries.moved(moved.room, moved.retry_after_ms);
     if (deleted) this.#rooms.get(deleted.room)?.subscription.lifeEnded(deleted.life);
     if (moved) this.#rooms.get(moved.room)?.moved(moved.retry_after_ms);

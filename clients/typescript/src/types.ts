@@ -539,7 +539,7 @@ export interface GrantedRoomsSnapshot {
    * - `idle`: there are no subscribers.
    * - `loading`: nothing to show yet.
    * - `live`: follows the user's grants.
-   * - `stale`: shows the last list until the client is connected. The device does not store `last`.
+   * - `stale`: shows the last list until the client is connected, and watches all its rooms again. The device does not store `last`.
    * - `failed`: the server refused the list, or the connection is `failed` or `signed-out`; `error` says why.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "failed";

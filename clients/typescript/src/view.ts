@@ -113,6 +113,11 @@ export class View {
   /** The connection was lost. */
   offline(): void {
     this.#watch = 0;
+    this.moved();
+  }
+
+  /** The server has ended the watch. */
+  moved(): void {
     if (this.#snapshot.status === "live") this.#show({ status: "stale" });
   }
 

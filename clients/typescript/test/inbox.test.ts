@@ -91,6 +91,23 @@ it("keeps its lines during an outage, and its watches back off together", async 
   expect(count("watch")).toBeLessThan(3 * 40);
 });
 
+it("neither the inbox nor a room is live while it waits to watch or join again", async () => {
+  server.say("hello");
+  const client = await open();
+  const room = client.room("a");
+  room.subscribe(() => {});
+  await pass();
+  const statuses = () => [client.grantedRooms.getSnapshot().status, room.getSnapshot().status];
+  expect(statuses()).toEqual(["live", "live"]);
+  ownerless = new Set(["a"]);
+  server.broadcast({ moved: { room: "a" } });
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(statuses()).toEqual(["stale", "stale"]);
+  ownerless.clear();
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(statuses()).toEqual(["live", "live"]);
+});
+
 it("a joined room shares the inbox's watch", async () => {
   (await open()).room("a").subscribe(() => {});
   await pass();

@@ -405,6 +405,12 @@ impl Room {
         self.handle.shared.lock().joined.clone()
     }
 
+    /// Whether the socket is online, and its join has been answered.
+    pub(crate) fn is_joined(&self) -> bool {
+        let is_online = matches!(self.connection().borrow().state, crate::ConnectionState::Online);
+        is_online && self.handle.shared.lock().is_joined
+    }
+
     /// Publishes on one connection only: if that ends, the outcome is not known, and nothing is sent again.
     pub(crate) async fn publish_once(&self, publish: Publish) -> Result<PublishOk, Error> {
         match self.handle.call_once(Command::Publish(publish)).await? {

@@ -54,6 +54,8 @@ export class Inbox {
   readonly #names = new Set<string>();
   /** The rooms whose watch has not been answered, each with its entry in the listing. */
   readonly #awaited = new Map<string, RoomInfo | undefined>();
+  /** The rooms that wait to be watched again. */
+  readonly #interrupted = new Set<string>();
   #checkpoint: Checkpoint | undefined;
   #status: GrantedRoomsSnapshot["status"] = "idle";
   #error: RoomkeeperError | undefined;
@@ -127,6 +129,13 @@ export class Inbox {
   preview(name: string): Current | undefined {
     const room = this.host.loaded(name);
     return room?.subscription.isLive ? previewOf(room.copy.log, this.host.connection.now()) : undefined;
+  }
+
+  /** The server has ended a room's watch. */
+  moved(name: string): void {
+    if (!this.#hasSummaries || !this.#names.has(name)) return;
+    this.#interrupted.add(name);
+    if (this.#status === "live") this.#show("stale");
   }
 
   /** The connection has failed, or is tried again. */
@@ -207,7 +216,7 @@ export class Inbox {
         void this.#refresh();
       }
     } else if (!error.retry) this.#lines.dropLast(name);
-    this.#answered(name);
+    this.#answered(name, { isRetried: error.retry });
   }
 
   get #hasSummaries(): boolean {
@@ -257,6 +266,7 @@ export class Inbox {
     this.#stops++;
     this.#names.clear();
     this.#awaited.clear();
+    this.#interrupted.clear();
     this.#checkpoint = this.#retry = undefined;
     this.#isLoaded = this.#hasNames = false;
   }
@@ -374,15 +384,19 @@ export class Inbox {
 
   #remove(name: string): void {
     this.#names.delete(name);
+    this.#interrupted.delete(name);
     this.#awaited.delete(name);
     this.#lines.delete(name);
     this.host.summaries.unwatch(name, "inbox");
   }
 
-  /** The inbox is live once it has the names, and an answer for each. */
-  #answered(name = ""): void {
+  /** The inbox is live once it has the names, and a final answer for each. */
+  #answered(name = "", { isRetried } = { isRetried: false }): void {
     this.#awaited.delete(name);
-    if (this.#isUsed && this.#hasNames && this.#awaited.size === 0 && this.#status !== "live") this.#show("live");
+    if (isRetried) this.#interrupted.add(name);
+    else this.#interrupted.delete(name);
+    const status = this.#interrupted.size > 0 ? "stale" : "live";
+    if (this.#isUsed && this.#hasNames && this.#awaited.size === 0 && this.#status !== status) this.#show(status);
   }
 
   #show(status: GrantedRoomsSnapshot["status"], error?: RoomkeeperError): void {

@@ -222,6 +222,7 @@ export class RoomState<T> {
   /** The owner changed. */
   moved(retryAfterMs: number | undefined): void {
     this.#people.unsettle();
+    for (const view of this.#views.values()) view.moved();
     void this.subscription.moved(retryAfterMs);
   }
 

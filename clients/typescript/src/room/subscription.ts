@@ -80,7 +80,7 @@ export class Subscription<T> {
     return this.isUsed && !this.skipsItems;
   }
 
-  /** Whether the copy is current. Unlike the status, this is false while the room changes its owner. */
+  /** Whether the copy is current. */
   get isLive(): boolean {
     return this.isJoined && !this.skipsItems && this.status === "live";
   }
@@ -154,7 +154,7 @@ export class Subscription<T> {
   async moved(retryAfterMs = 0): Promise<void> {
     // The answer to a join may have arrived in the same packet, and is handled after this. Its subscription has ended too.
     const wasJoined = this.isJoined || this.#joining !== undefined;
-    if (wasJoined) this.#interrupt();
+    if (wasJoined) this.offline();
     this.subscriber.changed();
     const join = this.#joins;
     await pause(Math.random() * retryAfterMs);

@@ -201,6 +201,7 @@ impl<W> Session<W> {
         if let Some(subscription) = &mut self.subscription {
             subscription.joined = false;
         }
+        self.recovery.shared.lock().is_joined = false;
         self.views.end();
     }
 

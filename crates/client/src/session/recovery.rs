@@ -19,6 +19,8 @@ use crate::{Error, Event};
 pub(crate) struct SharedState {
     /// The last reply to a join, with the fields that the released type lacks.
     pub(crate) joined: Option<JoinOk>,
+    /// Whether that reply came on the current connection.
+    pub(crate) is_joined: bool,
     /// `from` of each [`Event::Restored`] that the subscriber has not read. Until it has, its offsets are those of a former life.
     pub(crate) unread_restores: VecDeque<Offset>,
 }
@@ -47,7 +49,9 @@ pub(super) struct Inquiry {
 impl Recovery {
     pub(super) fn joined(&mut self, ok: &JoinOk) {
         self.life = ok.current.as_deref().cloned();
-        self.shared.lock().joined = Some(ok.clone());
+        let mut shared = self.shared.lock();
+        shared.joined = Some(ok.clone());
+        shared.is_joined = true;
     }
 
     fn has_joined(&self) -> bool {

@@ -13,9 +13,7 @@ use super::content::Content;
 use super::{Load, WindowSnapshot};
 use crate::driver::Lives;
 use crate::retry::Backoff;
-use crate::{
-    Client, ConnectionState, Error, Event, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus,
-};
+use crate::{Client, Error, Event, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus};
 
 /// Items that may wait while a page is loaded.
 const CREDIT: u64 = 1_000;
@@ -174,7 +172,7 @@ impl Follower {
         let mut reload_at = Instant::now();
         loop {
             tokio::select! {
-                event = subscription.next() => self.take(event.ok_or(Error::Stopped)??)?,
+                event = subscription.next() => self.take(room, event.ok_or(Error::Stopped)??)?,
                 Some(summary) = summaries.next() => if summary.life == self.content.life && summary.first != first {
                     // A wider grant shows older messages.
                     self.content.is_outdated |= summary.first < first;
@@ -198,7 +196,7 @@ impl Follower {
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), Error> {
+    fn take(&mut self, room: &Room, event: Event) -> Result<(), Error> {
         match event {
             Event::Log(items) => {
                 items.into_iter().for_each(|item| self.content.apply(item));
@@ -215,6 +213,7 @@ impl Follower {
                     "too many items are missing to apply all of them",
                 ));
             }
+            Event::Reconnected(_) => show_status(room, &self.shown),
             _ => {}
         }
         Ok(())
@@ -235,14 +234,16 @@ impl Follower {
     }
 }
 
-/// A window without a connection is stale.
+/// A window is stale from the loss of its connection until it has joined again.
 async fn show_connection(room: &Room, shown: &watch::Sender<WindowSnapshot>) {
     let mut connection = room.connection();
     connection.mark_changed();
     while connection.changed().await.is_ok() {
-        let is_online = matches!(connection.borrow_and_update().state, ConnectionState::Online);
-        shown.send_modify(|snapshot| {
-            snapshot.status = if is_online { ViewStatus::Live } else { ViewStatus::Stale }
-        });
+        show_status(room, shown);
     }
+}
+
+fn show_status(room: &Room, shown: &watch::Sender<WindowSnapshot>) {
+    let status = if room.is_joined() { ViewStatus::Live } else { ViewStatus::Stale };
+    shown.send_modify(|snapshot| snapshot.status = status);
 }

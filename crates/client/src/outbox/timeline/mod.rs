@@ -25,7 +25,7 @@ use roomkeeper_types::{
 use tokio::sync::{Notify, watch};
 
 use crate::outbox::{Delivery, KnownLife, Outbox, Shared, Unsent};
-use crate::{Connection, ConnectionState, Error, LogItem, Room};
+use crate::{Connection, Error, LogItem, Room};
 pub(super) use cache::{delete_copy, recall_life, remember_life};
 pub(super) use closed::follow_closed_rooms;
 use expiry::Retention;
@@ -314,9 +314,9 @@ impl Live {
         let (locked, empty) = (self.0.state.lock(), State::default());
         let state = if self.0.is_current() { &*locked } else { &empty };
         let stored = state.log.parts().into_iter().chain(state.acked.values().map(Part::Item));
-        let is_online = matches!(self.0.connection.borrow().state, ConnectionState::Online);
+        let is_joined = state.connection.as_ref().is_some_and(Room::is_joined);
         let status = match &state.status {
-            TimelineStatus::Live if !is_online || (state.is_backfilling && state.log.lacks_messages()) => {
+            TimelineStatus::Live if !is_joined || (state.is_backfilling && state.log.lacks_messages()) => {
                 TimelineStatus::Stale
             }
             status => status.clone(),

@@ -59,7 +59,9 @@ fn connection_lost_resumes_with_exactly_the_missed_messages() {
     story.session.disconnected(lost());
     story.session.connected(None);
     assert_eq!(story.said(), ["hello", "join o9"]);
+    assert!(!story.session.shared().lock().is_joined, "timelines and windows are stale meanwhile");
     story.joined(2, 9);
+    assert!(story.session.shared().lock().is_joined);
     // A new owner that starts a little too early changes nothing.
     story.push([8, 9, 10]);
     story.push([11]);
