@@ -8,13 +8,12 @@ use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
 use roomkeeper_types::RoomName;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::GatewayConfig;
 use crate::errors;
 use crate::host::{Owner, Route, Tenure};
-use crate::limits::{Exceeded, Slot};
+use crate::limits::{Exceeded, Priority, Queue, Slot};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 use crate::router::route_after;
@@ -57,6 +56,15 @@ impl Deadline {
     /// Whether there is time to look for another owner.
     pub(crate) fn allows_retry(self) -> bool {
         Instant::now() < self.owner
+    }
+
+    /// Waits in a queue for up to two thirds of the time that is left; `None` after that. The wait is added to the time for reaching the
+    /// owner, so that no admitted request is wasted.
+    pub(crate) async fn queue<T>(&mut self, entering: impl Future<Output = T>) -> Option<T> {
+        let queued = Instant::now();
+        let entered = timeout_at(queued + (self.reply - queued) * 2 / 3, entering).await.ok()?;
+        self.owner = self.reply.min(self.owner + queued.elapsed());
+        Some(entered)
     }
 
     /// The error when no owner has served the operation in time.
@@ -141,7 +149,7 @@ impl Rooms {
         let attempts = async {
             let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
-                true => Box::pin(self.admit_read(name, None, &mut deadline)).await.map_err(Error::from)?,
+                true => Box::pin(self.admit_read(name, &mut deadline)).await.map_err(Error::from)?,
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };
@@ -187,27 +195,22 @@ impl Rooms {
         timeout_at(deadline.reply, attempts).await.unwrap_or_else(|_| Err(errors::timed_out().into()))
     }
 
-    /// Waits until `deadline` for the room's owner, and then for a slot. `None`: there is no owner, and the request fails by itself.
-    /// The time in the queue is added to the time for reaching the owner, so that no admitted request is wasted.
-    pub(crate) async fn admit_read(
-        &self,
-        room: &RoomName,
-        socket_share: Option<&Semaphore>,
-        deadline: &mut Deadline,
-    ) -> Result<Option<Slot>, Exceeded> {
+    /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request
+    /// fails by itself.
+    pub(crate) async fn read_queue(&self, room: &RoomName, deadline: Deadline) -> Option<Arc<Queue>> {
         let shard = self.router.find(room).await.shard;
         let owner = match self.host.wait_route(shard, None, deadline.owner).await {
             Route::Owned(_) => self.host.identity().node,
             Route::Elsewhere(owner) => owner.node,
-            Route::Electing(_) => return Ok(None),
+            Route::Electing(_) => return None,
         };
-        let queued = Instant::now();
-        let slot = match socket_share {
-            Some(share) => self.admission.read_within(share, owner).await?,
-            None => self.admission.read(owner).await?,
-        };
-        deadline.owner = deadline.reply.min(deadline.owner + queued.elapsed());
-        Ok(Some(slot))
+        Some(self.admission.reads(owner))
+    }
+
+    /// Admits a read that has a connection to itself.
+    async fn admit_read(&self, room: &RoomName, deadline: &mut Deadline) -> Result<Option<Slot>, Exceeded> {
+        let Some(queue) = self.read_queue(room, *deadline).await else { return Ok(None) };
+        deadline.queue(queue.enter(Priority::High)).await.map(Some).ok_or_else(|| queue.refuse())
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

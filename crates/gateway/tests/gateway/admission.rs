@@ -5,34 +5,70 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Log, one_node_with, uuid};
+use crate::common::{Client, Cluster, Log, Served, one_node_with, uuid};
 
-#[tokio::test(start_paused = true)]
-async fn joins_beyond_the_queue_are_refused_with_a_delay_while_publishes_go_on() {
+/// A node with one slot, and a client whose joins keep it busy for a second each. Also returns rooms of another shard.
+async fn busy_node(joins: usize) -> (Cluster, Served, Client, Vec<String>) {
     let (cluster, node) = one_node_with(|config| config.max_concurrent_reads = 1).await;
     let slow = cluster.shard_of("slow");
-    let names = || (0..).map(|n| format!("room{n}"));
-    let served = names().find(|room| cluster.shard_of(room) != slow).unwrap();
-    let mut member = node.client("/v1/ws").await;
-    member.ok("join", json!({ "room": served })).await;
-
+    let names = (0..1_000).map(|n| format!("room{n}"));
+    let (stalled, served): (Vec<_>, Vec<_>) = names.partition(|room| cluster.shard_of(room) == slow);
     // These joins wait for their rooms to be created.
     cluster.set_log(slow, Log::Stalls);
     let mut crowd = node.client("/v1/ws").await;
-    for room in names().filter(|room| cluster.shard_of(room) == slow).take(18) {
+    for room in &stalled[..joins] {
         crowd.send("join", json!({ "room": room })).await;
     }
-    let refusal = crowd.reply().await["error"].take();
-    assert_eq!(refusal["code"], "rate_limited");
-    assert!(refusal["retry_after_ms"].as_u64().unwrap() >= 500, "{refusal}");
-    assert_eq!(node.rest().get(&format!("/v1/rooms/{served}/messages")).await.status, 429);
-    member.publish(Some(&served), json!("hello")).await;
-    assert_eq!(member.offsets(1).await, [1]);
+    sleep(Duration::from_millis(10)).await;
+    (cluster, node, crowd, served)
+}
 
-    cluster.set_log(slow, Log::Works);
-    for _ in 0..17 {
-        assert!(crowd.reply().await.get("ok").is_some());
+#[tokio::test(start_paused = true)]
+async fn reads_wait_in_turn_with_joins_before_summaries_while_their_socket_is_read() {
+    let (_cluster, node, _crowd, rooms) = busy_node(4).await;
+    let mut client = node.client("/v1/ws").await;
+    let asked = Instant::now();
+    for room in &rooms[..30] {
+        client.send("watch", json!({ "room": room, "view": "~cluster:summary" })).await;
     }
+    let join = client.send("join", json!({ "room": rooms[30] })).await;
+    client.ok("heartbeat", json!({ "rooms": {} })).await;
+    assert_eq!(client.publish(Some(&rooms[31]), json!("hello")).await, 1);
+    assert!(asked.elapsed() < Duration::from_millis(500));
+
+    let first = client.reply().await;
+    assert!(first["id"] == json!(join) && first["ok"].is_object(), "{first}");
+    assert!(asked.elapsed() > Duration::from_secs(3));
+    for _ in 0..30 {
+        assert_eq!(client.reply().await["error"]["code"], "not_found");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_is_refused_with_a_delay_at_its_deadline_or_when_it_holds_up_a_publish() {
+    let (cluster, node, _crowd, rooms) = busy_node(20).await;
+    let mut client = node.client("/v1/ws").await;
+    let asked = Instant::now();
+    for room in &rooms[..2] {
+        client.send("watch", json!({ "room": room, "view": "~cluster:summary" })).await;
+    }
+    client.send("publish", json!({ "room": rooms[0], "messages": [{ "id": uuid(), "data": 1 }] })).await;
+    assert_eq!(client.reply().await["error"]["code"], "rate_limited");
+    assert!(client.reply().await["ok"].is_object());
+    assert_eq!(asked.elapsed().as_secs(), 2);
+
+    // The joins ahead of it are refused a moment earlier, so a second crowd takes their place.
+    sleep(Duration::from_secs(3)).await;
+    let mut late = node.client("/v1/ws").await;
+    let slow = (1_000..2_000)
+        .map(|n| format!("room{n}"))
+        .filter(|room| cluster.shard_of(room) == cluster.shard_of("slow"));
+    for room in slow.take(20) {
+        late.send("join", json!({ "room": room })).await;
+    }
+    let refusal = client.reply().await["error"].take();
+    assert_eq!((&refusal["code"], asked.elapsed().as_secs()), (&json!("rate_limited"), 10));
+    assert!((500..12_000).contains(&refusal["retry_after_ms"].as_u64().unwrap()), "{refusal}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,18 +1,19 @@
 //! Admission control: bounds the joins, reads and lists that a node's clients have in progress.
 //!
 //! After a failure, thousands of them arrive at once. Started together, they would delay publishes, deliveries and the links between
-//! nodes until those time out, which causes more joins. So a few run, some wait, and the rest are told when to come back.
+//! nodes until those time out, which causes more joins. So a few run, and the others wait in turn. A request that reaches its deadline
+//! is told when to come back, from the length of the queue and its measured speed.
 //!
 //! No fixed number suits every machine. A queue begins with an eighth of its slots. It gains one for each quick request that had to
 //! wait, and loses one for each slow request.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_types::NodeId;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::{Bound, Exceeded};
@@ -23,22 +24,33 @@ use crate::metrics::{Limit, Limited};
 const SLOTS_MIN_PART: u32 = 8;
 /// Well below the time in which nodes must answer each other, and above two of the longest round trips.
 const QUICK_MAX: Duration = Duration::from_millis(500);
-/// Requests that may wait, for each slot that the queue can have.
-const QUEUED_PER_SLOT: usize = 16;
-/// Requests of one socket that may be in the queues at once, so that a socket with many rooms leaves places to others.
-pub(crate) const QUEUED_PER_SOCKET: usize = 32;
-const WAIT_MAX: Duration = Duration::from_secs(2);
+/// Lists that may wait, for each slot that their queue can have. Each holds a part of the budget for unread replies.
+const LISTS_PER_SLOT: usize = 16;
 /// A slot is freed after this long, even if its request has no reply. That request waits for an election, a disk or a stalled client,
 /// and must not keep other requests from the CPU.
 const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
-/// Refused requests are asked to return this far apart per slot, after one to three times the shortest delay.
-const RETRY_SPACING: Duration = Duration::from_millis(250);
+/// One turn in this many goes to the oldest request, so that no priority starves.
+const OLDEST_EVERY: u64 = 8;
+/// The last request makes up this part of the average time in a slot.
+const AVERAGE_PART: u32 = 16;
+/// A refused request returns after one to three times this delay, plus its share of the backlog.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
-const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(30);
+const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(10);
 
 const READS: Bound =
     Bound { kind: Limit::ConcurrentReads, what: "the node is busy; joins and reads in progress" };
 const LISTS: Bound = Bound { kind: Limit::ConcurrentLists, what: "the node is busy; lists in progress" };
+
+/// Which requests go first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Priority {
+    /// Requests that hold something scarce while they wait: a whole connection, or the memory for a page.
+    High,
+    /// Joins, and the views of apps.
+    Normal,
+    /// Summaries.
+    Low,
+}
 
 /// The queues of a node.
 pub(crate) struct Admission {
@@ -56,166 +68,238 @@ pub(crate) struct Slot {
 
 impl Admission {
     pub(crate) fn new(config: &GatewayConfig, limited: Limited) -> Self {
-        let lists = Queue::new(LISTS, config.max_concurrent_lists);
+        let lists = Queue::new(LISTS, config.max_concurrent_lists, limited.clone());
         Self { reads: Mutex::default(), reads_max: config.max_concurrent_reads, lists, limited }
     }
 
-    /// Admits a join or a read of a room that `owner` owns.
-    pub(crate) async fn read(&self, owner: NodeId) -> Result<Slot, Exceeded> {
-        let new_queue = || Queue::new(READS, self.reads_max);
-        let queue = self.reads.lock().entry(owner).or_insert_with(new_queue).clone();
-        queue.enter().await.ok_or_else(|| self.refuse(&queue))
+    /// The queue for the joins and reads of the rooms that `owner` owns.
+    pub(crate) fn reads(&self, owner: NodeId) -> Arc<Queue> {
+        let new_queue = || Queue::new(READS, self.reads_max, self.limited.clone());
+        self.reads.lock().entry(owner).or_insert_with(new_queue).clone()
     }
 
-    /// The same for a socket, whose `share` has [`QUEUED_PER_SOCKET`] permits.
-    pub(crate) async fn read_within(&self, share: &Semaphore, owner: NodeId) -> Result<Slot, Exceeded> {
-        let Ok(_queued) = timeout(WAIT_MAX, share.acquire()).await else {
-            self.limited.of(READS.kind).inc();
-            return Err(Exceeded { bound: READS, most: self.reads_max, wait: Some(shortest_retry_delay()) });
-        };
-        self.read(owner).await
-    }
-
-    /// Admits a list of rooms.
-    pub(crate) async fn list(&self) -> Result<Slot, Exceeded> {
-        self.lists.enter().await.ok_or_else(|| self.refuse(&self.lists))
-    }
-
-    fn refuse(&self, queue: &Queue) -> Exceeded {
-        self.limited.of(queue.bound.kind).inc();
-        let most = *queue.slots.lock();
-        Exceeded { bound: queue.bound, most, wait: Some(queue.next_retry_delay()) }
+    /// Admits a list of rooms within this time.
+    pub(crate) async fn list(&self, within: Duration) -> Result<Slot, Exceeded> {
+        let queue = &self.lists;
+        if queue.state.lock().waiting() >= queue.slots_max as usize * LISTS_PER_SLOT {
+            return Err(queue.refuse());
+        }
+        timeout(within, queue.enter(Priority::Normal)).await.map_err(|_| queue.refuse())
     }
 }
 
-struct Queue {
+/// Slots, and the requests that wait for them. Each connection bounds its own requests, and so the length.
+pub(crate) struct Queue {
     bound: Bound,
-    /// The permits of `free` and those in use.
-    slots: Mutex<u32>,
     slots_min: u32,
     slots_max: u32,
-    free: Arc<Semaphore>,
-    waiting: Semaphore,
-    /// The end of the backlog of refused requests.
-    retries_until: Mutex<Instant>,
+    limited: Limited,
+    state: Mutex<State>,
+}
+
+struct State {
+    slots: u32,
+    running: u32,
+    /// For each priority, by ticket.
+    waiters: [BTreeMap<u64, oneshot::Sender<Slot>>; 3],
+    tickets: u64,
+    turns: u64,
+    /// The moving average of the time in a slot.
+    slot_time: Duration,
+    /// Refused requests that are expected back. Each request that ends takes one off, and an empty queue all.
+    refused: u32,
+}
+
+impl State {
+    fn waiting(&self) -> usize {
+        self.waiters.iter().map(BTreeMap::len).sum()
+    }
+
+    fn next_waiter(&mut self) -> Option<oneshot::Sender<Slot>> {
+        let mut lines = self.waiters.iter_mut().filter(|line| !line.is_empty());
+        let line = if (self.turns + 1).is_multiple_of(OLDEST_EVERY) {
+            lines.min_by_key(|line| line.keys().next().copied())?
+        } else {
+            lines.next()?
+        };
+        self.turns += 1;
+        line.pop_first().map(|(_, waiter)| waiter)
+    }
+}
+
+/// A place in a queue, which is given up when this is dropped.
+struct Ticket<'q> {
+    queue: &'q Queue,
+    priority: Priority,
+    number: u64,
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        self.queue.state.lock().waiters[self.priority as usize].remove(&self.number);
+    }
 }
 
 impl Queue {
-    fn new(bound: Bound, slots_max: u32) -> Arc<Self> {
+    fn new(bound: Bound, slots_max: u32, limited: Limited) -> Arc<Self> {
         let slots_min = slots_max.div_ceil(SLOTS_MIN_PART);
-        Arc::new(Self {
-            bound,
-            slots: Mutex::new(slots_min),
-            slots_min,
-            slots_max,
-            free: Arc::new(Semaphore::new(slots_min as usize)),
-            waiting: Semaphore::new(slots_max as usize * QUEUED_PER_SLOT),
-            retries_until: Mutex::new(Instant::now()),
-        })
+        let state = State {
+            slots: slots_min,
+            running: 0,
+            waiters: Default::default(),
+            tickets: 0,
+            turns: 0,
+            slot_time: Duration::ZERO,
+            refused: 0,
+        };
+        Arc::new(Self { bound, slots_min, slots_max, limited, state: Mutex::new(state) })
     }
 
-    async fn enter(self: &Arc<Self>) -> Option<Slot> {
-        let _waiting = self.waiting.try_acquire().ok()?;
-        let had_to_wait = self.free.available_permits() == 0;
-        let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await.ok()?.ok()?;
+    /// Waits for a slot. Cancel-safe.
+    pub(crate) async fn enter(self: &Arc<Self>, priority: Priority) -> Slot {
+        let (waiter, slot) = oneshot::channel();
+        let _ticket = {
+            let mut state = self.state.lock();
+            if state.running < state.slots {
+                return self.occupy(&mut state, false);
+            }
+            state.tickets += 1;
+            let number = state.tickets;
+            state.waiters[priority as usize].insert(number, waiter);
+            Ticket { queue: self, priority, number }
+        };
+        slot.await.expect("only the ticket removes a waiter without a slot")
+    }
+
+    /// Counts a request that has waited too long, and tells it when to come back.
+    pub(crate) fn refuse(&self) -> Exceeded {
+        self.limited.of(self.bound.kind).inc();
+        let mut state = self.state.lock();
+        state.refused = state.refused.saturating_add(1);
+        let ahead = u32::try_from(state.waiting()).unwrap_or(u32::MAX).saturating_add(state.refused);
+        // Half of their time: the SDKs add to a delay, and a request that returns early only waits here.
+        let backlog = (state.slot_time * ahead / state.slots / 2).min(RETRY_BACKLOG_MAX);
+        // With jitter, because released SDKs wait for exactly the delay that they are told.
+        let wait = backlog + RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0));
+        Exceeded { bound: self.bound, most: state.slots, wait: Some(wait) }
+    }
+
+    fn occupy(self: &Arc<Self>, state: &mut State, had_to_wait: bool) -> Slot {
+        state.running += 1;
         let (running, ended) = oneshot::channel();
         let began = Instant::now();
         let queue = self.clone();
         tokio::spawn(async move {
             timeout(SLOT_TIME_MAX, ended).await.ok();
-            queue.release(permit, began.elapsed(), had_to_wait);
+            queue.release(began.elapsed(), had_to_wait);
         });
-        Some(Slot { _running: running })
+        Slot { _running: running }
     }
 
-    fn release(&self, permit: OwnedSemaphorePermit, took: Duration, had_to_wait: bool) {
-        let mut slots = self.slots.lock();
-        if took > QUICK_MAX && *slots > self.slots_min {
-            *slots -= 1;
-            permit.forget();
-        } else if took <= QUICK_MAX && had_to_wait && *slots < self.slots_max {
-            *slots += 1;
-            self.free.add_permits(1);
+    fn release(self: &Arc<Self>, took: Duration, had_to_wait: bool) {
+        let mut state = self.state.lock();
+        state.running -= 1;
+        state.slot_time = (state.slot_time * (AVERAGE_PART - 1) + took) / AVERAGE_PART;
+        if took > QUICK_MAX {
+            state.slots = self.slots_min.max(state.slots - 1);
+        } else if had_to_wait {
+            state.slots = self.slots_max.min(state.slots + 1);
         }
+        while state.running < state.slots {
+            let Some(waiter) = state.next_waiter() else {
+                state.refused = 0;
+                return;
+            };
+            // If the request has just given up, dropping its slot frees it again.
+            drop(waiter.send(self.occupy(&mut state, true)));
+        }
+        state.refused = state.refused.saturating_sub(1);
     }
-
-    fn next_retry_delay(&self) -> Duration {
-        let now = Instant::now();
-        let spacing = RETRY_SPACING / *self.slots.lock();
-        let mut until = self.retries_until.lock();
-        let backlog = (*until - now + spacing).min(RETRY_BACKLOG_MAX);
-        *until = now + backlog;
-        backlog + shortest_retry_delay()
-    }
-}
-
-/// Includes jitter, because released SDKs wait for exactly the delay that they are told.
-fn shortest_retry_delay() -> Duration {
-    RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0))
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use futures::future::join_all;
+    use tokio::time::sleep;
 
     use super::*;
 
-    const OWNER: NodeId = NodeId(1);
+    fn queue(slots: u32) -> Arc<Queue> {
+        Queue::new(READS, slots, Limited::default())
+    }
 
-    fn one_at_a_time() -> Admission {
-        Admission::new(
-            &GatewayConfig { max_concurrent_reads: 1, ..GatewayConfig::default() },
-            Limited::default(),
-        )
+    async fn run(queue: &Arc<Queue>, requests: usize, ms: u64) {
+        let request = async |_| {
+            let _slot = queue.enter(Priority::Normal).await;
+            sleep(Duration::from_millis(ms)).await;
+        };
+        join_all((0..requests).map(request)).await;
+        sleep(SLOT_TIME_MAX).await;
     }
 
     #[tokio::test(start_paused = true)]
-    async fn full_queue_refuses_at_once_and_spreads_the_retries() {
-        let admission = one_at_a_time();
-        let _running = admission.read(OWNER).await.unwrap();
-        let mut waiting: Vec<_> = (0..QUEUED_PER_SLOT).map(|_| Box::pin(admission.read(OWNER))).collect();
-        assert!(waiting.iter_mut().all(|read| read.now_or_never().is_none()));
-        let refused =
-            |_| admission.read(OWNER).now_or_never().unwrap().err().unwrap().wait.unwrap().as_secs();
-        let delays: Vec<_> = (0..400).map(refused).collect();
-        assert!(matches!((delays[0], delays[40], delays[399]), (0..=1, 10..=11, 30..=31)));
-        assert!(admission.read(NodeId(2)).now_or_never().unwrap().is_ok(), "another owner's queue is free");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn slots_grow_while_requests_are_quick_and_shrink_when_they_are_slow() {
-        let queue = Queue::new(READS, 64);
-        for (requests, ms, slots) in [(8, 10, 8), (500, 10, 64), (64, 600, 8)] {
-            let request = async |_| {
-                let _slot = queue.enter().await.unwrap();
-                tokio::time::sleep(Duration::from_millis(ms)).await;
+    async fn requests_run_by_priority_and_none_starves() {
+        let (queue, order) = (queue(1), Mutex::new(String::new()));
+        let request = async |name: char| {
+            let priority = match name {
+                'h' => Priority::High,
+                'n' => Priority::Normal,
+                _ => Priority::Low,
             };
-            futures::future::join_all((0..requests).map(request)).await;
-            tokio::time::sleep(SLOT_TIME_MAX).await;
-            assert_eq!(queue.free.available_permits(), slots);
+            let _slot = queue.enter(priority).await;
+            order.lock().push(name);
+        };
+        join_all("lllnnnnnnnnh".chars().map(request)).await;
+        assert_eq!(*order.lock(), "lhnnnnnnlnnl");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn retry_delay_follows_the_length_and_the_speed_of_the_queue() {
+        for (waiting, ms, seconds) in
+            [(0, 100, 0..=1), (100, 1, 0..=1), (100, 100, 5..=6), (999, 100, 10..=11)]
+        {
+            let queue = queue(1);
+            run(&queue, 100, ms).await;
+            let _running = queue.enter(Priority::Normal).await;
+            let mut waiters: Vec<_> = (0..waiting).map(|_| Box::pin(queue.enter(Priority::Normal))).collect();
+            assert!(waiters.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
+            let delay = queue.refuse().wait.unwrap();
+            assert!(seconds.contains(&delay.as_secs()), "{waiting} of {ms} ms: {delay:?}");
+            drop(waiters);
+            assert_eq!(queue.state.lock().waiting(), 0);
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn socket_with_many_requests_leaves_places_to_others() {
-        let admission = Admission::new(&GatewayConfig::default(), Limited::default());
-        let share = Semaphore::new(QUEUED_PER_SOCKET);
-        let mut reads: Vec<_> = (0..2_000)
-            .map(|_| Box::pin(tokio::task::unconstrained(admission.read_within(&share, OWNER))))
-            .collect();
-        let _running: Vec<_> =
-            reads.iter_mut().filter_map(|read| Some(read.now_or_never()?.unwrap())).collect();
-        assert!(admission.read(OWNER).now_or_never().is_none(), "it waits, and is not refused");
+    async fn refusals_are_spread_out_until_the_queue_is_empty() {
+        let queue = queue(1);
+        run(&queue, 100, 100).await;
+        let delay = || queue.refuse().wait.unwrap().as_secs();
+        let delays: Vec<_> = (0..300).map(|_| delay()).collect();
+        assert!(matches!((delays[0], delays[100], delays[299]), (0..=1, 5..=6, 10..=11)), "{delays:?}");
+        run(&queue, 1, 100).await;
+        assert!(delay() <= 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slots_grow_while_requests_are_quick_and_shrink_when_they_are_slow() {
+        let queue = queue(64);
+        for (requests, ms, slots) in [(8, 10, 8), (5_000, 10, 64), (64, 600, 8)] {
+            run(&queue, requests, ms).await;
+            let state = queue.state.lock();
+            assert_eq!((state.slots, state.running), (slots, 0));
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn slot_is_freed_by_the_reply_or_when_its_request_hangs() {
-        let admission = one_at_a_time();
+        let queue = queue(1);
         let start = Instant::now();
-        drop(admission.read(OWNER).await.unwrap());
-        let _hanging = admission.read(OWNER).await.unwrap();
+        drop(queue.enter(Priority::Normal).await);
+        let _hanging = queue.enter(Priority::Normal).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
-        admission.read(OWNER).await.unwrap();
+        queue.enter(Priority::Normal).await;
         assert_eq!(start.elapsed(), SLOT_TIME_MAX);
     }
 }

@@ -27,7 +27,7 @@ use connections::UserConnections;
 use replies::Replies;
 use starts::Starts;
 
-pub(crate) use admission::{Admission, QUEUED_PER_SOCKET, Slot};
+pub(crate) use admission::{Admission, Priority, Queue, Slot};
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;

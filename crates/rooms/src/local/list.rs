@@ -235,7 +235,8 @@ impl Rooms {
     /// `unavailable`: a shard has no owner, or the owner did not answer in time. A partial list says so instead.
     /// `rate_limited`: too many lists are in progress.
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
-        let _slot = self.admission.list().await?;
+        let within = self.config().command_timeout;
+        let _slot = self.admission.list(within).await?;
         let hold = if ask.partial { Duration::ZERO } else { self.config().hold };
         let split = split(self, Instant::now() + hold).await;
         let here = own_rooms(self, reader, &split.here, ask).boxed();

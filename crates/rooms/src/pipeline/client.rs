@@ -23,13 +23,12 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::admit::ReadShare;
 use super::watches::{NewValue, Watches};
 use crate::app_runtime::{CurrentReader, ViewId};
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
-use crate::limits::{
-    Charge, Exceeded, Meter, Peer, PublishAllowance, QUEUED_PER_SOCKET, REPLY_BYTES, reply_size,
-};
+use crate::limits::{Charge, Exceeded, Meter, Peer, PublishAllowance, REPLY_BYTES, reply_size};
 use crate::local::LocalRoom;
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
@@ -37,11 +36,11 @@ use crate::subscription::{Attachment, Grant, Subscription};
 use crate::visibility::Reader;
 
 /// Units of work that one connection may have in flight; see [`Client::admit`].
-const UNITS_MAX: u32 = 1024;
+pub(super) const UNITS_MAX: u32 = 1024;
 /// A command takes one unit, and one more for each of these bytes of its encoding.
 const UNIT_BYTES: usize = 4 << 10;
 /// Additional units of a command whose reply may be long, until the reply is made.
-const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
+pub(super) const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
 
 /// Longest time between two checks whether a token has expired.
 const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
@@ -79,6 +78,8 @@ pub(crate) enum Outgoing {
 pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
+    /// A watch's units for its first value.
+    pub(super) value_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
     backlog: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
@@ -108,7 +109,7 @@ impl Claim {
         if let Some(charge) = &mut self.charge {
             charge.settle(bytes);
         }
-        if let Some(units) = &mut self.units {
+        for units in [&mut self.units, &mut self.value_units].into_iter().flatten() {
             let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
             drop(units.split(surplus));
         }
@@ -175,7 +176,7 @@ pub struct Client {
     units: Arc<Semaphore>,
     publishes: PublishAllowance,
     /// Its share of the queues for admission.
-    pub(super) queued_reads: Semaphore,
+    pub(super) reads: ReadShare,
     meter: Meter,
     peer: Option<Peer>,
     subscriptions: AtomicU64,
@@ -210,7 +211,7 @@ impl Client {
             resumed: OnceLock::new(),
             out,
             units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
-            queued_reads: Semaphore::new(QUEUED_PER_SOCKET),
+            reads: ReadShare::default(),
             meter: Meter::default(),
             peer,
             subscriptions: AtomicU64::new(0),
@@ -455,6 +456,11 @@ impl Client {
         self.stop.cancel();
     }
 
+    /// Whether the transport has ended, so that nothing reaches the client any more.
+    pub(super) fn is_gone(&self) -> bool {
+        self.out.is_closed()
+    }
+
     /// Whether the client must receive only replies from now on.
     pub(crate) fn is_cut_off(&self) -> bool {
         self.end_reason.get().is_some()
@@ -527,9 +533,9 @@ impl Client {
     }
 }
 
-/// The units that a command takes; see [`Client::admit`].
+/// The units that a command takes; see [`Client::admit`]. A watch takes those for its value later, from its [`ReadShare`].
 pub(crate) fn units(command_bytes: usize, reply: ReplySize) -> u32 {
     let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
-    let units = 1 + bytes + if reply == ReplySize::Short { 0 } else { READ_UNITS };
+    let units = 1 + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
     units.min(UNITS_MAX)
 }

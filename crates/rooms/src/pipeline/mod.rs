@@ -5,11 +5,13 @@
 //! bound to the room is closed soon afterwards.
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
+//! - `admit`: how reads wait.
 //! - `requests`: all other commands. `views`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resumption`, `resume`: continuing a subscription and its views under the next owner.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
 
+mod admit;
 mod client;
 mod deliveries;
 mod exemption;
@@ -42,6 +44,7 @@ use crate::errors;
 use crate::limits::{Exceeded, Publisher};
 use crate::local::LocalRoom;
 use crate::subscription::DeliveredFrom;
+use admit::Urgent;
 use client::Outgoing;
 use exemption::Exemption;
 use relays::RelayPool;
@@ -113,6 +116,7 @@ pub(crate) struct Pipeline {
     denied: Option<Box<Denial>>,
     /// Shared with the multiplexer.
     exemption: Arc<Exemption>,
+    urgent: Arc<Urgent>,
     timer: Pin<Box<Sleep>>,
     armed: Option<Instant>,
 }
@@ -143,6 +147,7 @@ impl Pipeline {
             limited: None,
             denied: None,
             exemption: Arc::default(),
+            urgent: Arc::default(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             armed: None,
         }

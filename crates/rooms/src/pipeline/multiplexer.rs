@@ -14,6 +14,7 @@ use tokio::task::coop::cooperative;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
+use super::admit::Urgent;
 use super::client::Client;
 use super::exemption::Exemption;
 use super::relays::RelayPool;
@@ -42,6 +43,7 @@ struct PipelineHandle {
     /// Whether the pipeline was last told that its client may not have the room's messages.
     is_forbidden: bool,
     exemption: Arc<Exemption>,
+    urgent: Arc<Urgent>,
 }
 
 /// What a pipeline shares with its handle.
@@ -57,6 +59,9 @@ impl PipelineHandle {
     /// Returns the command if the pipeline has ended.
     fn send(&self, command: Work) -> Result<(), Work> {
         let _gate = self.shared.gate.lock();
+        if command.is_urgent() {
+            self.urgent.add();
+        }
         self.work.unbounded_send(command).map_err(TrySendError::into_inner)
     }
 }
@@ -69,6 +74,12 @@ enum Work {
     Forbidden,
     /// Wakes the pipeline, whose client may need a grant from now on.
     Recheck,
+}
+
+impl Work {
+    fn is_urgent(&self) -> bool {
+        matches!(self, Self::Command(next) if Urgent::includes(&next.0))
+    }
 }
 
 impl Multiplexer {
@@ -106,13 +117,16 @@ impl Multiplexer {
             return;
         }
         let (sender, receiver) = mpsc::unbounded();
-        // Cannot fail: the receiver is still here.
-        drop(sender.unbounded_send(work));
         let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
         let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
-        let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared.clone()));
+        let urgent = pipeline.urgent.clone();
+        let handle =
+            PipelineHandle { work: sender, shared: shared.clone(), is_forbidden: false, exemption, urgent };
+        // Cannot fail: the receiver is still here.
+        drop(handle.send(work));
+        let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared));
         self.client.rooms.spawn_for_client(running);
-        self.rooms.insert(room, PipelineHandle { work: sender, shared, is_forbidden: false, exemption });
+        self.rooms.insert(room, handle);
     }
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
@@ -180,6 +194,9 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
         tokio::select! {
             next = cooperative(work.next()) => match next {
                 Some(Work::Command(next)) => {
+                    if Urgent::includes(&next.0) {
+                        pipeline.urgent.remove();
+                    }
                     let leaves = matches!(next.0, Command::Leave(_) | Command::Unwatch(_));
                     // Boxed, because an idle pipeline's task is as large as its largest future.
                     let handling = Box::pin(pipeline.handle(next.0, next.1));

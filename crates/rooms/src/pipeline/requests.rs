@@ -24,17 +24,10 @@ pub(super) type Unanswered = Option<Responder>;
 impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
         let mut deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
-        // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
-        if command.properties().effect == Effect::Read && !self.client.is_relay && self.leaving.is_none() {
-            match self
-                .client
-                .rooms
-                .admit_read(&self.room, Some(&self.client.queued_reads), &mut deadline)
-                .await
-            {
-                Ok(slot) => responder.slot = slot,
-                Err(exceeded) => return responder.answer(Err(exceeded.into())),
-            }
+        if command.properties().effect == Effect::Read
+            && let Err(error) = self.admit_read(&command, &mut responder, &mut deadline).await
+        {
+            return responder.answer(Err(error));
         }
         let (mut command, mut responder) = match command {
             Command::Leave(_) => return self.leave(responder).await,

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Publish, Reply};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
 use super::client::{Claim, Client, Outgoing};
@@ -399,6 +399,11 @@ impl Responder {
     /// Notes which owner the command goes to.
     pub(crate) fn note_owner(&mut self, owner: ServedBy) {
         self.served_by = owner;
+    }
+
+    /// Holds the units for the first value of a view until the reply is written.
+    pub(super) fn reserve_value(&mut self, units: Option<OwnedSemaphorePermit>) {
+        self.claim.value_units = units;
     }
 
     /// Charges the client for the first value of a view.

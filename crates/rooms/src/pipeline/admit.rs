@@ -1,0 +1,129 @@
+//! How the reads of a connection wait for [admission](crate::limits::Admission).
+//!
+//! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
+//! a join, or a bound client, whose connection is not read meanwhile.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::sleep;
+
+use super::Pipeline;
+use super::client::{READ_UNITS, UNITS_MAX};
+use super::window::Responder;
+use crate::call::Deadline;
+use crate::errors;
+use crate::limits::Priority;
+
+/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
+const QUEUED_JOINS_MAX: usize = 32;
+/// How long a waiting read may hold up urgent commands.
+const HOLD_UP_MAX: Duration = Duration::from_secs(2);
+
+/// One connection's share of the queues.
+pub(super) struct ReadShare {
+    joins: Semaphore,
+    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
+    values: Arc<Semaphore>,
+}
+
+impl Default for ReadShare {
+    fn default() -> Self {
+        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
+    }
+}
+
+impl ReadShare {
+    async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
+        // It is never closed.
+        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
+    }
+}
+
+/// Counts the publishes and joins in a pipeline's queue.
+#[derive(Default)]
+pub(super) struct Urgent {
+    count: AtomicU32,
+    added: Notify,
+}
+
+impl Urgent {
+    pub(super) fn includes(command: &Command) -> bool {
+        matches!(command, Command::Publish(_) | Command::Join(_))
+    }
+
+    pub(super) fn add(&self) {
+        self.count.fetch_add(1, Ordering::AcqRel);
+        self.added.notify_one();
+    }
+
+    pub(super) fn remove(&self) {
+        self.count.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    async fn any(&self) {
+        while self.count.load(Ordering::Acquire) == 0 {
+            self.added.notified().await;
+        }
+    }
+}
+
+impl Pipeline {
+    /// Waits until a read may run, and gives its responder what it holds meanwhile.
+    ///
+    /// # Errors
+    /// `rate_limited` with a delay; `timeout` if the client does not read its values, or is gone.
+    pub(super) async fn admit_read(
+        &mut self,
+        command: &Command,
+        responder: &mut Responder,
+        deadline: &mut Deadline,
+    ) -> Result<(), Error> {
+        let (client, urgent) = (&*self.client, &*self.urgent);
+        // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
+        let queue = match client.is_relay || self.leaving.is_some() {
+            true => None,
+            false => client.rooms.read_queue(&self.room, *deadline).await,
+        };
+        let reply = command.properties().reply;
+        let priority = match command {
+            _ if client.is_bound || reply == ReplySize::Page => Priority::High,
+            Command::Watch(watch) if watch.view == SUMMARY_VIEW => Priority::Low,
+            _ => Priority::Normal,
+        };
+        let entering = async {
+            let (value, _queued) = match reply {
+                ReplySize::Short => (None, client.reads.joins.acquire().await.ok()),
+                ReplySize::Varying => (client.reads.reserve_value().await, None),
+                // The connection's own units bound these.
+                ReplySize::Page => (None, None),
+            };
+            (value, OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority))).await)
+        };
+        let holds_up = async {
+            if !client.is_bound {
+                urgent.any().await;
+            }
+            sleep(HOLD_UP_MAX).await;
+        };
+        let entered = tokio::select! {
+            biased;
+            entered = deadline.queue(entering) => entered,
+            () = holds_up => None,
+        };
+        let Some((value, slot)) = entered else {
+            return Err(queue.map_or_else(errors::timed_out, |queue| queue.refuse().into()));
+        };
+        // Otherwise clients that gave up and reconnected would keep the queue full.
+        if client.is_gone() && responder.taken().elapsed() > HOLD_UP_MAX {
+            return Err(errors::timed_out());
+        }
+        responder.slot = slot;
+        responder.reserve_value(value);
+        Ok(())
+    }
+}
