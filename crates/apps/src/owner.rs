@@ -1,4 +1,4 @@
-//! Publishes that belong to one ownership of their room: the next owner decides about them anew.
+//! Publishes that an owner begins, and repeats until their outcome is known.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,9 +25,7 @@ pub(crate) async fn publish_as_owner(
     publish: &Publish,
     until: Option<Instant>,
 ) -> Result<(), Failure> {
-    let mut pause = RETRY;
-    loop {
-        let deadline = Deadline::of_publish(&rooms.config(), Instant::now(), None);
+    let attempt = |deadline: Deadline| async move {
         let local = |room: LocalRoom, _| async move {
             if room.owned.tenure() != owned.tenure() {
                 return Ok(Err(errors::no_owner().into()));
@@ -35,9 +33,39 @@ pub(crate) async fn publish_as_owner(
             room.publish(from, publish.clone(), deadline.reply).await.map(|_| Ok(()))
         };
         let remote = |_, _| async { Ok(Err::<(), Failure>(errors::no_owner().into())) };
-        let published = rooms.call(Call::new(room, deadline), local, remote).await;
+        rooms.call(Call::new(room, deadline), local, remote).await.map_err(Failure::from).flatten()
+    };
+    retry(rooms, until, attempt).await
+}
+
+/// The same at whichever node owns the room.
+///
+/// # Errors
+/// As [`publish_as_owner`].
+pub(crate) async fn publish_at_any_owner(
+    rooms: &Arc<Rooms>,
+    room: &RoomName,
+    from: &Identity,
+    publish: &Publish,
+    until: Option<Instant>,
+) -> Result<(), Failure> {
+    let attempt = |deadline: Deadline| {
+        rooms.publish(Call { is_repeatable: true, ..Call::new(room, deadline) }, from, publish)
+    };
+    retry(rooms, until, attempt).await
+}
+
+async fn retry<F: Future<Output = Result<(), Failure>>>(
+    rooms: &Rooms,
+    until: Option<Instant>,
+    attempt: impl Fn(Deadline) -> F,
+) -> Result<(), Failure> {
+    let mut pause = RETRY;
+    loop {
+        let deadline = Deadline::of_publish(&rooms.config(), Instant::now(), None);
+        let published = attempt(deadline).await;
         let has_time = until.is_none_or(|until| Instant::now() < until);
-        match published.map_err(Failure::from).flatten() {
+        match published {
             Err(failure) if failure.error.code.is_retryable() && has_time => sleep(pause).await,
             known => return known,
         }

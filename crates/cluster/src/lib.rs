@@ -53,7 +53,7 @@ pub use roomkeeper_meta::{
     Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RecordTable, Records, RelayKey,
     SessionSecret, TooOld, has_identity,
 };
-pub use roomkeeper_planner::Load;
+pub use roomkeeper_planner::{Clients, Load};
 pub use roomkeeper_protocol::admin::{
     Gap, GapKind, NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry, Survival,
 };
@@ -73,10 +73,12 @@ pub use membership::url_check::process_id;
 pub use node::Node;
 pub use node::app_log::AppLog;
 pub use node::backups::{BackupHandler, OutboxPause};
+pub use node::balance::NodeClients;
 pub use node::description::{Description, Reporter};
 pub use node::forward::LocateError;
 pub use node::map::{ClusterMap, NodeEntry};
 pub use node::relays::Relayed;
+pub use node::streams::{OpenStream, OpenStreams};
 pub use observer::{Audience, Observer};
 pub use peer::payload::{LargestRooms, Operation, RoomSize, ShardCopy};
 pub use recovery::liveness::NodeAddresses;

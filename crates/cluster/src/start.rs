@@ -236,6 +236,7 @@ async fn assemble(
         jobs: roomkeeper_telemetry::JobRegistry::default(),
         loads: Arc::new(Loads::default()),
         forwards: Forwards::default(),
+        streams: crate::node::streams::OpenStreams::default(),
         reads: Reads::default(),
         observer,
         tasks,

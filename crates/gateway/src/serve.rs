@@ -28,7 +28,7 @@ use roomkeeper_relay::CONNECTION_HEADER;
 use roomkeeper_rooms::host::Host;
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::Limit;
-use roomkeeper_rooms::{GatewayConfig, Hub, Rooms, spread};
+use roomkeeper_rooms::{GatewayConfig, Hub, Rooms};
 use roomkeeper_sandbox::Options as AppOptions;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -46,6 +46,9 @@ use crate::routes;
 
 /// Read buffer of a connection before it is a socket; also the longest head of a request.
 const HTTP_BUFFER: usize = 64 << 10;
+
+/// How long a node that has stopped serving waits for its connections to end, unless `drain_timeout` is shorter.
+const CLOSING_MAX: Duration = Duration::from_secs(10);
 
 /// The client edge of a node.
 pub struct Gateway {
@@ -183,8 +186,7 @@ impl Gateway {
         })
     }
 
-    /// Serves clients until `shutdown`, then closes their sockets with 4301 and waits for them, `drain_timeout`
-    /// at most.
+    /// Serves clients until `shutdown`, then closes their sockets with 4301 and waits a while for them.
     ///
     /// # Errors
     /// The listener cannot be used.
@@ -205,8 +207,8 @@ impl Gateway {
                 .await;
             edge.rooms.stop.cancel();
             edge.rooms.tasks.close();
-            if tokio::time::timeout(edge.rooms.config().drain_timeout, edge.rooms.tasks.wait()).await.is_err()
-            {
+            let closing = edge.rooms.config().drain_timeout.min(CLOSING_MAX);
+            if tokio::time::timeout(closing, edge.rooms.tasks.wait()).await.is_err() {
                 tracing::warn!(connections = edge.rooms.tasks.len(), "connections are cut off");
             }
             Ok(())
@@ -216,13 +218,14 @@ impl Gateway {
 
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
-    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 6] = [
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 7] = [
         |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
         |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
         |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
         |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),
         |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
+        |edge| Box::pin(async move { edge.rooms.rebalance_clients().await }),
     ];
     let outbox: BoxFuture<'_, ()> =
         Box::pin(Outbox::run(edge.rooms.clone(), edge.executor.clone(), services));
@@ -246,13 +249,10 @@ impl Drain {
         self.edge.rooms.draining.begun.cancel();
     }
 
-    /// Closes the remaining sockets with 4301, spread over a time that grows with their number, up to `longest`.
-    /// Returns when that time is over.
+    /// Closes the remaining sockets with 4301 at a steady rate, or faster if that would take more than `longest`.
+    /// Returns when all have been told.
     pub async fn dismiss(&self, longest: Duration) {
-        let within = spread(self.edge.rooms.tasks.len()).min(longest);
-        let within = *self.edge.rooms.draining.within.get_or_init(|| within);
-        self.edge.rooms.draining.dismissed.cancel();
-        tokio::time::sleep(within).await;
+        self.edge.rooms.draining.dismiss(longest).await;
     }
 }
 

@@ -24,7 +24,7 @@ pub use busy::Bounds;
 pub use cost::Load;
 pub use loads::Loads;
 pub use new_rooms::{Candidate, choose};
-pub use report::{Disk, Report};
+pub use report::{Clients, Disk, Report};
 pub use silence::Watch;
 pub use steps::{Step, Wanted, has_caught_up, next_step, wanted};
 pub use survival::survival;

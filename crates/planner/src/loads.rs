@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::cost::Load;
 use crate::new_rooms::Candidate;
-use crate::report::Report;
+use crate::report::{Clients, Report};
 
 /// What this node knows of every node's load, its own included.
 #[derive(Default)]
@@ -22,6 +22,8 @@ pub struct Loads {
     pub(crate) reports: Mutex<BTreeMap<NodeId, (Report, Instant)>>,
     /// Counts placements: those that are equally good take turns.
     pub turn: AtomicU64,
+    /// For this node's next report. `None` until it serves clients.
+    pub own_clients: Mutex<Option<Clients>>,
 }
 
 impl Loads {

@@ -23,6 +23,18 @@ pub struct Report {
     /// Sent behind the other fields, from format 4 on: older releases would ignore the whole report.
     #[serde(skip)]
     pub disk: Option<Disk>,
+    /// Sent behind `disk`, from format 5 on.
+    #[serde(skip)]
+    pub clients: Option<Clients>,
+}
+
+/// The clients of a node that any other node could serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Clients {
+    /// Their number.
+    pub count: u32,
+    /// Drawn at each start of the node.
+    pub process: u64,
 }
 
 /// The file system of a node's data directory.
@@ -49,14 +61,15 @@ impl Report {
         let mut total = Load::default();
         shards.values().for_each(|load| total += *load);
         shards.retain(|shard, load| *load != Load::default() && held.contains(shard));
-        Self { total, shards, disk: None }
+        Self { total, shards, disk: None, clients: None }
     }
 
     /// The version byte, then postcard.
     pub fn encode(&self) -> Bytes {
-        match &self.disk {
-            Some(disk) => versioned::encode(VERSION, &(self, disk)),
-            None => versioned::encode(VERSION, self),
+        match (&self.disk, &self.clients) {
+            (Some(disk), Some(clients)) => versioned::encode(VERSION, &(self, disk, clients)),
+            (Some(disk), None) => versioned::encode(VERSION, &(self, disk)),
+            (None, _) => versioned::encode(VERSION, self),
         }
     }
 
@@ -65,6 +78,7 @@ impl Report {
         let mut fields = Fields::of(VERSION, bytes)?;
         let mut report: Self = fields.read()?;
         report.disk = fields.added()?;
+        report.clients = fields.added()?;
         fields.end().map(|()| report)
     }
 }
@@ -86,10 +100,12 @@ mod tests {
     }
 
     #[test]
-    fn disk_follows_the_released_fields() {
+    fn disk_and_clients_follow_the_released_fields() {
         assert_eq!(Report::default().encode(), &[VERSION, 0, 0, 0, 0, 0][..]);
         let disk = Disk { total_bytes: 9, free_bytes: 4, replica_bytes: BTreeMap::from([(ShardId(1), 3)]) };
         let report = Report { disk: Some(disk), ..Report::default() };
+        assert_eq!(Report::decode(&report.encode()), Ok(report.clone()));
+        let report = Report { clients: Some(Clients { count: 7, process: 8 }), ..report };
         assert_eq!(Report::decode(&report.encode()), Ok(report));
     }
 

@@ -31,7 +31,7 @@ use roomkeeper_rooms::Hub;
 use roomkeeper_sandbox::Program;
 use roomkeeper_types::{AppLimits, AppLine};
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -267,14 +267,14 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         tracing::error!(bug = bug.name(), "SABOTAGED: this process has a bug on purpose and will lose data");
     }
 
-    let listen = |address: SocketAddr, key: &'static str| async move {
-        TcpListener::bind(address).await.map_err(|source| ServeError::Port { address, key, source })
+    let listen = |address: SocketAddr, key: &'static str| {
+        bind(address).map_err(|source| ServeError::Port { address, key, source })
     };
-    let client = listen(config.listen.client, "listen.client").await?;
-    let peer = listen(config.listen.peer, "listen.peer").await?;
-    let admin = listen(config.listen.admin, "listen.admin").await?;
+    let client = listen(config.listen.client, "listen.client")?;
+    let peer = listen(config.listen.peer, "listen.peer")?;
+    let admin = listen(config.listen.admin, "listen.admin")?;
     let monitoring = match config.listen.metrics {
-        Some(address) => Some(listen(address, "listen.metrics").await?),
+        Some(address) => Some(listen(address, "listen.metrics")?),
         None => None,
     };
     if config.cluster.ca.is_some() && config.cluster.secret.is_some() {
@@ -444,6 +444,17 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     }
 }
 
+/// Connections that wait to be accepted, as far as the system allows. The clients of a failed node arrive together, and a client whose
+/// SYN is dropped waits a second or more.
+const LISTEN_BACKLOG: u32 = 8_192;
+
+fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(LISTEN_BACKLOG)
+}
+
 /// The command that makes this program the worker of a node.
 pub(crate) const APP_WORKER: &str = "app-worker";
 
@@ -489,6 +500,8 @@ fn share_out_files(config: &Config) -> Result<FileBudget, ServeError> {
 const LINGER: Duration = Duration::from_millis(500);
 /// How long a node that stops waits for a scheduled backup to release its lock.
 const UNLOCK_MAX: Duration = Duration::from_secs(3);
+/// Handing over may take a quarter of `drain_timeout`, or this long if that is more. It takes so long only if no node accepts a shard.
+const HAND_OVER_MIN: Duration = Duration::from_secs(10);
 /// What is left for closing sockets when handing over took all the time.
 const DISMISS_MIN: Duration = Duration::from_millis(500);
 
@@ -542,12 +555,12 @@ async fn input_closed(wanted: bool) {
     while matches!(input.read(&mut ignored).await, Ok(1..)) {}
 }
 
-/// Leaves the cluster's work to others: rooms first, then the clients that are left. Takes `longest` at most, or a
-/// little more where handing over took it all. Everything is served until it returns.
+/// Leaves the cluster's work to others: rooms first, then the clients that are left, while streamed answers end. Takes `longest` at most,
+/// or a little more where handing over took it all. Everything is served until it returns.
 async fn leave(node: &Node, drain: &Drain, longest: Duration) {
     let begun = Instant::now();
     drain.begin();
-    let drained = node.drain(begun + longest).await;
+    let drained = node.drain(begun + HAND_OVER_MIN.max(longest / 4).min(longest)).await;
     let (handed_over, left) = (drained.handed_over, drained.left.len());
     if let Some((shard, reason)) = drained.left.first() {
         tracing::warn!(left, first = %shard, reason, "stopping as an owner: those shards have none for a moment");
@@ -559,7 +572,11 @@ async fn leave(node: &Node, drain: &Drain, longest: Duration) {
     }
     // Before anybody is dismissed: sockets still see through what they had under way when their room moved.
     tokio::time::sleep(LINGER).await;
-    drain.dismiss(longest.saturating_sub(begun.elapsed()).max(DISMISS_MIN)).await;
+    let rest = longest.saturating_sub(begun.elapsed()).max(DISMISS_MIN);
+    let answers = tokio::time::timeout(rest, node.open_streams().all_ended());
+    if let ((), Err(_)) = tokio::join!(drain.dismiss(rest), answers) {
+        tracing::warn!("streamed answers are interrupted: raise gateway.drain_timeout to let them end");
+    }
 }
 
 #[cfg(test)]

@@ -48,10 +48,11 @@ pub struct GatewayConfig {
     /// How long an HTTP connection stays open for its next request. Longer than a load balancer keeps it.
     #[serde(with = "humantime_serde")]
     pub keep_alive: Duration,
-    /// How long a stopping node takes at most to hand its rooms over and send its clients elsewhere; after that,
-    /// how long it waits for its connections to end.
+    /// How long a stopping node takes at most to hand its rooms over, send its clients elsewhere and finish its streamed answers.
     #[serde(with = "humantime_serde")]
     pub drain_timeout: Duration,
+    /// Whether this node sends some clients away while it has far more than its share, after a node has started.
+    pub rebalance_clients: bool,
     /// Origins of web pages that may use the node, such as `https://app.example`; `*`: any; `null`: local files. Empty:
     /// any where clients need a token, else pages of this machine, which always may there.
     pub allowed_origins: Vec<String>,
@@ -155,7 +156,8 @@ impl Default for GatewayConfig {
             write_stall: Duration::from_secs(120),
             head_timeout: Duration::from_secs(10),
             keep_alive: Duration::from_secs(120),
-            drain_timeout: Duration::from_secs(10),
+            drain_timeout: Duration::from_secs(40),
+            rebalance_clients: true,
             allowed_origins: Vec::new(),
             max_connections: 65_536,
             max_connections_per_user: None,

@@ -3,22 +3,28 @@
 //! In production that is [`cluster::Node`]. The traits are the seam at which tests put a cluster in memory, to cause faults on demand: an
 //! outcome that stays unknown, or an owner lost between two commands.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use cluster::{
+    Clients, ClusterMap, Completion, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
+    SubmitError, Tenure,
+};
 use cluster::{Clock, ProofKey, Relayed, SessionSecret};
-pub use cluster::{ClusterMap, Completion, Identity, LocateError, Owner, Sequence, SubmitError, Tenure};
 use futures::future::BoxFuture;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster as cluster;
 use roomkeeper_net::Connections;
 use roomkeeper_room::{Command, Rows, RowsError};
 use roomkeeper_types::{
-    Apps, Epoch, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId, Timestamp,
+    Apps, Epoch, LogPosition, MessageId, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId,
+    Timestamp,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 /// One node of a cluster. [`cluster::Node`] documents each method's guarantees.
 pub trait Host: Send + Sync + 'static {
@@ -79,6 +85,17 @@ pub trait Host: Send + Sync + 'static {
     fn clock(&self) -> Clock {
         Clock::default()
     }
+
+    /// Tells the other nodes of this one's clients, and returns those of all nodes that take clients.
+    fn exchange_clients(&self, _own: Clients) -> BTreeMap<NodeId, NodeClients> {
+        BTreeMap::new()
+    }
+
+    /// The streamed answers that this node reads.
+    fn open_streams(&self) -> &OpenStreams;
+
+    /// Resolves when no node reads this streamed answer. Passes a cancellation on to the node that does.
+    fn wait_for_stream<'a>(&'a self, id: MessageId, cancelled: &'a CancellationToken) -> BoxFuture<'a, ()>;
 
     /// Number of shards of the cluster.
     fn shards(&self) -> ShardCount;
@@ -179,6 +196,11 @@ pub trait Ownership: Send + Sync + 'static {
 
     /// Resolves when it is over.
     fn lost(&self) -> BoxFuture<'static, ()>;
+
+    /// Whether it has ended in a planned hand-over, to an owner that waits for this node's streamed answers.
+    fn was_handed_over(&self) -> bool {
+        false
+    }
 
     /// Queues a command for the shard's next entry; waits while the queue is full.
     fn submit(&self, command: Command, done: Completion) -> BoxFuture<'_, ()>;
@@ -287,6 +309,18 @@ impl Host for cluster::Node {
 
     fn clock(&self) -> Clock {
         self.clock().clone()
+    }
+
+    fn exchange_clients(&self, own: Clients) -> BTreeMap<NodeId, NodeClients> {
+        self.exchange_clients(own)
+    }
+
+    fn open_streams(&self) -> &OpenStreams {
+        self.open_streams()
+    }
+
+    fn wait_for_stream<'a>(&'a self, id: MessageId, cancelled: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(self.wait_for_stream(id, cancelled))
     }
 
     fn shards(&self) -> ShardCount {
@@ -399,6 +433,10 @@ impl Ownership for cluster::Ownership {
     fn lost(&self) -> BoxFuture<'static, ()> {
         let ownership = self.clone();
         Box::pin(async move { ownership.lost().await })
+    }
+
+    fn was_handed_over(&self) -> bool {
+        self.was_handed_over()
     }
 
     fn submit(&self, command: Command, done: Completion) -> BoxFuture<'_, ()> {

@@ -14,6 +14,7 @@ mod connection;
 mod import;
 mod import_removals;
 mod pipeline;
+mod rebalance;
 mod subscription;
 
 mod call;
@@ -54,5 +55,4 @@ pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, 
 pub use pipeline::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
-pub use router::spread;
 pub use visibility::{Reader, Visibility};

@@ -230,7 +230,7 @@ const LONGEST: Duration = Duration::from_secs(5);
 const PER_MILLISECOND: usize = 4;
 
 /// The time over which `clients` should come back.
-pub fn spread(clients: usize) -> Duration {
+pub(crate) fn spread(clients: usize) -> Duration {
     let millis = u64::try_from(clients / PER_MILLISECOND).unwrap_or(u64::MAX);
     Duration::from_millis(millis).clamp(SHORTEST, LONGEST)
 }

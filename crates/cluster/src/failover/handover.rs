@@ -83,10 +83,14 @@ impl Leadership {
         let begun = Instant::now();
         // Held to the end: what queues up behind it is proposed here or, when this is no owner any more, nowhere.
         let quiet = timeout(QUIET_MAX, held.quiet()).await;
+        held.set_handing_over(true);
         let result = match &quiet {
             Ok(_) => self.elect(&local.group, held.epoch(), target).await,
             Err(_) => Err(not_elected(to, "the batch in flight takes too long")),
         };
+        if result.is_err() && !held.has_ended() {
+            held.set_handing_over(false);
+        }
         drop(quiet);
         let outcome = result
             .as_ref()

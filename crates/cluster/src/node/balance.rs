@@ -1,16 +1,40 @@
-//! Chooses the shard of a new room from the nodes' loads.
+//! The nodes' loads and clients, and the shard for a new room.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use roomkeeper_meta::NodeState;
-use roomkeeper_planner::{Candidate, choose};
+use roomkeeper_planner::{Candidate, Clients, choose};
 use roomkeeper_protocol::admin::NodeLoad;
 use roomkeeper_types::{NodeId, ShardId};
 
 use crate::node::{Node, Shared};
 
+/// A node's last report of its clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeClients {
+    /// What it has reported.
+    pub clients: Clients,
+    /// Its weight in the placement.
+    pub weight: u32,
+}
+
 impl Node {
+    /// Tells the other nodes of this one's clients. Returns the recent reports of the nodes that take clients, including this one's.
+    /// There are none before format 5.
+    #[must_use]
+    pub fn exchange_clients(&self, own: Clients) -> BTreeMap<NodeId, NodeClients> {
+        let shared = &self.shared;
+        *shared.loads.own_clients.lock() = Some(own);
+        let state = shared.meta.state();
+        let reports = shared.loads.recent(shared.tuning.load_age_max).into_iter();
+        let takers = reports.filter(|(node, _)| shared.pings.is_well(*node)).filter_map(|(node, report)| {
+            let record = state.nodes.get(&node).filter(|record| record.state == NodeState::Active)?;
+            Some((node, NodeClients { clients: report.clients?, weight: record.spec.weight }))
+        });
+        takers.collect()
+    }
+
     /// Every node's load, as far as this one has heard of it.
     #[must_use]
     pub fn loads(&self) -> BTreeMap<NodeId, NodeLoad> {

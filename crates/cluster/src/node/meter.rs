@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roomkeeper_meta::Override;
+use roomkeeper_meta::{Format, Override};
 use roomkeeper_planner::{Disk, Load, Report};
 use roomkeeper_types::{ReplicaId, ShardId};
 use tokio::time::Instant;
@@ -26,7 +26,8 @@ pub(crate) async fn measure_load(shared: Arc<Shared>) {
     loop {
         ticks.tick().await;
         let disk = measure_disk(&shared).await;
-        let report = Report { disk, ..meter.measure(&shared) };
+        let clients = shared.loads.own_clients.lock().filter(|_| shared.meta.state().format() >= Format(5));
+        let report = Report { disk, clients, ..meter.measure(&shared) };
         shared.loads.learn(shared.identity.node, report);
         let nodes = shared.meta.state();
         shared.loads.retain(|node| nodes.nodes.contains_key(&node));

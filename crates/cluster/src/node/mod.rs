@@ -18,6 +18,7 @@ pub(crate) mod records;
 pub(crate) mod relay_key;
 pub(crate) mod relays;
 pub(crate) mod replicas;
+pub(crate) mod streams;
 mod survival;
 mod usage;
 
@@ -51,6 +52,7 @@ use crate::node::map::ClusterMap;
 use crate::node::records::Progress;
 use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
+use crate::node::streams::OpenStreams;
 use crate::observer::Observer;
 use crate::peer::message::Fact;
 use crate::recovery::quarantine::Quarantine;
@@ -105,6 +107,7 @@ pub(crate) struct Shared {
     pub(crate) jobs: JobRegistry,
     pub(crate) loads: Arc<Loads>,
     pub(crate) forwards: Forwards,
+    pub(crate) streams: OpenStreams,
     pub(crate) reads: Reads,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) connections: Connections,

@@ -105,6 +105,8 @@ pub(crate) enum Request {
     LargestRooms { from: LifeId, limit: u16 },
     /// For the node's handler of customers' usage. From format 5 on.
     Usage(Bytes),
+    /// Do you read the streamed answer of this call? `Done` means yes, and `Later` no. From format 5 on.
+    Stream { id: [u8; 16], cancels: bool },
 }
 
 /// A node that wants in.

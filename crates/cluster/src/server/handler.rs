@@ -8,7 +8,7 @@ use roomkeeper_consensus::PeerHandler;
 use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, Refusal};
 use roomkeeper_planner::Report;
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_types::{NodeId, ReplicaId};
+use roomkeeper_types::{MessageId, NodeId, ReplicaId};
 use serde::Serialize;
 
 use crate::membership::addresses::unreached;
@@ -94,6 +94,11 @@ impl Shared {
     async fn answer_member(&self, from: NodeId, request: Request) -> Result<Answer, String> {
         if self.meta.state().was_removed(from) {
             return Ok(Answer::Removed);
+        }
+        if let Request::Introduce { address, .. } = &request
+            && self.contacts.is_connected_to(from, address).await
+        {
+            return Ok(Answer::Peers(self.contacts.peers()));
         }
         match request {
             Request::WhoAreYou
@@ -185,6 +190,10 @@ impl Shared {
             Request::Backup(request) => Ok(delegate(self.backups.handler.get(), request).await),
             Request::UserExport(request) => Ok(delegate(self.backups.user_exports.get(), request).await),
             Request::Usage(question) => Ok(delegate(self.backups.usage.get(), question).await),
+            Request::Stream { id, cancels } => Ok(match self.streams.find(MessageId(id), cancels) {
+                true => Answer::Done,
+                false => Answer::Later("the stream is not open here".to_owned()),
+            }),
             Request::LargestRooms { from, limit } => {
                 Ok(self.read_sizes(from, limit).await.map_or_else(Answer::Later, Answer::LargestRooms))
             }

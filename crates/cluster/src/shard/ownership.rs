@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_consensus::{Role, Status};
@@ -51,6 +51,7 @@ struct Inner {
     stamps: Arc<Stamps>,
     queue: Queue,
     ended: CancellationToken,
+    is_handing_over: AtomicBool,
     until: Until,
     read_timeout: Duration,
     /// For the cluster's format.
@@ -94,8 +95,21 @@ impl Ownership {
         let until = Until::new(until);
         let read_timeout = tuning.answer_timeout;
         let begun = Instant::now();
-        let inner =
-            Inner { shard, epoch, begun, group, store, stamps, queue, ended, until, read_timeout, meta };
+        let is_handing_over = AtomicBool::new(false);
+        let inner = Inner {
+            shard,
+            epoch,
+            begun,
+            group,
+            store,
+            stamps,
+            queue,
+            ended,
+            is_handing_over,
+            until,
+            read_timeout,
+            meta,
+        };
         (Self { inner: Arc::new(inner) }, batcher)
     }
 
@@ -153,6 +167,17 @@ impl Ownership {
     /// then by another `Ownership`.
     pub async fn lost(&self) {
         self.inner.ended.cancelled().await;
+    }
+
+    /// Whether it has ended in a planned hand-over, to an owner that [waits](crate::Node::wait_for_stream) for this node's streams.
+    #[must_use]
+    pub fn was_handed_over(&self) -> bool {
+        self.has_ended() && self.inner.is_handing_over.load(Ordering::Acquire) && self.has_format_5()
+    }
+
+    /// A hand-over begins, or has failed.
+    pub(crate) fn set_handing_over(&self, is_handing_over: bool) {
+        self.inner.is_handing_over.store(is_handing_over, Ordering::Release);
     }
 
     /// Queues a command for the shard's next entry. Waits while the queue is full (the caller's socket is not

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, SubmitError};
 use roomkeeper_room::Outcome;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{MessageId, RoomName};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 /// Publishes to one room, one message after the other, through its current owner, until told to stop. Returns how
 /// many were stored. Panics at an outcome that is unknown.
@@ -104,4 +105,32 @@ async fn only_node_does_not_wait_for_an_heir() {
     let drained = tokio::time::timeout(PATIENCE, draining).await.expect("it waits for its deadline");
     assert_eq!((drained.handed_over, drained.left.len()), (0, 2));
     site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_owner_waits_for_a_stream_of_the_former_one_and_can_cancel_it() {
+    let sites = three(3).await;
+    let nodes: Vec<&Node> = sites.iter().map(|site| site.node()).collect();
+    until_owned(&nodes).await;
+    let held = owner(&nodes, nodes[0].shard_of(&rooms(1)[0])).unwrap();
+    let former = *nodes.iter().find(|node| owner(&[**node], held.shard()).is_ok()).unwrap();
+    let other = *nodes.iter().find(|node| node.identity().node != former.identity().node).unwrap();
+    let (id, cancelled, cancels) =
+        (MessageId::generate(), CancellationToken::new(), CancellationToken::new());
+    let stream = former.open_streams().open(id, cancelled.clone());
+    former.drain(Instant::now() + PATIENCE).await;
+    held.lost().await;
+    assert!(held.was_handed_over());
+
+    cancels.cancel();
+    {
+        let mut waiting = std::pin::pin!(other.wait_for_stream(id, &cancels));
+        tokio::select! {
+            () = &mut waiting => panic!("it does not wait for the stream"),
+            () = cancelled.cancelled() => drop(stream),
+        }
+        waiting.await;
+    }
+    former.open_streams().all_ended().await;
+    stop_all(sites).await;
 }

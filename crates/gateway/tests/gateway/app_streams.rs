@@ -113,6 +113,42 @@ async fn next_owner_reports_the_stored_text_and_does_not_repeat_the_request() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn answer_outlasts_planned_moves_of_its_room() {
+    let (cluster, first, second) = with_bot().await;
+    let (id, body) = open(&first).await;
+    let mut text = String::new();
+    for owner in [&second, &first, &second] {
+        cluster.hand_over(cluster.shard_of(ROOM), owner.id());
+        // The new owner finds the call meanwhile.
+        sleep(Duration::from_secs(3)).await;
+        body.write(event("a"));
+        text.push('a');
+        deltas(owner, &id, &text).await;
+    }
+    body.write(DONE);
+    swept(&cluster).await;
+    assert_eq!(ending(&second, 1).await, json!([null, "aaa"]));
+    assert_eq!(answer(&second).await["progress"], "ended");
+    assert!(results(&second, 1).await.len() == 1 && !first.has_call() && !second.has_call());
+}
+
+#[tokio::test(start_paused = true)]
+async fn answer_that_a_former_owner_reads_is_retried_and_can_be_cancelled() {
+    let (cluster, first, second) = with_bot().await;
+    let id = ask(&first, json!({ "type": "ask", "stream": true })).await;
+    let refused = first.next_call().await;
+    cluster.hand_over(cluster.shard_of(ROOM), second.id());
+    refused.answer(503, "busy");
+    let body = first.next_call().await.begin(200, true, None);
+    body.write(event("a"));
+    deltas(&second, &id, "a").await;
+    ask(&second, json!({ "type": "stop", "id": id })).await;
+    swept(&cluster).await;
+    assert_eq!(ending(&second, 1).await, json!(["cancelled", "a"]));
+    assert!(body.is_closed() && !second.has_call());
+}
+
+#[tokio::test(start_paused = true)]
 async fn cancel_ends_the_request_and_does_nothing_afterwards() {
     let (cluster, owner, _other) = with_bot().await;
     let (id, body) = open(&owner).await;

@@ -191,7 +191,7 @@ impl World {
             let free_bytes = DISK_BYTES - self.other_bytes.get(node).unwrap_or(&0);
             let disk = Some(Disk { total_bytes: DISK_BYTES, free_bytes, replica_bytes: BTreeMap::new() });
             let total = self.relayed.get(node).copied().unwrap_or_default();
-            (*node, Report { total, shards: BTreeMap::new(), disk })
+            (*node, Report { total, shards: BTreeMap::new(), disk, clients: None })
         };
         let mut reports: BTreeMap<NodeId, Report> = heard.map(empty).collect();
         for (shard, record) in self.state.shards() {

@@ -167,7 +167,12 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
     (
         "drain_timeout",
         Kind::Text,
-        "Maximum time for a stopping node to hand over its rooms and then close its connections.",
+        "Maximum time for a stopping node to hand over its rooms, close its connections gradually, and finish the streamed answers of calls.",
+    ),
+    (
+        "rebalance_clients",
+        Kind::Switch,
+        "Whether this node slowly disconnects clients while it has far more than its share, for ten minutes after any node has started.",
     ),
     (
         "allowed_origins",
@@ -200,13 +205,13 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
     (
         "max_concurrent_reads",
         Kind::Number,
-        "Maximum number of joins, watches and reads that this node's clients have in progress at each owner. Sixteen times as many \
-         wait for up to 2 s; further ones are refused with a retry delay. While requests are slow, as few as an eighth run.",
+        "Maximum number of joins, watches and reads that this node's clients have in progress at each owner. Further ones \
+         wait in turn, and are refused with a retry delay at their deadline. While requests are slow, as few as an eighth run.",
     ),
     (
         "max_concurrent_lists",
         Kind::Number,
-        "Maximum number of room lists in progress on this node. Further ones wait or are refused, like reads.",
+        "Maximum number of room lists in progress on this node. Sixteen times as many wait in turn; further ones are refused.",
     ),
     (
         "max_pipelined_publishes",

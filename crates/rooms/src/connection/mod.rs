@@ -24,6 +24,7 @@ use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHi
 use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
 use roomkeeper_types::{RoomName, Token};
 
+use crate::draining::{Dismissal, Mobility};
 use crate::limits::Peer;
 use crate::pipeline::{Client, Deliveries, Flow, Multiplexer, Pipeline, Refusal, Responder, Scope};
 use crate::rooms::Rooms;
@@ -113,6 +114,11 @@ impl Connection {
         S: Stream<Item = Result<Received, Refusal>> + Unpin,
     {
         let Self { client, scope } = self;
+        let mobility = match *scope {
+            Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
+            Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
+            Scope::Relay(_) => Mobility::Relay,
+        };
         let mut inbox = Inbox::new(requests, &client);
         let commands = async {
             match *scope {
@@ -124,7 +130,10 @@ impl Connection {
         };
         let dismissal = pin!(async {
             tokio::select! {
-                () = client.rooms.draining.dismissed() => client.stop.cancel(),
+                dismissal = client.rooms.draining.dismissed(mobility) => match dismissal {
+                    Dismissal::Stopping => client.stop.cancel(),
+                    Dismissal::Crowded => client.end(CloseCode::Draining, "other nodes have fewer clients"),
+                },
                 // Boxed: a connection's task is as large as its largest future.
                 reason = Box::pin(client.expired()) => client.end(CloseCode::Unauthorized, reason),
             }

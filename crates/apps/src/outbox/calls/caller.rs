@@ -4,8 +4,11 @@
 //! finds the same ones. The first delta has no text: it records that the request may have been sent.
 //!
 //! From format 4 on, the first delta opens a stream, the others are its parts, and the result ends it.
+//!
+//! Only an owner stores the first delta. If it then hands its shard over, it goes on as an ordinary publisher until the call ends.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,12 +25,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::super::Outbox;
 use super::intent::json;
-use crate::owner::publish_as_owner;
+use crate::owner::{publish_as_owner, publish_at_any_owner};
 
 /// Shortest pause after the app has failed at a result. Each attempt costs the worker's time.
 const APP_RETRY: Duration = Duration::from_secs(1);
 /// The number of the delta that ends a stream in place of a refused result, whose id the room goes on refusing.
 const CLOSING_DELTA: u32 = u32::MAX;
+/// The number of a former owner's probe before the result. Those before its retries count down from here.
+const LAST_PROBE: u32 = CLOSING_DELTA - 1;
 
 /// A message with the next part of a streamed answer.
 #[derive(Serialize, Deserialize)]
@@ -57,7 +62,7 @@ pub(super) enum Stored {
     Ended,
 }
 
-/// One call's room, under one ownership. The methods retry until that ownership ends, so drop their futures then.
+/// One call's room, under one ownership. The methods retry until that ownership ends, so drop their futures at [`Caller::abandoned`].
 pub(super) struct Caller {
     pub(super) outbox: Arc<Outbox>,
     pub(super) owned: Owned,
@@ -69,20 +74,72 @@ pub(super) struct Caller {
     pub(super) id: MessageId,
     /// Whether the call may be older than this ownership.
     pub(super) is_inherited: bool,
+    /// Whether this owner has stored the first delta, and reads the answer.
+    pub(super) is_streaming: AtomicBool,
 }
 
 impl Caller {
+    /// Resolves when this node must give the call up.
+    pub(super) async fn abandoned(&self) {
+        self.owned.lost().await;
+        if self.outlasts_ownership() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    fn outlasts_ownership(&self) -> bool {
+        self.is_streaming.load(Ordering::Acquire) && self.owned.was_handed_over()
+    }
+
+    /// Runs work that needs the ownership. `None`: the shard was handed over, and the call goes on here.
+    pub(super) async fn while_owned<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let handed_over = async {
+            self.owned.lost().await;
+            if !self.outlasts_ownership() {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = handed_over => None,
+            output = work => Some(output),
+        }
+    }
+
     /// Reads after a quorum has confirmed the ownership, so a former owner sends nothing more.
     pub(super) async fn stored(&self) -> Stored {
         let (life, id) = (self.life, self.id);
         self.read(move |rows| read_stored(rows, life, id)).await
     }
 
-    /// Whether the streamed answer has been redacted.
-    pub(super) async fn is_redacted(&self) -> bool {
+    /// Whether the streamed answer of this call has been redacted.
+    pub(super) async fn is_redacted(&self, call: MessageId) -> bool {
         let (life, id) = (self.life, self.stream_id());
-        let first = self.read(move |rows| read::message(rows, life, id)).await;
-        first.is_some_and(|item| item.attributes().is_redacted)
+        match self.while_owned(self.read(move |rows| read::message(rows, life, id))).await {
+            Some(first) => first.is_some_and(|item| item.attributes().is_redacted),
+            None => {
+                self.probe(call, LAST_PROBE).await.is_err_and(|failure| failure.error.code == ErrorCode::Gone)
+            }
+        }
+    }
+
+    /// Whether the room has a result or is deleted, after this many failed attempts.
+    pub(super) async fn has_ended(&self, call: MessageId, failures: u32) -> bool {
+        match self.while_owned(self.stored()).await {
+            Some(stored) => matches!(stored, Stored::Ended),
+            None => self.probe(call, LAST_PROBE - failures).await.is_err(),
+        }
+    }
+
+    /// Stores an empty delta. A former owner cannot read the room, but learns from a refusal that the stream takes no more.
+    async fn probe(&self, call: MessageId, number: u32) -> Result<(), Failure> {
+        self.send_empty(call, number, StreamStep::Part).await
+    }
+
+    async fn send_empty(&self, call: MessageId, number: u32, step: StreamStep) -> Result<(), Failure> {
+        let delta = Delta { call, text: String::new(), events: Vec::new() };
+        let attributes = Attributes::of_message(Some(self.stream_id()), true).in_stream(Some(step));
+        self.send_delta(number, &delta, attributes, None).await
     }
 
     async fn read<T: Send + 'static>(
@@ -150,10 +207,7 @@ impl Caller {
 
     /// Ends the stream with an empty delta, so that readers stop waiting. No later owner then sends a result.
     async fn end_without_result(&self, call: MessageId) {
-        let delta = Delta { call, text: String::new(), events: Vec::new() };
-        let attributes =
-            Attributes::of_message(Some(self.stream_id()), true).in_stream(Some(StreamStep::End));
-        if let Err(failure) = self.send_delta(CLOSING_DELTA, &delta, attributes, None).await {
+        if let Err(failure) = self.send_empty(call, CLOSING_DELTA, StreamStep::End).await {
             self.log(format!("the answer of a call was not ended: {}", failure.error));
         }
     }
@@ -170,7 +224,11 @@ impl Caller {
         publish: &Publish,
         until: Option<Instant>,
     ) -> Result<(), Failure> {
-        publish_as_owner(&self.outbox.rooms, (&self.owned, &self.room), from, publish, until).await
+        let (rooms, room) = (&self.outbox.rooms, &self.room);
+        match self.while_owned(publish_as_owner(rooms, (&self.owned, room), from, publish, until)).await {
+            Some(published) => published,
+            None => publish_at_any_owner(rooms, room, from, publish, until).await,
+        }
     }
 
     /// Writes to the log of the room's app.

@@ -1,6 +1,7 @@
 //! Merges the text and events of a streamed answer into deltas, and stores them.
 
 use std::mem::take;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use roomkeeper_protocol::ErrorCode;
@@ -51,7 +52,12 @@ impl<'a> Deltas<'a> {
 
     /// Stores the first delta, unless that is done.
     pub(super) async fn open(&mut self) -> Result<(), Ending> {
-        if self.count == 0 { self.store(Some(STORE_TIMEOUT)).await } else { Ok(()) }
+        if self.count == 0 {
+            self.store(Some(STORE_TIMEOUT)).await?;
+            // Plain deltas from before format 4 have no stream that a result could end.
+            self.caller.is_streaming.store(self.written.is_stream, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Adds to the next delta. Stores a full one first.

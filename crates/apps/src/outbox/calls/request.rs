@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::super::Outbox;
-use super::caller::{Caller, Stored, Written};
+use super::caller::{Caller, Written};
 use super::deltas::Deltas;
 use super::intent::{Ending, Intent, json_len, json_or_text};
 use super::service::{PostError, Response};
@@ -76,7 +76,7 @@ impl<'a> Request<'a> {
             }
             failures += 1;
             self.unless_cancelled(sleep(delay)).await?;
-            if matches!(self.caller.stored().await, Stored::Ended) {
+            if self.caller.has_ended(self.intent.id, failures).await {
                 return Ok(Ending::new(CallOutcome::Cancelled));
             }
         }

@@ -58,7 +58,7 @@ impl Origin {
     }
 }
 
-/// The calls of one ownership. Dropping it ends their tasks.
+/// The calls of one ownership. Their tasks end with it, except those that read a streamed answer at a hand-over.
 pub(in crate::outbox) struct Schedule {
     running: JoinSet<Due>,
     tasks: HashMap<Due, Task>,
@@ -70,6 +70,12 @@ pub(in crate::outbox) struct Schedule {
     waiting: Option<(Timestamp, Instant)>,
     /// Whether the current scan skips the rows that wait.
     skips_waiting: bool,
+}
+
+impl Drop for Schedule {
+    fn drop(&mut self) {
+        self.running.detach_all();
+    }
 }
 
 impl Schedule {
@@ -154,6 +160,7 @@ impl Schedule {
             life: due.life,
             id: tell.id,
             is_inherited,
+            is_streaming: AtomicBool::new(false),
         };
         let (cancelled, has_ended) = (CancellationToken::new(), Arc::<AtomicBool>::default());
         let mut task = Task { app: app.clone(), call: None, has_ended: has_ended.clone() };
@@ -177,14 +184,19 @@ impl Schedule {
                 if let Some((intent, refusal)) = call {
                     run(&caller, &intent, refusal, (&cancelled, &has_ended)).await;
                 }
-                while !sweep(&caller.owned, std::slice::from_ref(&due)).await {
-                    sleep(RETRY).await;
-                }
+                let sweeping = async {
+                    while !sweep(&caller.owned, std::slice::from_ref(&due)).await {
+                        sleep(RETRY).await;
+                    }
+                };
+                caller.while_owned(sweeping).await;
             };
+            // The work comes first, because a hand-over may follow right behind the ack of the first delta.
             tokio::select! {
                 biased;
-                () = caller.owned.lost() => {}
                 () = work => {}
+                () = caller.abandoned() => {}
+                () = caller.outbox.rooms.stop.cancelled() => {}
             }
             due
         });
@@ -246,7 +258,16 @@ async fn run(
     refusal: Option<String>,
     (cancelled, has_ended): (&CancellationToken, &AtomicBool),
 ) {
-    let (mut ending, mut written) = match (caller.stored().await, refusal) {
+    let host = &caller.outbox.rooms.host;
+    let mut stored = caller.stored().await;
+    if matches!(stored, Stored::Begun(_)) {
+        // A former owner may still read the answer.
+        host.wait_for_stream(caller.id, cancelled).await;
+        stored = caller.stored().await;
+    }
+    let opens_stream = intent.stream && matches!(stored, Stored::Nothing(_));
+    let _open = opens_stream.then(|| host.open_streams().open(caller.id, cancelled.clone()));
+    let (mut ending, mut written) = match (stored, refusal) {
         (Stored::Ended, _) => return,
         (Stored::Begun(written), _) if cancelled.is_cancelled() => {
             (Ending::new(CallOutcome::Cancelled), written)
@@ -258,7 +279,7 @@ async fn run(
         (Stored::Nothing(app), None) => Request::new(caller, intent, cancelled).run(&app).await,
     };
     // The room would redact the result, but its handler could still repeat the text or run the tools.
-    if written.is_stream && caller.is_redacted().await {
+    if written.is_stream && caller.is_redacted(intent.id).await {
         (ending, written.text) = (Ending::new(CallOutcome::Cancelled), String::new());
     }
     has_ended.store(true, Ordering::Release);

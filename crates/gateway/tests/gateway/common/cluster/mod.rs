@@ -16,7 +16,7 @@ use roomkeeper_room::{
     Quotas, Ran, RoomOptions, Rules, read,
 };
 use roomkeeper_rooms::Hub;
-use roomkeeper_rooms::host::{Completion, Identity, SubmitError};
+use roomkeeper_rooms::host::{Completion, Identity, OpenStreams, SubmitError};
 use roomkeeper_types::{
     AppCode, AppLimits, AppRelease, AppVersion, Apps, ClusterId, Epoch, Handled, LogIndex, LogPosition,
     MessageId, NodeId, RemovedApps, RoomName, RowWrite, ShardCount, ShardId, Timestamp, Via,
@@ -66,6 +66,8 @@ struct Shared {
     counter: Arc<Mutex<Counter>>,
     has_format_2: AtomicBool,
     has_format_3: AtomicBool,
+    /// Those of all nodes.
+    streams: OpenStreams,
 }
 
 struct Shard {
@@ -91,6 +93,8 @@ struct ShardState {
     is_lost_by_read: bool,
     /// How often the owner has looked at its rows, without a check that it is one.
     looks: usize,
+    /// The epochs that have ended in a planned hand-over.
+    handed_over: Vec<Epoch>,
 }
 
 type Submitted = (Epoch, Command, Completion);
@@ -113,6 +117,7 @@ impl Cluster {
                 next_owner: None,
                 is_lost_by_read: false,
                 looks: 0,
+                handed_over: Vec::new(),
             };
             Shard { state: Mutex::new(state), queue, log, submissions: watch::Sender::new(0) }
         });
@@ -133,6 +138,7 @@ impl Cluster {
             counter: Arc::default(),
             has_format_2: AtomicBool::new(false),
             has_format_3: AtomicBool::new(false),
+            streams: OpenStreams::default(),
         };
         let cluster = Self(Arc::new(shared));
         for (shard, (submitted, mode)) in (0..).map(ShardId).zip(queues) {
@@ -177,6 +183,13 @@ impl Cluster {
             state.begun = Instant::now();
         }
         self.0.changed.send_modify(|count| *count += 1);
+    }
+
+    /// Gives a shard another owner in a planned move.
+    pub(crate) fn hand_over(&self, shard: ShardId, to: NodeId) {
+        let (_, epoch) = self.owner(shard);
+        self.shard(shard).state.lock().handed_over.push(epoch);
+        self.set_owner(shard, Some(to));
     }
 
     /// Gives a shard another owner, or none for now, when its present one has looked at its rows once more: in the

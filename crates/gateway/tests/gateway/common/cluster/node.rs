@@ -11,15 +11,16 @@ use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, Se
 use roomkeeper_room::Command;
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{
-    ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, Owner, Ownership, Route,
-    SubmitError, Tenure, View,
+    ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
+    Route, SubmitError, Tenure, View,
 };
 use roomkeeper_types::{
-    Apps, Epoch, LogIndex, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId,
-    Timestamp,
+    Apps, Epoch, LogIndex, LogPosition, MessageId, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount,
+    ShardId, Timestamp,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::counted::CountedRows;
@@ -92,6 +93,18 @@ impl Host for FakeNode {
 
     fn clock(&self) -> Clock {
         self.cluster.0.clock.clone()
+    }
+
+    fn open_streams(&self) -> &OpenStreams {
+        &self.cluster.0.streams
+    }
+
+    fn wait_for_stream<'a>(&'a self, id: MessageId, cancelled: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            while self.open_streams().find(id, cancelled.is_cancelled()) {
+                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            }
+        })
     }
 
     fn shards(&self) -> ShardCount {
@@ -301,6 +314,10 @@ impl Ownership for FakeOwnership {
                 changed.changed().await.unwrap();
             }
         })
+    }
+
+    fn was_handed_over(&self) -> bool {
+        self.cluster.shard(self.shard).state.lock().handed_over.contains(&self.epoch)
     }
 
     fn submit(&self, command: Command, done: Completion) -> BoxFuture<'_, ()> {
