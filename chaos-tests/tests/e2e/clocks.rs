@@ -168,3 +168,32 @@ async fn node_that_starts_with_its_clock_ahead_takes_valid_tokens() {
     clocks.shown(2, 0).await;
     assert_eq!(http.get(path).await.unwrap().status, 200);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_node_that_starts_with_its_clock_ahead_deletes_nothing() {
+    let mut clocks = Clocks::start(1).await;
+    for command in [&["room", "create", "one", "--retain", "7d"][..], &["room", "publish", "one", "kept"]] {
+        let (code, said) = clocks.cluster.roomkeeper(command).await.unwrap();
+        assert_eq!(code, 0, "{said}");
+    }
+    let begun = Instant::now();
+    while !clocks.cluster.data_dir(0).join("last-run").exists() {
+        assert!(begun.elapsed() < LIMIT, "the node does not record that it runs");
+        sleep(Duration::from_millis(100)).await;
+    }
+    clocks.cluster.stop(0).await.unwrap();
+    let ahead = TEN_YEARS_S.to_string();
+    clocks.cluster.start_unready_with(0, &[("CLOCK_AHEAD_S", ahead.as_str())]).unwrap();
+    clocks.cluster.wait_ready().await.unwrap();
+    sleep(SOME_LOOKS).await;
+    let map = Http::new(format!("http://{}", clocks.cluster.addresses(0).admin))
+        .unwrap()
+        .get("/v1/cluster")
+        .await
+        .unwrap();
+    assert!(map.body["warnings"].to_string().contains("no other node confirms the time"), "{map:?}");
+    clocks.set(0, 0);
+    sleep(SOME_LOOKS).await;
+    let (_, said) = clocks.cluster.roomkeeper(&["room", "read", "one"]).await.unwrap();
+    assert!(said.contains("kept"), "{said}");
+}

@@ -141,7 +141,8 @@ impl Runner {
 
     /// Creates a backup and prunes, as far as they are due. Returns how long to wait, or the job that failed.
     async fn step(&mut self) -> Result<Duration, (JobKind, Error)> {
-        if self.node.ready().is_err() {
+        // A clock that has jumped would make a backup due, and with it the prune of an older one.
+        if self.node.ready().is_err() || self.node.clock().unconfirmed_jump().is_some() {
             return Ok(READY_POLL);
         }
         let of_backup = |error| (JobKind::Backup, error);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
-use roomkeeper_datadir::{DataDir, DataDirError, event_file};
+use roomkeeper_datadir::{DataDir, DataDirError, event_file, last_run};
 use roomkeeper_detector::{PingThread, Pings, ThreadContext};
 use roomkeeper_meta::{
     FOUNDER, Identity, JoinNonce, MetaCommand, MetaReply, MetaState, Published, RelayKey, StoredIdentity,
@@ -21,6 +21,7 @@ use roomkeeper_net::{Connections, Listener, Port};
 use roomkeeper_planner::Loads;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_telemetry::{Event, EventKind};
+use roomkeeper_types::Timestamp;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -153,6 +154,9 @@ async fn assemble(
         credentials.clone(),
         config.tuning.ping_timing(),
     );
+    if let Some(time) = last_run::load(&dir) {
+        pings.clock().resume(Timestamp(time));
+    }
     let (spec, tuning, dir) = (config.spec(), Arc::new(config.tuning), Arc::new(dir));
     let (shards, table) = (Arc::new(Shards::new(identity.shards)), Arc::new(Table::new(identity.shards)));
     let (space, events) = (Arc::<Space>::default(), Arc::new(event_file::load(&dir)));
@@ -279,6 +283,12 @@ impl Shared {
     /// Opens the replica of meta, and starts everything that follows it.
     async fn take_part(self: &Arc<Self>, states: watch::Sender<Arc<MetaState>>) -> Result<(), StartError> {
         self.tasks.spawn_loop(event_file::keep_saved(self.dir.clone(), self.events.clone()));
+        let clock = self.pings.clock().clone();
+        let confirmed_time = move || {
+            let now = clock.now().millis();
+            (clock.is_known() && clock.unconfirmed_jump().is_none()).then_some(now)
+        };
+        self.tasks.spawn_loop(last_run::keep_saved(self.dir.clone(), confirmed_time));
         self.tasks.spawn(report_positions(self.quarantine.clone()));
         let Some(group) = self.open_meta(states).await? else { return Ok(()) };
         self.meta.set_group(group);

@@ -38,6 +38,7 @@ const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
 pub(crate) const EVENTS: &str = "events";
+pub(crate) const LAST_RUN: &str = "last-run";
 const ASIDE: &str = "aside";
 const BALLAST: &str = "ballast";
 /// Permits founding a cluster once. It is in the data directory, so that the permission is lost with the data.
@@ -51,7 +52,7 @@ pub const TOKEN_KEYS: &str = "token-keys.json";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 pub const LOST_AND_FOUND: &str = "lost+found";
 /// The entries that a node creates or expects.
-const OWN: [&str; 14] = [
+const OWN: [&str; 15] = [
     LOCK,
     LOG,
     DATA,
@@ -60,6 +61,7 @@ const OWN: [&str; 14] = [
     NONCE_FILE,
     PEERS,
     EVENTS,
+    LAST_RUN,
     ASIDE,
     BALLAST,
     BOOTSTRAP_FILE,

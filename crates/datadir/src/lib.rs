@@ -5,6 +5,7 @@
 mod directory;
 mod error;
 pub mod event_file;
+pub mod last_run;
 mod peer_positions;
 
 pub use directory::{

@@ -3,14 +3,22 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use roomkeeper_types::Timestamp;
 use tokio::time::Instant;
 
 /// A node goes by its own clock while that differs from the majority's by no more than this. Synchronised clocks differ by
 /// far less; on a busy machine pings are late by some seconds.
 const DIFFERENCE_MS_MAX: u64 = 10_000;
+
+/// Time that runs ahead of the monotonic clock by more than this has jumped.
+const JUMP_MS: u64 = 60_000;
+/// A node cannot tell a longer downtime from a clock that is ahead.
+const DOWNTIME_MS_MAX: u64 = 3_600_000;
+/// How long an operator has to correct a jump.
+const JUMP_PAUSE: Duration = Duration::from_secs(10 * 60);
 
 /// A node's view of the cluster's time. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -28,6 +36,17 @@ struct Inner {
     is_known: AtomicBool,
     /// Whether the system's wall clock is ignored.
     is_steady: bool,
+    jump: Mutex<Option<Jump>>,
+}
+
+/// A jump ahead that no second clock has confirmed.
+#[derive(Debug, Clone, Copy)]
+struct Jump {
+    /// The jump is corrected once `begun_ms` is this or less.
+    plausible_ms: u64,
+    /// The time just after the jump.
+    to: Timestamp,
+    at: Instant,
 }
 
 /// What a wall clock showed at a moment of this node's monotonic clock.
@@ -60,7 +79,9 @@ impl Clock {
 
     fn starting(own: Reading, is_steady: bool) -> Self {
         let (begun_ms, is_known) = (AtomicU64::new(own.time.millis()), AtomicBool::new(false));
-        Self { inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady }) }
+        Self {
+            inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady, jump: Mutex::new(None) }),
+        }
     }
 
     fn own(&self) -> Reading {
@@ -90,8 +111,55 @@ impl Clock {
         self.ahead_ms().unsigned_abs() > DIFFERENCE_MS_MAX
     }
 
+    /// Compares the time with that at which this node last ran. Call it once, at the start.
+    pub fn resume(&self, last_run: Timestamp) {
+        let begun_ms = self.inner.begun_ms.load(Ordering::Acquire);
+        let plausible_ms = last_run.millis().saturating_add(DOWNTIME_MS_MAX);
+        if begun_ms > plausible_ms {
+            *self.inner.jump.lock() =
+                Some(Jump { plausible_ms, to: Timestamp(begun_ms), at: self.inner.begun });
+        }
+    }
+
+    /// The time to which the clock has jumped ahead in the last ten minutes, if no other node has confirmed it. Meanwhile, nothing
+    /// irreversible may happen only because it has become due.
+    #[must_use]
+    pub fn unconfirmed_jump(&self) -> Option<Timestamp> {
+        self.jump_at(Instant::now()).map(|jump| jump.to)
+    }
+
+    fn jump_at(&self, now: Instant) -> Option<Jump> {
+        let jump = *self.inner.jump.lock();
+        jump.filter(|jump| now.saturating_duration_since(jump.at) < JUMP_PAUSE)
+    }
+
+    /// Sets `begun_ms`, and notes a jump in the same step.
+    fn set(&self, begun_ms: u64, is_confirmed: bool, at: Instant) {
+        let earlier = self.jump_at(at);
+        let mut jump = self.inner.jump.lock();
+        let plausible_ms = self.inner.begun_ms.swap(begun_ms, Ordering::AcqRel).saturating_add(JUMP_MS);
+        let now = Timestamp(self.of_majority(at));
+        *jump = if is_confirmed {
+            None
+        } else if begun_ms > plausible_ms {
+            Some(Jump {
+                plausible_ms: earlier.map_or(plausible_ms, |earlier| earlier.plausible_ms),
+                to: now,
+                at,
+            })
+        } else {
+            let uncorrected = earlier.filter(|earlier| begun_ms > earlier.plausible_ms);
+            uncorrected.map(|earlier| Jump { to: earlier.to.min(now), ..earlier })
+        };
+    }
+
     /// What an operator has to know of this node's clock.
     pub fn warning(&self) -> Option<String> {
+        if self.unconfirmed_jump().is_some() {
+            let text = "its clock has jumped ahead, or it was off for over an hour, and no other node confirms the time: check the clock. \
+                        For ten minutes, nothing expires and overdue timers wait";
+            return Some(text.to_owned());
+        }
         let (ahead_ms, is_wrong) = (self.ahead_ms(), self.is_wrong());
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let seconds = ahead_ms.unsigned_abs() / 1_000;
@@ -113,11 +181,14 @@ impl Clock {
         let at_begin = |clock: &Reading| clock.time.millis().saturating_sub(self.elapsed_ms(clock.at));
         let mut clocks: Vec<u64> = others.iter().chain([&own]).map(at_begin).collect();
         let is_known = clocks.len() > awaited;
+        let heard = clocks.clone();
         if clocks.len().is_multiple_of(2) && self.is_known() {
             clocks.push(self.inner.begun_ms.load(Ordering::Acquire));
         }
         clocks.sort_unstable_by(|a, b| b.cmp(a));
-        self.inner.begun_ms.store(clocks[clocks.len() / 2], Ordering::Release);
+        let begun_ms = clocks[clocks.len() / 2];
+        let agreeing = heard.iter().filter(|clock| clock.abs_diff(begun_ms) <= DIFFERENCE_MS_MAX).count();
+        self.set(begun_ms, agreeing > 1, own.at);
         self.inner.is_known.store(is_known, Ordering::Release);
     }
 
@@ -146,8 +217,6 @@ pub fn now_ms() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const START: u64 = 1_800_000_000_000;
@@ -180,6 +249,10 @@ mod tests {
 
         fn time(&self, ms: u64, own: u64) -> u64 {
             self.clock.time(self.reading(ms, own)).millis()
+        }
+
+        fn jump(&self, ms: u64) -> Option<u64> {
+            self.clock.jump_at(self.begun + Duration::from_millis(ms)).map(|jump| jump.to.millis())
         }
     }
 
@@ -241,6 +314,43 @@ mod tests {
         alone.compare(0, START + YEARS, &[], 0);
         alone.compare(100, START + 100, &[], 0);
         assert_eq!(alone.time(100, START + 100), START + 100);
+    }
+
+    #[test]
+    fn start_long_after_the_last_run_is_a_jump_until_it_is_corrected_confirmed_or_ten_minutes_old() {
+        let start = |ahead: u64| {
+            let node = Machine::start(START + ahead);
+            node.clock.resume(Timestamp(START));
+            node.compare(0, START + ahead, &[], 0);
+            node
+        };
+        assert_eq!(start(HOUR).jump(0), None);
+        let waited = start(WEEK);
+        waited.compare(599_000, START + WEEK + 599_000, &[], 0);
+        assert_eq!([599_999, 600_000].map(|ms| waited.jump(ms)), [Some(START + WEEK), None]);
+        let corrected = start(WEEK);
+        corrected.compare(8_000, START + 60_000, &[], 0);
+        assert_eq!(corrected.jump(8_000), None);
+        let confirmed = start(WEEK);
+        confirmed.compare(100, START + WEEK + 100, &[START + WEEK + 103], 0);
+        assert_eq!(confirmed.jump(100), None);
+    }
+
+    #[test]
+    fn jump_of_a_running_node_counts_only_if_no_other_clock_is_heard() {
+        let alone = Machine::start(START);
+        alone.compare(100, START + WEEK, &[], 0);
+        assert_eq!(alone.jump(100), Some(START + WEEK));
+        alone.compare(200, START + YEARS, &[], 0);
+        alone.compare(300, START + WEEK, &[], 0);
+        assert_eq!(alone.jump(300), Some(START + WEEK));
+        alone.compare(400, START + 400, &[], 0);
+        assert_eq!(alone.jump(400), None);
+        for others in [[START, START], [START + WEEK, START + WEEK]] {
+            let node = Machine::start(START);
+            node.compare(0, START + WEEK, &others, 0);
+            assert_eq!(node.jump(0), None);
+        }
     }
 
     #[test]

@@ -60,6 +60,12 @@ impl Stamps {
         self.last.load(Ordering::Acquire) > now.saturating_add(AHEAD_MS_MAX)
     }
 
+    /// While the shard's time may be wrong: what is due at the returned time or before must wait. After a correction, that time stays
+    /// ahead until the next ownership.
+    pub fn unconfirmed_until(&self) -> Option<Timestamp> {
+        self.clock.unconfirmed_jump().or_else(|| self.is_ahead().then_some(Timestamp(u64::MAX)))
+    }
+
     /// Sets the shard's time back to the cluster's. Only between two ownerships, as an owner relies on time that does not run
     /// backwards.
     pub fn set_right(&self) {
@@ -88,8 +94,9 @@ mod tests {
         stamps.applied(Timestamp(now + AHEAD_MS_MAX));
         assert!(!stamps.is_ahead_at(now));
         stamps.applied(Timestamp(now + 10 * 365 * 24 * 3_600_000));
-        assert!(stamps.is_ahead());
+        assert!(stamps.is_ahead() && stamps.unconfirmed_until().is_some());
         stamps.set_right();
+        assert_eq!(stamps.unconfirmed_until(), None);
         assert!(!stamps.is_ahead() && stamps.next().millis() < now + AHEAD_MS_MAX);
     }
 }

@@ -191,6 +191,11 @@ pub trait Ownership: Send + Sync + 'static {
     /// The shard's time, which never runs backwards.
     fn now(&self) -> Timestamp;
 
+    /// While that time may be wrong: timers that are due at the returned time or before must wait. Call it after `now`.
+    fn unconfirmed_until(&self) -> Option<Timestamp> {
+        None
+    }
+
     /// Whether it lasts, checked now.
     fn is_current(&self) -> bool;
 
@@ -424,6 +429,10 @@ impl Ownership for cluster::Ownership {
 
     fn now(&self) -> Timestamp {
         self.now()
+    }
+
+    fn unconfirmed_until(&self) -> Option<Timestamp> {
+        self.unconfirmed_until()
     }
 
     fn is_current(&self) -> bool {

@@ -13,7 +13,7 @@ use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Due, RowsError, read};
 use roomkeeper_rooms::host::{Owned, Route, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
+use roomkeeper_types::{AppName, Apps, ShardId, Timestamp, Via};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -186,13 +186,16 @@ impl Dispatcher {
         }
         self.calls.end_scan(skipped);
         let now = pages.now;
-        self.is_drained = oldest.is_none() && pages.next_due.is_none();
+        self.is_drained = oldest.is_none() && pages.next_due.is_none() && !pages.has_held;
         outbox.executor.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
-        // A call is due at its entry's stamp, like a notice.
-        let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX)).max(newest_call);
-        self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
-        // A notice is due at its entry's stamp, and later entries add nothing before that.
-        self.earliest_event = self.earliest_event.max(newest_notice.min(oldest_event.unwrap_or(now)));
+        // Later scans must find the timers that were held.
+        if !pages.has_held {
+            // A call is due at its entry's stamp, like a notice.
+            let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX)).max(newest_call);
+            self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
+            // A notice is due at its entry's stamp, and later entries add nothing before that.
+            self.earliest_event = self.earliest_event.max(newest_notice.min(oldest_event.unwrap_or(now)));
+        }
         self.scanned = Instant::now();
         let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
         let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
@@ -277,11 +280,18 @@ struct Pages {
     last: Option<Due>,
     /// When the first of the other events is due. Known after the last page.
     next_due: Option<Timestamp>,
+    /// Timers until this time are left out, because only a jump of the clock may have made them due.
+    held_until: Option<Timestamp>,
+    /// Whether one was left out.
+    has_held: bool,
 }
 
 impl Pages {
     fn new(owned: &Owned, earliest: Timestamp) -> Self {
-        Self { view: owned.view(), earliest, now: owned.now(), last: None, next_due: None }
+        let view = owned.view();
+        let now = owned.now();
+        let held_until = owned.unconfirmed_until();
+        Self { view, earliest, now, last: None, next_due: None, held_until, has_held: false }
     }
 
     async fn next(&mut self, outbox: &Outbox) -> Result<Option<Vec<(Due, TellRow)>>, RowsError> {
@@ -296,8 +306,13 @@ impl Pages {
             // Reads from memory never wait, and a backlog may have thousands of pages.
             tokio::task::yield_now().await;
         }
-        let (page, next_due) = outbox.rooms.reads.read(&self.view, read).await?;
+        let (mut page, next_due) = outbox.rooms.reads.read(&self.view, read).await?;
         (self.last, self.next_due) = (page.last().map(|(due, _)| due.clone()), next_due);
+        if let Some(until) = self.held_until {
+            let count = page.len();
+            page.retain(|(due, tell)| due.time > until || tell.via() != Via::Timer || is_notice(due));
+            self.has_held |= page.len() < count;
+        }
         Ok(self.last.is_some().then_some(page))
     }
 }

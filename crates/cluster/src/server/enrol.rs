@@ -327,6 +327,11 @@ impl Shared {
                 "its clock is wrong, and the certificate would not be valid now".to_owned(),
             );
         }
+        if self.pings.clock().unconfirmed_jump().is_some() {
+            return Answer::Later(
+                "its clock has jumped ahead, and no other node confirms the time".to_owned(),
+            );
+        }
         let renewed = match issuer.authority.renew(certificate) {
             Ok(Some(renewed)) => renewed,
             Ok(None) => {

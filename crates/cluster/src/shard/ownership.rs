@@ -155,6 +155,12 @@ impl Ownership {
         self.inner.stamps.next()
     }
 
+    /// While [`Ownership::now`] may be wrong: timers that are due at the returned time or before must wait. Call it after `now`.
+    #[must_use]
+    pub fn unconfirmed_until(&self) -> Option<Timestamp> {
+        self.inner.stamps.unconfirmed_until()
+    }
+
     /// Leader, own term applied, quorum heard less than 1.5 s ago, and no higher epoch heard of. Cheap: two
     /// loads. `false` may come before [`Ownership::lost`] returns, and after a short stall of this node it may
     /// turn `true` again.

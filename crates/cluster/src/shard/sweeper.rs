@@ -42,7 +42,7 @@ pub(crate) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
     loop {
         // Taken before the rows are read: what is applied meanwhile is checked the next time.
         let (runs, now) = (stamps.runs(), stamps.next());
-        let checked = match course.is_steady(Instant::now(), now) {
+        let checked = match course.is_steady(Instant::now(), now) && stamps.unconfirmed_until().is_none() {
             true => scan_again(&ownership, runs, now, &mut scan).await,
             false => Ok(Vec::new()),
         };

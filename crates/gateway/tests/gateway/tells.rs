@@ -247,6 +247,22 @@ async fn timer_that_fails_waits_for_the_fix_and_holds_up_no_other_timer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn timer_that_a_jump_of_the_clock_has_made_due_waits_and_is_not_lost() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("relay", RELAY);
+    let room = "relay:a";
+    cluster.set_unconfirmed(cluster.shard_of(room), Some(30_000));
+    let timers = [pass(room, 1, 500), pass(room, 2, 31_000)];
+    node.client("/v1/ws").await.ok("publish", publish(room, &timers)).await;
+    // Scans skip what has been due for over ten minutes, unless they know that it waits.
+    sleep(Duration::from_secs(11 * 60)).await;
+    assert_eq!(counted(&node, room, 1).await.len(), 1);
+    cluster.set_unconfirmed(cluster.shard_of(room), None);
+    let told: Vec<_> = counted(&node, room, 2).await.iter().map(|told| told[1].clone()).collect();
+    assert_eq!(told, [2, 1]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_a_private_app_tells_or_is_told_is_stored_without_its_data() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("relay", RELAY);

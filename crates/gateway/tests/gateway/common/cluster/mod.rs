@@ -85,6 +85,8 @@ struct ShardState {
     owner: Option<NodeId>,
     /// The owner has heard no quorum for too long, and has not noticed yet.
     doubtful: bool,
+    /// The time that the owner's clock has jumped to, unconfirmed.
+    unconfirmed_until: Option<Timestamp>,
     /// When the owner became it.
     begun: Instant,
     /// Whose it is when its owner has looked at its rows once more.
@@ -113,6 +115,7 @@ impl Cluster {
                 epoch: Epoch(1),
                 owner: None,
                 doubtful: false,
+                unconfirmed_until: None,
                 begun: Instant::now(),
                 next_owner: None,
                 is_lost_by_read: false,
@@ -206,6 +209,12 @@ impl Cluster {
     /// Whether the owner's time is up, though it has not noticed: as after the process was stopped.
     pub(crate) fn set_doubtful(&self, shard: ShardId, doubtful: bool) {
         self.shard(shard).state.lock().doubtful = doubtful;
+    }
+
+    /// Whether the owner's clock may have reached the time in `ahead_ms` only by a jump. `None` confirms it.
+    pub(crate) fn set_unconfirmed(&self, shard: ShardId, ahead_ms: Option<u64>) {
+        let until = ahead_ms.map(|ms| Timestamp(self.0.clock.now().millis() + ms));
+        self.shard(shard).state.lock().unconfirmed_until = until;
     }
 
     /// Gives all shards to one node.

@@ -301,6 +301,10 @@ impl Ownership for FakeOwnership {
         self.cluster.0.clock.now()
     }
 
+    fn unconfirmed_until(&self) -> Option<Timestamp> {
+        self.cluster.shard(self.shard).state.lock().unconfirmed_until
+    }
+
     fn is_current(&self) -> bool {
         let doubtful = self.cluster.shard(self.shard).state.lock().doubtful;
         !doubtful && self.cluster.owner(self.shard) == (Some(self.node), self.epoch)
