@@ -20,6 +20,7 @@ mod node;
 mod store;
 
 // Shared parts.
+mod choice;
 mod chunk;
 mod error;
 mod priority;

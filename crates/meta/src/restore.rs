@@ -107,7 +107,7 @@ impl Removals {
     /// Whether restores connect the two clusters, so that they have the same users. Restores of format 3 recorded no ancestor, but
     /// passed on the keys of sessions.
     pub fn is_related_to(&self, other: &Self) -> bool {
-        self.ancestor == other.ancestor
+        (self.ancestor.is_some() && self.ancestor == other.ancestor)
             || self.session_keys.iter().any(|key| other.session_keys.contains(key))
     }
 

@@ -67,30 +67,6 @@ impl Repository {
         Ok((id, self.manifest(id).await?))
     }
 
-    /// As [`Repository::choose`], but without an id the place must hold one cluster's backups: the newest of all may be that of an
-    /// empty cluster, which wiped nodes have founded.
-    ///
-    /// # Errors
-    /// As [`Repository::choose`]; an id is needed.
-    pub async fn choose_to_restore(&self, id: Option<BackupId>) -> Result<(BackupId, Manifest), Error> {
-        if id.is_none() {
-            let listed = self.list().await?.into_iter();
-            let newest: HashMap<_, _> =
-                listed.filter_map(|it| Some((it.manifest.ok()?.cluster, it.id))).collect();
-            if newest.len() > 1 {
-                let mut choices: Vec<_> =
-                    newest.iter().map(|(cluster, id)| format!("{id} of cluster {cluster}")).collect();
-                choices.sort();
-                return Err(Error::Input(format!(
-                    "{} holds backups of several clusters: choose one with --backup ID. The newest are {}",
-                    self.name,
-                    choices.join(", ")
-                )));
-            }
-        }
-        self.choose(id).await
-    }
-
     pub(crate) fn unknown(&self, id: BackupId) -> Error {
         Error::Input(format!("{} has no backup {id}: see `roomkeeper backup list`", self.name))
     }

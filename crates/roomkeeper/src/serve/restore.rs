@@ -26,7 +26,7 @@ pub(crate) const UNDONE: &str = "redactions and revoked grants after this backup
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
     /// Found the cluster from the newest backup in this folder or s3://BUCKET/PREFIX. Needs an empty data directory, and with `serve`
-    /// also --bootstrap or cluster.initial_peers. If the place holds backups of several clusters, choose one with --backup
+    /// also --bootstrap or cluster.initial_peers. If the place holds backups of unrelated clusters, choose one with --backup
     #[arg(long, value_name = "PLACE", value_parser = place)]
     restore: Option<Place>,
     /// With --restore: use this backup instead of the newest
