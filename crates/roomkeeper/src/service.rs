@@ -1,6 +1,6 @@
 //! `roomkeeper service …`: adds, lists and removes the services that apps call (`docs/calls.md`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -34,10 +34,13 @@ enum ServiceCommand {
         /// Send the headers in this file, one on each line, such as `Authorization: Bearer KEY`
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         header_file: Option<PathBuf>,
-        /// Only these apps may call it, comma-separated. By default all may
+        /// Only these apps may call it, comma-separated. By default all may call a new service, and --replace keeps the apps
         #[arg(long, value_delimiter = ',', value_name = "APP,…", value_parser = input::value::<AppName>)]
         apps: Vec<AppName>,
-        /// Replace the URL, headers and apps of an existing service
+        /// With --replace: let all apps call it again
+        #[arg(long, conflicts_with = "apps")]
+        all_apps: bool,
+        /// Replace the URL and headers of an existing service
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
@@ -72,16 +75,24 @@ struct Cluster {
 /// Runs it. Exit code 1: refused.
 pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
     let (reply, done) = match command {
-        ServiceCommand::Add { name, to, header_file, apps, replace, cluster } => {
+        ServiceCommand::Add { name, to, header_file, apps, all_apps, replace, cluster } => {
             let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
+            let Cluster { admin, connect } = &cluster;
+            let listing: Listing = admin.get(connect, PATH).await?;
+            let former = listing.services.into_iter().find(|listed| listed.name == name.to_string());
+            if former.is_some() && !replace {
+                eprintln!("refused: the service {name} exists: use another name, or --replace");
+                return Ok(NO);
+            }
+            let apps = allowed_apps(apps, all_apps, former)?;
             let done = format!(
                 "The service {name} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
                 print::harmless(&to.to_string()),
                 list_or("none", headers.keys().map(String::as_str)),
-                list_or("all", apps.iter().map(AppName::as_str))
+                list_or("all", apps.iter().flatten().map(AppName::as_str))
             );
-            let apps = (!apps.is_empty()).then(|| apps.into_iter().collect());
-            (add(&cluster, &name, &Definition { url: to, headers, apps }, replace).await?, done)
+            let service = Definition { url: to, headers, apps };
+            (admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), &service).await?, done)
         }
         ServiceCommand::List { json, cluster: Cluster { admin, connect } } => {
             let listing: Listing = admin.get(&connect, PATH).await?;
@@ -105,18 +116,22 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
     Ok(FINE)
 }
 
-async fn add(
-    cluster: &Cluster,
-    name: &ServiceName,
-    service: &Definition,
-    replace: bool,
-) -> Result<AdminReply> {
-    let Cluster { admin, connect } = cluster;
-    let listing: Listing = admin.get(connect, PATH).await?;
-    if !replace && listing.services.iter().any(|listed| listed.name == name.to_string()) {
-        return Ok(AdminReply::Refused(format!("the service {name} exists: use another name, or --replace")));
+/// The apps that may call a service. `None`: all. Only a flag widens the access of the `former` service of that name.
+fn allowed_apps(
+    named: Vec<AppName>,
+    all_apps: bool,
+    former: Option<Listed>,
+) -> Result<Option<BTreeSet<AppName>>> {
+    if !named.is_empty() {
+        return Ok(Some(named.into_iter().collect()));
     }
-    admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), service).await
+    let Some(former) = former.filter(|_| !all_apps) else { return Ok(None) };
+    ensure!(
+        former.error.is_none(),
+        "the apps of the service {} are unreadable: pass --apps or --all-apps",
+        former.name
+    );
+    Ok(former.apps)
 }
 
 fn list_or<'a>(empty: &str, names: impl Iterator<Item = &'a str>) -> String {
@@ -156,4 +171,22 @@ fn show(Listing { services }: &Listing) {
         ]);
     }
     print::show(&table);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replacement_keeps_the_apps_unless_a_flag_changes_them() {
+        let app = |name: &str| name.parse::<AppName>().unwrap();
+        let only = |name: &str| Some(BTreeSet::from([app(name)]));
+        let former = || Some(Listed { apps: only("chat"), ..Listed::default() });
+        assert_eq!(allowed_apps(Vec::new(), false, former()).unwrap(), only("chat"));
+        assert_eq!(allowed_apps(vec![app("quiz")], false, former()).unwrap(), only("quiz"));
+        assert_eq!(allowed_apps(Vec::new(), true, former()).unwrap(), None);
+        assert_eq!(allowed_apps(Vec::new(), false, None).unwrap(), None);
+        let damaged = Listed { error: Some("its record is damaged".to_owned()), ..Listed::default() };
+        assert!(allowed_apps(Vec::new(), false, Some(damaged)).is_err());
+    }
 }
