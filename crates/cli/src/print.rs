@@ -1,5 +1,7 @@
 //! Output: tables and numbers for people, one JSON object for programs.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use anyhow::Result;
 use comfy_table::{CellAlignment, presets};
 pub use roomkeeper_bench::numbers::{count, grouped as number};
@@ -82,6 +84,25 @@ pub fn error_lines(text: &str) {
     text.split_terminator('\n').for_each(|line| eprintln!("{line}"));
 }
 
+/// Milliseconds since 1970 as `2026-12-20T18:30:00Z`.
+pub fn time(millis: u64) -> String {
+    time_as(millis, humantime::format_rfc3339_seconds)
+}
+
+/// The same as `2026-12-20T18:30:00.123Z`.
+pub fn exact_time(millis: u64) -> String {
+    time_as(millis, humantime::format_rfc3339_millis)
+}
+
+/// Tokens and imports may name any time, but RFC 3339 ends with the year 9999.
+fn time_as(millis: u64, format: fn(SystemTime) -> humantime::Rfc3339Timestamp) -> String {
+    const YEAR_10000_MS: u64 = 253_402_300_800_000;
+    if millis >= YEAR_10000_MS {
+        return format!("{millis} ms after 1970");
+    }
+    format(UNIX_EPOCH + Duration::from_millis(millis)).to_string()
+}
+
 /// Prints one JSON object, indented.
 pub fn json(value: &impl Serialize) -> Result<()> {
     lines(&serde_json::to_string_pretty(value)?);
@@ -100,6 +121,14 @@ mod tests {
         let json = serde_json::Value::from(title_clear_and_forged_line);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&harmless(&json.to_string())).unwrap(), json);
         assert_eq!(harmless("Zoë 👩‍💻\tשלום"), "Zoë 👩‍💻\tשלום");
+    }
+
+    #[test]
+    fn every_time_is_printed() {
+        assert_eq!(time(1_797_791_400_123), "2026-12-20T18:30:00Z");
+        assert_eq!(exact_time(253_402_300_799_999), "9999-12-31T23:59:59.999Z");
+        assert_eq!(time(253_402_300_800_000), "253402300800000 ms after 1970");
+        assert_eq!(exact_time(u64::MAX), "18446744073709551615 ms after 1970");
     }
 
     #[test]

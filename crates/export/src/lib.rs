@@ -9,6 +9,7 @@ mod attributes;
 mod lines;
 mod read;
 pub mod removals;
+mod times;
 mod write;
 
 pub use read::{Error, Part, Reader};

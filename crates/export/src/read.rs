@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
 use crate::removals::AsOf;
+use crate::times::Times;
 
 /// Largest record: a publish has at most 4 MiB.
 const RECORD_MAX: usize = 4_400 << 10;
@@ -76,6 +77,8 @@ pub struct Reader {
     /// The header's `first` and `next`.
     offsets: Option<(Offset, Offset)>,
     lineage: Vec<Ancestor>,
+    /// `None`: a release may have written the file.
+    times: Option<Times>,
     records: u64,
     messages: u64,
     has_trailer: bool,
@@ -91,6 +94,7 @@ impl Default for Reader {
             as_of: None,
             offsets: None,
             lineage: Vec::new(),
+            times: None,
             records: 0,
             messages: 0,
             has_trailer: false,
@@ -181,6 +185,8 @@ impl Reader {
         match (line, self.offsets) {
             (Line::Export(line), None) => {
                 self.lineage = line.lineage()?;
+                // From version 2 on, nodes always write a lineage.
+                self.times = (line.version > 1 && self.lineage.is_empty()).then(Times::default);
                 self.as_of.clone_from(&line.as_of);
                 self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
@@ -213,6 +219,9 @@ impl Reader {
                 }
                 if record.size() > RECORD_MAX {
                     return Err("it holds more than 4 MiB of data".to_owned());
+                }
+                if let (Some(times), Record::Message(item)) = (&mut self.times, &record) {
+                    times.check(item.time)?;
                 }
                 self.records += 1;
                 self.messages += u64::from(matches!(record, Record::Message(_)));

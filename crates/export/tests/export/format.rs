@@ -36,6 +36,24 @@ fn sample_of_version_3_keeps_the_origin_of_a_grant() {
 }
 
 #[test]
+fn odd_times_are_refused_with_their_line_unless_a_release_may_have_written_them() {
+    let exported = include_str!("version-2.jsonl");
+    let (header, records) = exported.split_once('\n').unwrap();
+    let generated = format!("{}}}}}\n{records}", header.split_once(r#","lineage""#).unwrap().0);
+    parse(&generated).unwrap();
+    for (time, fault) in
+        [("599", "is before"), ("1700000000", "like seconds"), ("1700000000000100", "like microseconds")]
+    {
+        let change = |file: &str| file.replace(r#""time":601"#, &format!(r#""time":{time}"#));
+        let error = parse(change(&generated)).unwrap_err();
+        assert!(error.starts_with("line 5: time: ") && error.contains(fault), "{error}");
+        for released in [VERSION_1, exported] {
+            Shard::new().import(ROOM, &change(released), false).unwrap();
+        }
+    }
+}
+
+#[test]
 fn room_of_format_1_keeps_its_cursors_without_users() {
     let old = VERSION_1.replace(r#""creator":"ann","#, "").replace(r#""user":"ann","#, "");
     let mut shard = Shard::new();

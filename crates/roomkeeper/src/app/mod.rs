@@ -8,7 +8,6 @@ mod watch;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
@@ -311,13 +310,12 @@ async fn list(connect: &ConnectArgs, admin: &AdminArgs, json: bool) -> Result<u8
                 true => String::new(),
                 false => format!(", code of {code_of}"),
             };
-            let at = UNIX_EPOCH + Duration::from_secs(at_ms / 1_000);
             table.add_row([
                 app.to_string(),
                 version.to_string(),
                 format!("{state}{again}"),
                 print::number(*bytes),
-                humantime::format_rfc3339_seconds(at).to_string().replace(['T', 'Z'], " ").trim().to_owned(),
+                print::time(*at_ms).replace(['T', 'Z'], " ").trim().to_owned(),
                 by.clone(),
             ]);
         }

@@ -1,16 +1,11 @@
 //! `roomkeeper app rows`: prints the state that an app keeps in a room, and the room's timers.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use anyhow::Result;
 use clap::Args;
 use roomkeeper_client::types::RoomName;
 
 use crate::cli::trouble::FINE;
 use crate::cli::{ConnectArgs, print};
-
-/// The last time that RFC 3339 can express.
-const YEAR_9999_MS: u64 = 253_402_300_799_999;
 
 /// Flags of `app rows`.
 #[derive(Debug, Args)]
@@ -46,9 +41,7 @@ pub(super) async fn rows(connect: &ConnectArgs, RowsArgs { room, table, json }: 
     }
     let (timers, has_more) = timers.filter(|_| table.is_none()).unwrap_or_default();
     for timer in &timers {
-        let at = humantime::format_rfc3339_millis(
-            UNIX_EPOCH + Duration::from_millis(timer.at.millis().min(YEAR_9999_MS)),
-        );
+        let at = print::exact_time(timer.at.millis());
         match json {
             true => println!("{}", serde_json::to_string(timer)?),
             false => println!("timer at {at}: {}", timer.event),

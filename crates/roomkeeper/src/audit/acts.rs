@@ -1,6 +1,6 @@
 //! `roomkeeper audit show`: prints the audit log, which the cluster stores in a room.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
@@ -87,7 +87,7 @@ fn show(items: &[Item], json: bool) -> Result<()> {
 
 /// `2026-12-20T18:30:00Z n2 ann (operator) from 10.0.0.5: done: POST /v1/nodes/3/drain`.
 fn words(AuditRecord { at, node, event }: &AuditRecord) -> String {
-    let at = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at.millis()));
+    let at = print::time(at.millis());
     let what = match event {
         AuditEvent::LeftOut(LeftOut { refusals, acts }) => {
             let acts = match acts {

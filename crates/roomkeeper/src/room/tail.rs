@@ -1,7 +1,6 @@
 //! `roomkeeper room tail`: prints messages and other events of a room.
 
 use std::io::Write;
-use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
@@ -11,7 +10,7 @@ use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, StreamSte
 use roomkeeper_client::{Client, Event, LogItem, Presence, SubscribeOptions};
 use serde_json::{Value, json};
 
-use crate::cli::print::harmless;
+use crate::cli::print::{self, harmless};
 
 /// Flags of `room tail`.
 #[derive(Debug, Args)]
@@ -129,7 +128,7 @@ pub(super) fn text(item: &LogItem) -> String {
 }
 
 pub(super) fn time(at: Timestamp) -> String {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at.millis())).to_string()
+    print::exact_time(at.millis())
 }
 
 fn data_text(data: &Data) -> String {

@@ -4,6 +4,8 @@ use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, bail};
 use bytes::{Bytes, BytesMut};
@@ -22,6 +24,8 @@ use crate::cli::{input, print};
 const READ_BYTES: usize = 256 << 10;
 /// As milliseconds these times end in 1973; as seconds they begin there.
 const TIMES_IN_SECONDS: Range<u64> = 100_000_000..100_000_000_000;
+/// As microseconds this time is in 1973; as milliseconds it is in the year 5138.
+const TIME_IN_MICROSECONDS_MIN: u64 = 100_000_000_000_000;
 /// Lines of each piece of an import whose times are checked.
 const SAMPLED_LINES: usize = 8;
 
@@ -122,19 +126,21 @@ pub(super) async fn import(
         let mut piece = BytesMut::with_capacity(READ_BYTES);
         anyhow::Ok((source.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), source)))
     });
-    let mut has_warned = false;
+    // Nodes refuse such times only in a file that no release can have written.
+    let has_other_unit = Arc::new(AtomicBool::new(false));
+    let noticed = has_other_unit.clone();
     let pieces = pieces.inspect_ok(move |piece: &Bytes| {
-        if !has_warned && has_times_in_seconds(piece) {
-            has_warned = true;
-            eprintln!(
-                "warning: the input's times look like seconds, but are read as milliseconds, which dates them to 1970. Multiply them \
-                 by 1000, and import again with --replace"
-            );
-        }
+        noticed.fetch_or(has_times_in_other_unit(piece), Ordering::Relaxed);
     });
     let imported = upload(client, &room, pieces, replace, grants)
         .await
         .with_context(|| format!("cannot import {name}"))?;
+    if has_other_unit.load(Ordering::Relaxed) {
+        eprintln!(
+            "warning: the input's times look like seconds or microseconds, but were read as milliseconds. Convert them, and import \
+             again with --replace"
+        );
+    }
     if json {
         return print::json(&imported);
     }
@@ -143,12 +149,12 @@ pub(super) async fn import(
 }
 
 /// Samples a piece of an export. It may begin or end inside a line, and the node reports bad lines, so unreadable ones are skipped.
-fn has_times_in_seconds(piece: &[u8]) -> bool {
+fn has_times_in_other_unit(piece: &[u8]) -> bool {
     let lines = roomkeeper_text::Lines::new(piece).take(SAMPLED_LINES);
     let records = lines.filter_map(|line| serde_json::from_slice::<Value>(&line.ok()?.bytes).ok());
     let mut times = records
         .filter_map(|record| record["message"]["time"].as_u64().or(record["export"]["created"].as_u64()));
-    times.any(|time| TIMES_IN_SECONDS.contains(&time))
+    times.any(|time| TIMES_IN_SECONDS.contains(&time) || time >= TIME_IN_MICROSECONDS_MIN)
 }
 
 /// Imports an export. If reading it fails, that is the error, and not the broken request.
@@ -190,9 +196,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_in_seconds_are_noticed_outside_of_the_data() {
-        assert!(has_times_in_seconds(br#"{"export":{"created":1798444853}}"#));
-        assert!(has_times_in_seconds(b"cut}}\n{\"message\":{\"time\":1798444853}}\n{\"mess"));
-        assert!(!has_times_in_seconds(br#"{"message":{"time":1798444853874,"data":{"time":1798444853}}}"#));
+    fn times_in_other_units_are_noticed_outside_of_the_data() {
+        assert!(has_times_in_other_unit(br#"{"message":{"time":1798444853874000}}"#));
+        assert!(has_times_in_other_unit(br#"{"export":{"created":1798444853}}"#));
+        assert!(has_times_in_other_unit(b"cut}}\n{\"message\":{\"time\":1798444853}}\n{\"mess"));
+        assert!(!has_times_in_other_unit(
+            br#"{"message":{"time":1798444853874,"data":{"time":1798444853}}}"#
+        ));
     }
 }

@@ -1,6 +1,6 @@
 //! `roomkeeper token inspect`: prints the claims of a token and checks its validity.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -9,8 +9,8 @@ use roomkeeper_client::types::{Timestamp, Token};
 use serde_json::Value;
 
 use super::{now, parse_source};
-use crate::cli::input;
 use crate::cli::trouble::{FINE, NO};
+use crate::cli::{input, print};
 use crate::config::KeySource;
 
 /// Flags of `token inspect`.
@@ -124,7 +124,7 @@ pub(super) fn granted(scope: &Scope) -> String {
 }
 
 fn moment(time: Timestamp) -> String {
-    let at = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time.millis()));
+    let at = print::time(time.millis());
     let left = time.millis().abs_diff(now().millis()) / 1_000;
     let left = humantime::format_duration(Duration::from_secs(left));
     if time > now() { format!("{at}, in {left}") } else { format!("{at}, {left} ago") }

@@ -98,8 +98,7 @@ fn timestamp(time: SystemTime) -> Timestamp {
 }
 
 fn moment(time: Timestamp) -> String {
-    let at = UNIX_EPOCH + Duration::from_secs(time.millis() / 1_000);
-    humantime::format_rfc3339_seconds(at).to_string()
+    print::time(time.millis())
 }
 
 /// Revokes tokens. Exit code 1: refused.
