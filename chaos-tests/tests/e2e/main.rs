@@ -11,6 +11,7 @@ mod trial;
 mod administration;
 mod backends;
 mod backup;
+mod balancers;
 mod calls;
 mod canary;
 mod clocks;

@@ -1,8 +1,8 @@
 //! The claim: **one address in front of the cluster is enough**, also under a path. A real nginx runs with the configuration of
-//! `docs/deployment.md`. The nodes know each other by a secret, and advertise a URL at which nobody listens.
+//! `deploy/nginx`. The nodes know each other by a secret, and advertise a URL at which nobody listens.
 
 use std::fs;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use chaos_tests::binary;
@@ -13,6 +13,8 @@ use chaos_tests::scratch::Scratch;
 use roomkeeper_auth::{Claims, SigningKey};
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
+
+use crate::balancers::{self, Process};
 
 const KEY: &str = "not a secret: a key of a test behind a balancer";
 
@@ -25,35 +27,16 @@ fn token() -> String {
     SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()
 }
 
-struct Nginx(Child);
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).unwrap();
-    }
-}
-
 /// Starts nginx with the documented configuration, at these addresses and without TLS.
-fn start_nginx(cluster: &Cluster, listen: &str, folder: &Scratch) -> Nginx {
-    let page = fs::read_to_string("../docs/deployment.md").unwrap();
-    let documented = page.split_once("```nginx\n").unwrap().1.split_once("```").unwrap().0;
-    let lines: Vec<_> = documented.lines().filter(|line| !line.contains("ssl_certificate")).collect();
-    let mut config = lines.join("\n").replace("443 ssl", listen);
+fn start_nginx(cluster: &Cluster, listen: &str, folder: &Scratch) -> Process {
+    let shipped = fs::read_to_string("../deploy/nginx/roomkeeper.conf").unwrap();
+    let lines: Vec<_> = shipped.lines().filter(|line| !line.contains("ssl_")).collect();
+    let mut config = lines.join("\n").replace("443 ssl", listen).replace("https://", "http://");
     for k in 0..cluster.size() {
         config = config.replace(&format!("10.0.0.{}:7700", k + 1), &cluster.addresses(k).client.to_string());
         config = config.replace(&format!("10.0.0.{}:7702", k + 1), &cluster.addresses(k).admin.to_string());
     }
-    let temporary =
-        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};"));
-    let config = format!(
-        "daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {} {config}\n}}",
-        temporary.concat()
-    );
-    fs::write(folder.path().join("nginx.conf"), config).unwrap();
-    let found = Command::new("../scripts/nginx.sh").output().unwrap();
-    assert!(found.status.success(), "{}", String::from_utf8_lossy(&found.stderr));
-    let mut nginx = Command::new(String::from_utf8(found.stdout).unwrap().trim());
-    Nginx(nginx.arg("-p").arg(folder.path()).args(["-e", "stderr", "-c", "nginx.conf"]).spawn().unwrap())
+    balancers::start_nginx(&config, folder.path())
 }
 
 async fn until(what: &str, mut is_done: impl AsyncFnMut() -> Result<(), String>) {

@@ -8,7 +8,8 @@ import { freePorts } from "./cluster.js";
 
 /** Starts a round-robin nginx for one test, and returns its address. `locations` may pass requests to `http://nodes`. */
 export async function startNginx(nodes: readonly string[], locations: string): Promise<string> {
-  const program = execFileSync(join(import.meta.dirname, "../../../../scripts/nginx.sh"), { encoding: "utf8" }).trim();
+  const script = join(import.meta.dirname, "../../../../scripts/balancer.sh");
+  const program = execFileSync(script, ["nginx"], { encoding: "utf8" }).trim();
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-nginx-"));
   const address = `127.0.0.1:${await freePorts()}`;
   const config = `daemon off; master_process off; pid nginx.pid; error_log stderr crit; events {}
