@@ -31,7 +31,7 @@ pub(crate) struct CpuUse {
 
 impl CpuTimes {
     pub(crate) fn now(servers: &[u32]) -> Result<Self> {
-        let process = |pid: &u32| parse_process_seconds(&read(&format!("{pid}/stat"))?);
+        let process = |pid: &u32| parse_process_seconds(&read(&format!("{}/stat", proc_name(*pid)?))?);
         let machine = read("stat")?;
         Ok(Self {
             at: Instant::now(),
@@ -53,7 +53,7 @@ impl CpuTimes {
 
 /// The resident memory of these processes.
 pub(crate) fn resident_kib(pids: &[u32]) -> Result<f64> {
-    pids.iter().map(|pid| read_kib(&format!("{pid}/status"), "VmRSS")).sum()
+    pids.iter().map(|pid| read_kib(&format!("{}/status", proc_name(*pid)?), "VmRSS")).sum()
 }
 
 /// The bytes that processes have caused to be written to disk, in whole pages.
@@ -73,7 +73,8 @@ impl Written {
         };
         let mut written = Self::default();
         for pid in pids {
-            written.all += bytes_of(&pid.to_string())?;
+            let pid = proc_name(*pid)?;
+            written.all += bytes_of(&pid)?;
             for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
                 let task = format!("{pid}/task/{}", thread?.file_name().display());
                 // Other threads may end meanwhile.
@@ -88,9 +89,9 @@ impl Written {
 
 /// The open sockets of these processes.
 pub(crate) fn count_sockets(pids: &[u32]) -> Result<usize> {
-    let count = |pid| {
+    let count = |pid: &u32| {
         // A file may be closed meanwhile.
-        let files = std::fs::read_dir(format!("/proc/{pid}/fd"))?
+        let files = std::fs::read_dir(format!("/proc/{}/fd", proc_name(*pid)?))?
             .filter_map(|file| file.ok()?.path().read_link().ok());
         Ok(files.filter(|file| file.to_string_lossy().starts_with("socket:")).count())
     };
@@ -104,6 +105,21 @@ pub(crate) fn describe() -> Result<String> {
     let model = find_value(&processors, "model name").unwrap_or(std::env::consts::ARCH);
     let memory = read_kib("meminfo", "MemTotal")? / f64::from(1 << 20);
     Ok(format!("{cores} cores ({model}), {memory:.0} GiB, Linux {}", read("sys/kernel/osrelease")?.trim()))
+}
+
+/// The name in `/proc` of this process or a child. It differs from the pid if `/proc` belongs to an outer PID namespace, as after
+/// `unshare --pid`.
+fn proc_name(pid: u32) -> Result<String> {
+    let mut names = String::from("self ");
+    for thread in std::fs::read_dir("/proc/self/task")? {
+        // A thread may end meanwhile.
+        names += &std::fs::read_to_string(thread?.path().join("children")).unwrap_or_default();
+    }
+    let own_pid = |name: &str| -> Option<u32> {
+        find_value(&read(&format!("{name}/status")).ok()?, "NSpid")?.split_whitespace().last()?.parse().ok()
+    };
+    let name = names.split_whitespace().find(|name| own_pid(name) == Some(pid));
+    name.map(str::to_owned).with_context(|| format!("/proc does not have the process {pid}"))
 }
 
 fn read(name: &str) -> Result<String> {

@@ -78,19 +78,19 @@ export class Node {
 
   /** The CPU time of the node and its app workers. */
   cpuMs(): number {
-    const workers = readdirSync(`/proc/${this.pid}/task`).flatMap((thread) => readProc(`${this.pid}/task/${thread}/children`).split(" "));
+    const node = this.#procName();
     // The user and system times of a process, and of its children that have ended, follow its name.
     const ticks = (pid: string): string[] =>
       readProc(`${pid}/stat`)
         .replace(/^.*\) /s, "")
         .split(" ")
         .slice(11, 15);
-    return MS_PER_TICK * sum([String(this.pid), ...workers.filter(Boolean)].flatMap(ticks).map(Number));
+    return MS_PER_TICK * sum([node, ...childrenOf(node)].flatMap(ticks).map(Number));
   }
 
   /** Resident memory, without mapped files. */
   memoryKib(): number {
-    return Number(/^RssAnon:\s*(\d+)/m.exec(readProc(`${this.pid}/status`))?.[1]);
+    return Number(/^RssAnon:\s*(\d+)/m.exec(readProc(`${this.#procName()}/status`))?.[1]);
   }
 
   logTail(): string[] {
@@ -98,6 +98,18 @@ export class Node {
     const lines = readFileSync(join(this.dir, "log"), "utf8").trimEnd().split("\n");
     return lines.slice(-LOG_TAIL_LINES).map((line) => `  ${this.url}: ${line}`);
   }
+
+  /** Differs from the pid if /proc belongs to an outer PID namespace, as after `unshare --pid`. */
+  #procName(): string {
+    const isThis = (name: string): boolean => Number(/^NSpid:.*\b(\d+)$/m.exec(readProc(`${name}/status`))?.[1]) === this.pid;
+    const name = childrenOf("self").find(isThis);
+    if (name === undefined) throw new Error(`the node at ${this.url} is not running`);
+    return name;
+  }
+}
+
+function childrenOf(name: string): string[] {
+  return readdirSync(`/proc/${name}/task`).flatMap((thread) => readProc(`${name}/task/${thread}/children`).match(/\d+/g) ?? []);
 }
 
 /** Empty if the thread or process has ended. */
