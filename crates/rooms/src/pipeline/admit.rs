@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
+use roomkeeper_types::RoomName;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Pipeline;
-use super::client::{READ_UNITS, UNITS_MAX};
+use super::client::{Client, READ_UNITS, UNITS_MAX};
 use super::window::Responder;
 use crate::call::Deadline;
 use crate::errors;
-use crate::limits::Priority;
+use crate::limits::{Priority, Slot};
 
 /// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
 const QUEUED_JOINS_MAX: usize = 32;
@@ -126,4 +127,22 @@ impl Pipeline {
         responder.reserve_value(value);
         Ok(())
     }
+}
+
+/// Waits until the node may repeat a client's join and watches of one room. They run one after the other, so they take one slot.
+///
+/// # Errors
+/// `rate_limited` with a delay.
+pub(super) async fn admit_resumption(
+    client: &Client,
+    room: &RoomName,
+    priority: Priority,
+) -> Result<Option<Slot>, Error> {
+    let mut deadline = Deadline::of_command(&client.rooms.config(), Instant::now());
+    let Some(queue) = client.rooms.read_queue(room, deadline).await else { return Ok(None) };
+    let entering = async {
+        let _queued = client.reads.joins.acquire().await;
+        queue.enter(priority).await
+    };
+    deadline.queue(entering).await.map(Some).ok_or_else(|| queue.refuse().into())
 }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Pipeline;
+use super::admit::admit_resumption;
 use super::client::Outgoing;
 use super::resumption::{Ask, Failure, Resumption, Verdict};
 use super::upstream::{Start, Upstream};
@@ -27,7 +28,7 @@ use crate::call::Deadline;
 use crate::errors;
 use crate::fanout::Waiter;
 use crate::host::{Route, Tenure};
-use crate::limits::Slot;
+use crate::limits::{Priority, Slot};
 use crate::local::LocalRoom;
 use crate::subscription::{Attachment, Source};
 
@@ -177,13 +178,13 @@ impl Pipeline {
             }),
             Verdict::Queue(at) => {
                 let room = self.room.clone();
+                let has_join = resuming.resumption.next() == Some(Ask::Join);
+                let priority = if has_join { Priority::Normal } else { Priority::Low };
                 let began = Instant::now();
                 self.client.rooms.spawn_for_client(async move {
                     sleep_until(at).await;
-                    let mut deadline = Deadline::of_command(&client.rooms.config(), at);
-                    let admitted =
-                        client.rooms.admit_read(&room, Some(&client.queued_reads), &mut deadline).await;
-                    Waited::Queue(Box::new(admitted.map_err(Error::from)), began.elapsed())
+                    let admitted = admit_resumption(&client, &room, priority).await;
+                    Waited::Queue(Box::new(admitted), began.elapsed())
                 })
             }
             Verdict::GiveUp => {
