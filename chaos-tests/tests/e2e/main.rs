@@ -37,6 +37,7 @@ mod replacement;
 mod replay;
 mod rolling_restart;
 mod room_defaults;
+mod scenario_channel;
 mod scenarios;
 mod second_process;
 mod service;

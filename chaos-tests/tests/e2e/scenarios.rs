@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
 use chaos_tests::client_link::{ClientLink, Weather};
 use chaos_tests::cluster::Cluster;
 use chaos_tests::scratch::Scratch;
+use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use roomkeeper_bench::read_back::read_log;
 use roomkeeper_client::protocol::{Data, ErrorCode, RoomOptions};
@@ -22,6 +24,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+
+use crate::scenario_channel::Channel;
 
 /// How long anything may take that a scenario waits for.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -80,6 +84,10 @@ enum Word {
     Rejoin,
     KillOwner,
     DeleteRoom,
+    Backup,
+    Restore,
+    Grant,
+    Revoke,
 }
 
 #[derive(Default, Deserialize)]
@@ -100,6 +108,12 @@ struct Fields {
     stored_at_least: Option<usize>,
     shown: Option<Vec<Value>>,
     view: Option<Value>,
+    lost: Option<usize>,
+    post: Vec<String>,
+    edit: Option<[String; 2]>,
+    redact: Option<String>,
+    window: Option<Vec<Value>>,
+    inbox: Option<Vec<Value>>,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -141,6 +155,9 @@ struct Player {
     other: Client,
     outbox: Outbox,
     timeline: Timeline,
+    channel: Channel,
+    /// The exports of the last `backup`.
+    backup: Vec<(RoomName, Vec<Bytes>)>,
     /// Of what this outbox was given last.
     receipt: Option<Receipt>,
     /// Of the room's app, from when it is looked at.
@@ -165,7 +182,22 @@ impl Player {
         let mut config = ClientConfig::new(urls);
         config.user = Some("other".parse()?);
         let other = Client::new(config)?;
-        Ok(Self { cluster, room, link, folder, other, outbox, timeline, receipt: None, view: None, events })
+        let name = format!("channel-{}", MessageId::generate()).parse()?;
+        let channel = Channel::new(name, other.clone(), Client::new(through(&link)?)?);
+        Ok(Self {
+            cluster,
+            room,
+            link,
+            folder,
+            other,
+            outbox,
+            timeline,
+            channel,
+            backup: Vec::new(),
+            receipt: None,
+            view: None,
+            events,
+        })
     }
 
     async fn step(&mut self, step: &Step) -> Result<()> {
@@ -244,6 +276,29 @@ impl Player {
         if let Some(shown) = &step.shown {
             until(async || same(&self.shown()?, shown)).await?;
         }
+        if step.lost.is_some() {
+            until(async || same(&self.timeline.snapshot().restored.map(|it| it.lost.len()), &step.lost))
+                .await?;
+        }
+        self.step_in_channel(step).await
+    }
+
+    async fn step_in_channel(&mut self, step: &Fields) -> Result<()> {
+        for text in &step.post {
+            self.channel.post(text).await?;
+        }
+        if let Some([first, text]) = &step.edit {
+            self.channel.edit(first, text).await?;
+        }
+        if let Some(first) = &step.redact {
+            self.channel.redact(first).await?;
+        }
+        if let Some(messages) = &step.window {
+            until(async || same(&self.channel.window().await?, messages)).await?;
+        }
+        if let Some(lines) = &step.inbox {
+            until(async || same(&self.channel.inbox().await?, lines)).await?;
+        }
         Ok(())
     }
 
@@ -278,6 +333,21 @@ impl Player {
                 });
             }
             Word::DeleteRoom => self.other.delete_room(&self.room).await?,
+            Word::Backup => {
+                let channel = self.channel.exists.then(|| self.channel.name.clone());
+                self.backup.clear();
+                for room in channel.into_iter().chain([self.room.clone()]) {
+                    let export: Vec<Bytes> = self.other.export_room(&room).await?.try_collect().await?;
+                    self.backup.push((room, export));
+                }
+            }
+            Word::Restore => {
+                for (room, export) in self.backup.clone() {
+                    self.other.import_room(&room, stream::iter(export.into_iter().map(Ok)), true).await?;
+                }
+            }
+            Word::Grant => self.channel.grant().await?,
+            Word::Revoke => self.channel.revoke().await?,
         }
         Ok(())
     }

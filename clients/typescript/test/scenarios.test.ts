@@ -8,12 +8,13 @@ import { WebSocket } from "ws";
 import { createClient } from "../src/index.js";
 import type { Client, ConnectionSnapshot, Room, RoomSnapshot, Transport } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
+import { asOther, Channel } from "./support/channel.js";
 import { newRoom, until } from "./support/data.js";
 import { Network } from "./support/network.js";
 import type { Weather } from "./support/network.js";
 import { allReady, deploy, killOwner, logOf, url } from "./support/nodes.js";
 
-type Word = "drained" | "restart" | "discard" | "retry" | "rejoin" | "kill_owner" | "delete_room";
+type Word = "drained" | "restart" | "discard" | "retry" | "rejoin" | "kill_owner" | "delete_room" | "backup" | "restore" | "grant" | "revoke";
 type Step =
   | Word
   | {
@@ -32,6 +33,12 @@ type Step =
       stored_at_least?: number;
       shown?: unknown[];
       view?: unknown;
+      lost?: number;
+      post?: string[];
+      edit?: [string, string];
+      redact?: string;
+      window?: string[];
+      inbox?: unknown[];
     };
 
 interface Scenario {
@@ -74,6 +81,11 @@ class Player {
   readonly #folder = mkdtempSync(join(tmpdir(), "roomkeeper-client-"));
   readonly #events: string[] = [];
   readonly #other: Client;
+  readonly #channel: Channel;
+  /** The exports of the last `backup`, by room. */
+  readonly #backup = new Map<string, string>();
+  #window: (() => unknown[]) | undefined;
+  #inbox: (() => unknown) | undefined;
   #client!: Client;
   #room!: Room;
 
@@ -85,6 +97,7 @@ class Player {
     private readonly address: string,
   ) {
     this.#other = createClient({ url: [url(2), url(3), url(1)], user: "other", WebSocket });
+    this.#channel = new Channel(this.#other);
     this.#begin();
   }
 
@@ -97,6 +110,8 @@ class Player {
 
   #begin(): void {
     this.#client = createClient({ url: this.address, user: "ann", WebSocket, transports: [this.transport], storage: fileStorage(this.#folder) });
+    this.#window = undefined;
+    this.#inbox = undefined;
     const { connection } = this.#client;
     connection.subscribe(() => this.#events.push(connection.getSnapshot().status));
     this.#room = this.#client.room(this.name);
@@ -125,6 +140,18 @@ class Player {
     if (step.stored_at_least) await this.#until(async () => expect((await logOf(this.name)).length).toBeGreaterThanOrEqual(step.stored_at_least!));
     if (step.view) await this.#until(() => expect(this.#room.watch("result").getSnapshot()).toEqual({ status: "live", value: step.view }));
     if (step.shown) await this.#until(() => expect(this.#shown()).toEqual(step.shown));
+    if (step.lost !== undefined) await this.#until(() => expect(this.#room.getSnapshot().restored?.lost.length).toBe(step.lost));
+    if (step.post) await this.#channel.post(step.post);
+    if (step.edit) await this.#channel.edit(...step.edit);
+    if (step.redact) await this.#channel.redact(step.redact);
+    if (step.window) {
+      this.#window ??= this.#channel.openWindow(this.#client);
+      await this.#until(() => expect(this.#window?.()).toEqual(step.window));
+    }
+    if (step.inbox) {
+      this.#inbox ??= this.#channel.openInbox(this.#client);
+      await this.#until(() => expect(this.#inbox?.()).toEqual(step.inbox));
+    }
   }
 
   async #do(word: Word): Promise<void> {
@@ -147,6 +174,17 @@ class Player {
       case "delete_room":
         await until(this.#other, "online");
         return this.#other.deleteRoom(this.name);
+      case "backup":
+        for (const room of this.#channel.exists ? [this.#channel.name, this.name] : [this.name]) this.#backup.set(room, await asOther(room, "export"));
+        return;
+      case "restore":
+        for (const [room, body] of this.#backup) await asOther(room, "import?replace=true", body);
+        return;
+      case "grant":
+        await until(this.#other, "online");
+        return this.#channel.grant();
+      case "revoke":
+        return this.#channel.revoke();
     }
   }
 
