@@ -26,8 +26,8 @@ pub struct Identity {
     /// Rooms that further tokens open. Only the client's node knows of those tokens: [`Identity::without_end`] turns them into scopes.
     #[serde(skip)]
     channels: Option<Arc<BTreeMap<RoomName, Channel>>>,
-    /// Whether `create` in its scopes gives a room only the default options. Only the client's node checks that.
-    #[serde(skip)]
+    /// Whether `create` in its scopes gives a room only the default options. Nodes before format 5 ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_opens: bool,
 }
 

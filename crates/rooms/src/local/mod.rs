@@ -248,7 +248,9 @@ impl LocalRoom {
             Command::History(history) => Reply::History(self.history(identity, &history).await?),
             Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
-            Command::Create(create) => Reply::Create(self.create(user, &create.options, create.app).await?),
+            Command::Create(create) => {
+                Reply::Create(self.create(identity, &create.options, create.app).await?)
+            }
             Command::Delete(room) => {
                 let life = self.check_grant((identity, Action::Delete), room.life).await?;
                 self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?

@@ -62,7 +62,7 @@ impl LocalRoom {
     /// proofs, or the name is that of another app; `unavailable`, …
     pub(crate) async fn create(
         &self,
-        from: UserId,
+        identity: &Identity,
         options: &protocol::RoomOptions,
         app: Option<AppName>,
     ) -> Result<CreateOk, Error> {
@@ -74,7 +74,7 @@ impl LocalRoom {
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
-        let life = self.create_entry(from, true, options, app).await?;
+        let life = self.create_entry(identity, true, options, app).await?;
         let owner = self.rooms.host.identity().node;
         Ok(CreateOk { owner, epoch: self.owned.epoch(), life })
     }
@@ -184,6 +184,11 @@ impl LocalRoom {
             && (identity.via() == Via::Client || self.rooms.apps.named_by(&self.name).is_some())
     }
 
+    /// The creator of a granted room becomes its manager. A client that may only open rooms must not gain that by coming first.
+    fn may_found(&self, identity: &Identity, options: RoomOptions) -> bool {
+        options.access == Access::Token || identity.may_configure(&self.name)
+    }
+
     /// The options of a room that creates itself.
     fn own_options(&self) -> RoomOptions {
         match self.name.is_audit() {
@@ -241,6 +246,7 @@ impl LocalRoom {
         let is_change = publish.messages.first().is_some_and(|new| new.kind() != ItemKind::Message);
         (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
             .then(|| self.own_options())
+            .filter(|options| self.may_found(identity, *options))
             // Format 2 would refuse the publish for these options, also if the room exists.
             .filter(|options| options.access == Access::Token || !self.rooms.host.has_format_2())
     }
@@ -259,18 +265,22 @@ impl LocalRoom {
         }
         let mut options = self.own_options();
         options.access = self.access_of_new(options.access, None).await?;
-        self.create_entry(identity.user().clone(), false, options, None).await?;
+        self.create_entry(identity, false, options, None).await?;
         // This node has applied the creation, so it sees the room unless it is deleted already.
         self.find_in(&self.owned.view(), None).await?.ok_or_else(|| errors::not_found(&self.name))
     }
 
     async fn create_entry(
         &self,
-        from: UserId,
+        identity: &Identity,
         exclusive: bool,
         options: RoomOptions,
         app: Option<AppName>,
     ) -> Result<LifeId, Error> {
+        if !self.may_found(identity, options) {
+            return Err(errors::no_grant(Action::Create));
+        }
+        let from = identity.user().clone();
         let (room, placed) = (self.name.clone(), self.is_placed());
         let create = CreateEntry { room, from, exclusive, options, placed, app };
         match self.submit(Command::Create(create)).await? {

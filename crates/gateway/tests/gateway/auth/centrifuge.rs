@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use roomkeeper_auth::Subject;
+use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 
-use super::{master, nodes, nodes_asking_within, now, open, rest};
-use crate::common::{API_KEY, Centrifuge, uuid};
+use super::{master, nodes, nodes_asking_within, nodes_with, now, open, rest};
+use crate::common::{API_KEY, Centrifuge, config, uuid};
 
 fn subscribe(channel: &str, claims: Value) -> Value {
     json!({ "channel": channel, "token": Centrifuge::token(claims) })
@@ -102,6 +103,23 @@ async fn subscriber_opens_a_channel_but_chooses_none_of_its_options() {
         assert_eq!(eve.code("rpc", create(data.clone())).await, 103, "{data}");
     }
     eve.ok("rpc", create(json!({ "room": "a" }))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_subscriber_does_not_become_the_manager_of_a_private_channel() {
+    let config = GatewayConfig { granted_rooms: vec!["team".parse().unwrap()], ..config() };
+    let (_cluster, owner, other) = nodes_with(config, Duration::from_secs(5)).await;
+    for node in [&owner, &other] {
+        for user in ["eve", ""] {
+            let mut client = Centrifuge::connect(node, user).await;
+            let request = subscribe("team", json!({ "sub": user, "channel": "team" }));
+            assert_eq!(client.code("subscribe", request.clone()).await, 103, "{user}");
+            client.ok("sub_refresh", request).await;
+            let create = json!({ "method": "create", "data": { "room": "team" } });
+            assert_eq!(client.code("rpc", create).await, 103, "{user}");
+        }
+    }
+    assert_eq!(rest(&owner, Some(&master("ann"))).put("/v1/rooms/team").await.status, 201);
 }
 
 #[tokio::test(start_paused = true)]
