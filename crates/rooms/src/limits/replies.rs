@@ -18,6 +18,8 @@ use roomkeeper_types::UserId;
 pub(crate) const REPLY_BYTES: usize = 512 << 10;
 /// One user has at most this part of the budget, but always two replies.
 const USER_PART: u64 = 8;
+/// All anonymous clients together have this part. They may be many people, but must leave some to users who have signed in.
+const ANONYMOUS_PART: u64 = 2;
 /// Approximate size of a listed room, without its name and messages.
 const ROOM_OVERHEAD: usize = 256;
 /// Approximate size of a member, without its names.
@@ -41,8 +43,7 @@ struct Charged {
 #[derive(Debug)]
 pub struct Charge {
     replies: Arc<Replies>,
-    /// `None`: the user is anonymous, and has no share of its own.
-    user: Option<UserId>,
+    user: UserId,
     bytes: u64,
 }
 
@@ -61,20 +62,20 @@ impl Replies {
     }
 
     /// What one user may have of it.
-    fn most_of_user(&self) -> u64 {
-        (self.most() / USER_PART).max(2 * REPLY_BYTES as u64)
+    fn most_of(&self, user: &UserId) -> u64 {
+        let part = if *user == UserId::anonymous() { ANONYMOUS_PART } else { USER_PART };
+        (self.most() / part).max(2 * REPLY_BYTES as u64)
     }
 
     /// Charges a user. `None`: the budget, or the user's part of it, is used up.
     pub(super) fn charge(self: &Arc<Self>, user: &UserId, bytes: usize) -> Option<Charge> {
         let mut charge = self.empty_charge(user);
         let mut charged = self.charged.lock();
-        let of_user =
-            charge.user.as_ref().and_then(|user| charged.users.get(user)).copied().unwrap_or_default();
+        let of_user = charged.users.get(user).copied().unwrap_or_default();
         let bytes = bytes as u64;
-        let fits = charged.all + bytes <= self.most() && of_user + bytes <= self.most_of_user();
+        let fits = charged.all + bytes <= self.most() && of_user + bytes <= self.most_of(user);
         if fits {
-            charged.change(charge.user.as_ref(), 0, bytes);
+            charged.change(user, 0, bytes);
             charge.bytes = bytes;
         }
         drop(charged);
@@ -89,15 +90,13 @@ impl Replies {
     }
 
     fn empty_charge(self: &Arc<Self>, user: &UserId) -> Charge {
-        let user = Some(user).filter(|user| **user != UserId::anonymous()).cloned();
-        Charge { replies: self.clone(), user, bytes: 0 }
+        Charge { replies: self.clone(), user: user.clone(), bytes: 0 }
     }
 }
 
 impl Charged {
-    fn change(&mut self, user: Option<&UserId>, from: u64, to: u64) {
+    fn change(&mut self, user: &UserId, from: u64, to: u64) {
         self.all = self.all + to - from;
-        let Some(user) = user else { return };
         let of_user = self.users.entry(user.clone()).or_default();
         *of_user = *of_user + to - from;
         if *of_user == 0 {
@@ -110,7 +109,7 @@ impl Charge {
     /// Corrects the charge to the reply's actual size.
     pub(crate) fn settle(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes as u64);
-        self.replies.charged.lock().change(self.user.as_ref(), before, self.bytes);
+        self.replies.charged.lock().change(&self.user, before, self.bytes);
     }
 
     /// The reply's bytes, which are charged for until the last copy of them is dropped: when they are written.
@@ -201,12 +200,13 @@ mod tests {
         let mut bob = replies.charge(&user("bob"), REPLY_BYTES).unwrap();
         bob.settle(7);
         assert_eq!(replies.charged.lock().all, 4 * REPLY + 7);
-        // Anonymous users have no share of their own: only the node's budget limits them.
         let nobody: Vec<Charge> =
             std::iter::from_fn(|| replies.charge(&UserId::anonymous(), REPLY_BYTES)).collect();
-        assert_eq!(nobody.len(), 27);
-        assert!(replies.charge(&user("ann"), REPLY_BYTES).is_none());
-        drop((eve, bob, nobody));
+        assert_eq!(nobody.len(), 16);
+        let others: Vec<Charge> =
+            (0..).map_while(|n| replies.charge(&user(&format!("user{n}")), REPLY_BYTES)).collect();
+        assert_eq!(others.len(), 11);
+        drop((eve, bob, nobody, others));
         let charged = replies.charged.lock();
         assert!(charged.all == 0 && charged.users.is_empty(), "{charged:?}");
     }
