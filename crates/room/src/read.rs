@@ -19,8 +19,8 @@ pub use page::{Page, PageError, PageQuery, page};
 pub use tail::Tail;
 
 use crate::lineage::LineageRow;
-use crate::message_log::MessageLog;
-use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, TellRow};
+use crate::message_log::{IdState, KnownId, MessageLog};
+use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, TellRow, data_bytes};
 use crate::scan::{Budget, Order, collect, scan_while};
 use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
@@ -253,6 +253,19 @@ pub fn cursor<R: Rows>(rows: &R, life: LifeId, cursor: &CursorId) -> Result<Opti
 /// The rows could not be read.
 pub fn knows<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
     MessageLog::contains_id(rows, life, id)
+}
+
+/// The bytes of data in the hold that has this message. 0 if the message is not held.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn held_bytes<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<u64, RowsError> {
+    let Some(KnownId { state: IdState::Held(hold), .. }) = MessageLog::new(life).id(rows, id)? else {
+        return Ok(0);
+    };
+    let key = keys::hold(life, hold);
+    let row = rows.get(&key)?.map(|value| HoldRow::decode(&key, &value)).transpose()?;
+    Ok(row.map_or(0, |row| data_bytes(&row.messages)))
 }
 
 /// The holds of a life that are not dropped yet, in the order in which they were made, behind `after`: `max_bytes` of them

@@ -212,7 +212,7 @@ async fn hold_is_confirmed_only_while_there_is_space() {
         ann.ok("publish", hold).await;
     }
     ann.ok("confirm", holds[0].clone()).await;
-    nodes.set(&[("prefix:a", json!({ "bytes": SIZE }))]);
+    nodes.set(&[("prefix:a", json!({ "bytes": 2 * SIZE - 1 }))]);
     assert_eq!(ann.code("confirm", holds[1].clone()).await, "too_large");
     assert_eq!(ann.ok("confirm", holds[0].clone()).await["offsets"], json!([1]));
     ann.ok("rollback", holds[1].clone()).await;

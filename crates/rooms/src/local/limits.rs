@@ -62,7 +62,7 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, earlier, ids)).await
     }
 
-    /// Refuses to confirm a hold while its rooms are full. Its messages have counted against the rate already.
+    /// Refuses to confirm a hold that does not fit into its rooms. Its messages have counted against the rate already.
     ///
     /// # Errors
     /// As [`LocalRoom::admit_publish`].
@@ -75,8 +75,14 @@ impl LocalRoom {
         if bounds.is_empty() {
             return Ok(Reservation::default());
         }
-        let load =
-            Load { messages: 0, bytes: hold.ids.len() as u64 * MESSAGE_OVERHEAD, arrived: Instant::now() };
+        let arrived = Instant::now();
+        let (name, first) = (self.name.clone(), hold.ids.first().copied());
+        let held_bytes = move |rows: &View| match read::room(rows, &name)?.zip(first) {
+            Some((room, id)) => read::held_bytes(rows, room.life, id),
+            None => Ok(0),
+        };
+        let data = Box::pin(self.read(&self.owned.view(), held_bytes)).await?;
+        let load = Load { messages: 0, bytes: data + hold.ids.len() as u64 * MESSAGE_OVERHEAD, arrived };
         let ids = || Ids { life: hold.room.life, ids: hold.ids.clone(), may_be_held: false };
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
