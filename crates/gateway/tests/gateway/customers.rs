@@ -132,6 +132,21 @@ async fn rate_refuses_new_messages_in_order_and_answers_a_retry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_rooms_and_grants_count_against_a_rate_but_revocations_pass() {
+    let nodes = Limited::start("user:ann", json!({ "messages_per_second": 2 })).await;
+    let mut ann = nodes.client("ann").await;
+    let grant = |user| json!({ "room": "team", "user": user });
+    ann.ok("create", json!({ "room": "team", "options": { "access": "granted" } })).await;
+    ann.ok("grant", grant("bob")).await;
+    assert_eq!(ann.code("grant", grant("kim")).await, "rate_limited");
+    for command in ["create", "join"] {
+        assert_eq!(ann.code(command, json!({ "room": "~ann:new" })).await, "rate_limited", "{command}");
+    }
+    ann.ok("revoke", grant("bob")).await;
+    ann.ok("join", json!({ "room": "team" })).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn full_rooms_refuse_every_transport() {
     let nodes = Limited::start("prefix:acme.", json!({ "bytes": 3 * SIZE })).await;
     let (owner, other) = (&nodes.owner, &nodes.other);

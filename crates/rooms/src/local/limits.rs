@@ -87,6 +87,20 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
+    /// Counts a new room or grant as one message against the rates.
+    ///
+    /// # Errors
+    /// `rate_limited`.
+    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<(), Error> {
+        let bounds = self.bounds(identity);
+        if bounds.is_empty() {
+            return Ok(());
+        }
+        let load = Load { messages: 1, bytes: 0, arrived: Instant::now() };
+        let charged = Box::pin(self.charge(&bounds, load)).await;
+        charged.map(drop).map_err(|denial| self.refuse(identity, denial).error)
+    }
+
     /// Events of apps and of the cluster have no limit, because their sender could not react to a refusal.
     fn bounds(&self, identity: &Identity) -> Vec<Bound> {
         if identity.via() != Via::Client {
@@ -119,6 +133,10 @@ impl LocalRoom {
             // These rows may lack an earlier attempt, so the refusal must not be final.
             Ok(false) | Err(_) => denial.provisional(Instant::now()),
         };
+        Err(Box::new(self.refuse(identity, denial)))
+    }
+
+    fn refuse(&self, identity: &Identity, denial: Denial) -> Denied {
         let error = denial.error(Instant::now());
         self.rooms.customers.ledger.count(&denial);
         self.rooms.metrics.limited(denial.label());
@@ -126,7 +144,7 @@ impl LocalRoom {
             // Transports note `rate_limited` themselves.
             self.rooms.customers.note_refusal(identity.user(), &error);
         }
-        Err(Box::new(Denied { error, denial }))
+        Denied { error, denial }
     }
 
     async fn charge(&self, bounds: &[Bound], load: Load) -> Result<Reservation, Denial> {

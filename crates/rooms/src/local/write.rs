@@ -280,6 +280,7 @@ impl LocalRoom {
         if !self.may_found(identity, options) {
             return Err(errors::no_grant(Action::Create));
         }
+        self.admit_change(identity).await?;
         let from = identity.user().clone();
         let (room, placed) = (self.name.clone(), self.is_placed());
         let create = CreateEntry { room, from, exclusive, options, placed, app };
