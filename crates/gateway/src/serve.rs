@@ -307,11 +307,14 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         hide_tokens(request.headers_mut());
-        let (answer, edge) = (service.call(request), answering.clone());
+        let (answer, edge, peer) = (service.call(request), answering.clone(), peer.clone());
         async move {
             let mut answer = answer.await?;
+            // Otherwise the holder of a revoked token could keep its user's connections occupied with any requests.
+            let is_unproven = peer.is_unproven_for(edge.rooms.config().keep_alive);
             // So that no client sends a request on a connection that is being closed.
-            if edge.rooms.draining.has_begun() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+            let is_draining = edge.rooms.draining.has_begun();
+            if (is_unproven || is_draining) && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(answer)

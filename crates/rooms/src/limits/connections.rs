@@ -5,12 +5,14 @@ use std::collections::hash_map::Entry;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_net::{Connection, Connections, Party, Slot};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_tls::Person;
 use roomkeeper_types::UserId;
+use tokio::time::Instant;
 
 use super::{CONNECTIONS, Exceeded, Limiter, Meter};
 use crate::metrics::{Limit, Limited};
@@ -85,8 +87,16 @@ impl Peer {
         })?;
         if taken.is_some() {
             *counted = taken;
+        } else if let Some(counted) = counted.as_mut().filter(|_| is_counted) {
+            counted.proved = Instant::now();
         }
         Ok(())
+    }
+
+    /// Whether the connection counts as a user's, although nobody has authenticated as that user over it for this long.
+    #[must_use]
+    pub fn is_unproven_for(&self, time: Duration) -> bool {
+        self.counted.lock().as_ref().is_some_and(|counted| counted.proved.elapsed() > time)
     }
 }
 
@@ -104,6 +114,8 @@ pub(super) struct UserConnections {
 pub(super) struct UserConnection {
     of: Arc<UserConnections>,
     user: UserId,
+    /// When the user last authenticated over it.
+    proved: Instant,
 }
 
 impl UserConnections {
@@ -126,7 +138,7 @@ impl UserConnections {
                 none.insert(1);
             }
         }
-        Ok(UserConnection { of: self.clone(), user: user.clone() })
+        Ok(UserConnection { of: self.clone(), user: user.clone(), proved: Instant::now() })
     }
 }
 

@@ -7,7 +7,7 @@ use roomkeeper_auth::{SigningKey, Subject};
 use roomkeeper_rooms::GatewayConfig;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::life::connected;
 use super::{KEY, nodes, nodes_with, now, open, rest, scope};
@@ -113,4 +113,26 @@ async fn key_of_a_revoked_tokens_connection_uses_up_no_connection_of_its_user() 
         }
         assert_eq!(rest(node, Some(&token("ann", "new", now()))).get("/v1/rooms").await.status, 200);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn revoked_token_keeps_no_http_connection_of_its_user_alive() {
+    let keep_alive = Duration::from_secs(2);
+    let config = GatewayConfig { max_connections_per_user: Some(1), keep_alive, ..config() };
+    let (cluster, owner, _other) = nodes_with(config, SOON).await;
+    let thief = rest(&owner, Some(&token("ann", "lost", now())));
+    let ann = rest(&owner, Some(&token("ann", "new", now())));
+    for _ in 0..6 {
+        let answer = thief.get("/v1/rooms").await;
+        assert_eq!((answer.status.as_u16(), answer.header("connection")), (200, ""));
+        sleep(keep_alive / 4).await;
+    }
+    assert_eq!(ann.get("/v1/rooms").await.status, 429);
+
+    cluster.revoke(Subject::Id("lost".into()), None);
+    for _ in 0..6 {
+        assert_eq!(thief.get("/v1/rooms").await.status, 401);
+        sleep(keep_alive / 4).await;
+    }
+    assert_eq!(ann.get("/v1/rooms").await.status, 200);
 }
