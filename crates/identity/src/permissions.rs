@@ -1,7 +1,7 @@
 //! The action that each command needs.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Command, CommandKind, Commit, Create, Error, ErrorCode, NewMessage};
+use roomkeeper_protocol::{Command, CommandKind, Commit, Create, Error, ErrorCode, NewMessage, Publish};
 use roomkeeper_types::{AppName, ItemKind, ReservedName, RoomName, UserId};
 
 use super::forbidden;
@@ -87,7 +87,9 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
     };
     let needs_own_name = match command.kind() {
         CommandKind::Publish => {
-            matches!(command, Command::Publish(publish) if publish.messages.iter().any(changes_earlier))
+            // A visitor could never confirm its hold.
+            let holds = |publish: &Publish| publish.hold_ms.is_some() && identity.is_visitor();
+            matches!(command, Command::Publish(it) if holds(it) || it.messages.iter().any(changes_earlier))
         }
         // A user whose token names it `anonymous` keeps these.
         CommandKind::Commit

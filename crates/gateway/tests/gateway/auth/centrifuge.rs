@@ -127,6 +127,9 @@ async fn visitors_own_no_channel_and_change_no_message() {
     let (_cluster, _owner, other) = nodes().await;
     let mut visitor = Centrifuge::connect(&other, "").await;
     assert_eq!(visitor.code("publish", json!({ "channel": "x#anonymous", "data": 1 })).await, 103);
+    let hold = json!({ "room": "a", "hold_ms": 1_000, "messages": [{ "id": uuid(), "data": 1 }] });
+    let refused = visitor.call("rpc", json!({ "method": "publish", "data": hold })).await.unwrap_err();
+    assert!(refused["message"].as_str().unwrap().contains("all visitors share"), "{refused}");
 
     // A token that names the user `anonymous` has the visitors' name too.
     let token = super::token("anonymous", super::scope("a", &["publish", "create"]));
