@@ -117,10 +117,8 @@ impl Filter {
     #[must_use]
     pub fn probes(&self, record: &Record) -> Vec<Probe> {
         match record {
-            Record::Message(item) if item.has_content() && !self.is_erased(item) => {
-                let digest = Digest::of_redacted((&item.from, item.via));
-                item.attributes().covering_ids(item.id).map(|id| Probe::Kept(id, digest.0)).collect()
-            }
+            Record::Message(item) if item.has_content() && !self.is_erased(item) => probes_of(item),
+            Record::Hold(hold) => hold.items().iter().flat_map(probes_of).collect(),
             Record::Id(id, known) if self.is_trimmed(known) => vec![Probe::Trimmed(*id, known.digest.0)],
             _ => Vec::new(),
         }
@@ -144,14 +142,18 @@ impl Filter {
     /// # Errors
     /// [`FilterError::Erased`].
     pub fn pass(&mut self, mut record: Record) -> Result<Option<Record>, FilterError> {
-        let mut is_erased = false;
+        let mut is_removed = false;
         match &mut record {
             Record::Message(item) => self.pass_item(item),
             Record::Id(id, known) => self.pass_id(*id, known),
             Record::Row { key, value } => self.pass_row(key, value)?,
-            Record::Hold(hold) => is_erased = self.meet(&hold.from, hold.time).is_some(),
-            Record::Cursor { user: Some(user), .. } => is_erased = self.meet(user, self.newest).is_some(),
-            Record::Grant { user, .. } => is_erased = self.meet_author(user),
+            Record::Hold(hold) => {
+                // The original has confirmed such a hold since. Restored, it would show the content again.
+                let is_redacted = hold.items().iter().any(|item| self.redaction_of(item).is_some());
+                is_removed = self.meet(&hold.from, hold.time).is_some() || is_redacted;
+            }
+            Record::Cursor { user: Some(user), .. } => is_removed = self.meet(user, self.newest).is_some(),
+            Record::Grant { user, .. } => is_removed = self.meet_author(user),
             Record::Author(Some(user)) => drop(self.meet_author(user)),
             Record::Author(None) => self.lacks_authors = false,
             Record::Leaf(_)
@@ -160,7 +162,7 @@ impl Filter {
             | Record::Lineage(_)
             | Record::Timer { .. } => {}
         }
-        Ok((!is_erased).then_some(record))
+        Ok((!is_removed).then_some(record))
     }
 
     /// The offset after the export's items so far.
@@ -260,7 +262,7 @@ impl Filter {
         }
         let message = attributes.content_of().unwrap_or(item.id);
         let is_announced = self.is_erased(item) || self.emptied.contains_key(&message);
-        let redacted = attributes.covering_ids(item.id).find(|id| self.redactions.contains(id));
+        let redacted = self.redaction_of(item);
         let is_redacted = redacted.is_some();
         if !item.has_content() || !(is_announced || is_redacted) {
             return;
@@ -323,6 +325,11 @@ impl Filter {
         self.meet(user, self.newest).map(|traces| traces.has_content = true).is_some()
     }
 
+    /// The target of a known redaction that covers the item.
+    fn redaction_of(&self, item: &Item) -> Option<MessageId> {
+        item.attributes().covering_ids(item.id).find(|id| self.redactions.contains(id))
+    }
+
     fn is_erased(&self, item: &Item) -> bool {
         item.via == Via::Client && self.covering(&item.from, item.time).is_some()
     }
@@ -338,4 +345,10 @@ impl Filter {
     fn index_of(&self, user: &UserId) -> Option<usize> {
         self.erasures.binary_search_by(|erased| erased.user.cmp(user)).ok()
     }
+}
+
+/// Asks about each redaction that would cover the item.
+fn probes_of(item: &Item) -> Vec<Probe> {
+    let digest = Digest::of_redacted((&item.from, item.via));
+    item.attributes().covering_ids(item.id).map(|id| Probe::Kept(id, digest.0)).collect()
 }

@@ -137,3 +137,21 @@ fn redaction_of_a_part_leaves_the_rest_of_its_stream() {
     assert!(keeps(&mut filter, "bob", 3, &part_of(stream)));
     assert_eq!(announced(&mut filter), [part]);
 }
+
+#[test]
+fn hold_is_left_out_if_one_of_its_messages_was_confirmed_and_redacted_since() {
+    let parts = parse(VERSION_1).unwrap().into_iter();
+    let mut holds = parts.filter_map(|(_, part)| match part {
+        Part::Record(Record::Hold(hold)) => Some(hold),
+        _ => None,
+    });
+    let mut hold = holds.next().unwrap();
+    hold.from = "bob".parse().unwrap();
+    let redacted = hold.messages.last().unwrap().id;
+    let record = Record::Hold(hold);
+    let mut filter = filter(false);
+    assert_eq!(filter.pass(record.clone()), Ok(Some(record.clone())));
+    let asked = filter.probes(&record).into_iter().map(|(Probe::Kept(id, _) | Probe::Trimmed(id, _))| id);
+    filter.add_redactions(asked.filter(|id| *id == redacted).collect()).unwrap();
+    assert_eq!(filter.pass(record), Ok(None));
+}
