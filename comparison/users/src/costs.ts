@@ -20,6 +20,7 @@ export async function measureOpening(company: Company): Promise<Counts> {
   const empty = await count(company, () => sleep(options.durationMs));
   const kibBefore = memoryKib();
   report("No users: CPU, % of a core", (100 * empty.cpuMs) / empty.ms);
+  report("No users: kB a second between nodes", empty.peerBytes / empty.ms);
 
   const opening = await count(company, () => company.resize(options.users));
   reportOpening("Opening on a new device", users, beyond(opening, empty));

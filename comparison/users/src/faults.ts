@@ -4,8 +4,8 @@ import type { ChatRoom, Company } from "./company.js";
 import { describeFrames, framesByKind } from "./counts.js";
 import { note, report } from "./report.js";
 import { everybodyWrites, write } from "./traffic.js";
-import type { User } from "./user.js";
-import { inParallel, percentile, sum, waitFor } from "./util.js";
+import { GENERAL, type User } from "./user.js";
+import { inParallel, percentile, range, sum, waitFor } from "./util.js";
 
 /** More messages at once would measure the probe instead of the failover. */
 const PROBED_ROOMS_MAX = 20;
@@ -14,7 +14,8 @@ export async function measureKill(company: Company): Promise<void> {
   const { cluster, backend, users } = company;
   const victim = cluster.nodes.at(-1)!;
   const owned = await backend.roomsOwnedBy(victim);
-  const moving = company.rooms.filter((room) => owned.has(room.name));
+  const general: ChatRoom = { name: GENERAL, kind: "large", members: range(users.length) };
+  const moving = [general, ...company.rooms].filter((room) => owned.has(room.name));
   const probed = chooseProbed(moving);
   if (probed.length === 0) throw new Error("the node to kill owns no small room; raise --users or --rooms");
   const controlAt = performance.now();
@@ -81,6 +82,7 @@ export async function measureRollout(company: Company): Promise<void> {
       await node.stop("SIGTERM");
       node.launch();
       await cluster.settle();
+      note(`the node at ${node.url} has restarted, and has its shards back`);
     }
     seconds = (performance.now() - began) / 1_000;
   };

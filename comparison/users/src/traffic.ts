@@ -59,18 +59,22 @@ export async function write(company: Company, { everyMs, senderOf, isOver }: Sch
   return delays;
 }
 
-/** Undefined while a member lacks a message. */
+/** Undefined while a member lacks a message. The newest is the likeliest to be missing, so it is checked first. */
 function findDelays(company: Company, written: readonly Written[]): Delays | undefined {
-  const shown = new Map(company.users.map((user) => [user, user.shownOffsets()]));
+  const shown = new Map<User, Map<string, number>>();
+  const offsetAt = (user: User, id: string): number | undefined => {
+    if (!shown.has(user)) shown.set(user, user.shownOffsets());
+    return shown.get(user)!.get(id);
+  };
   const windowMs: number[] = [];
   const inboxMs: number[] = [];
-  for (const { id, sender, room, dueAt } of written) {
-    const offset = shown.get(sender)!.get(id);
+  for (const { id, sender, room, dueAt } of written.toReversed()) {
+    const offset = offsetAt(sender, id);
     if (offset === undefined) return undefined;
     for (const member of company.membersOf(room).filter((member) => member !== sender)) {
       const isReader = member.account.open === room.name;
       const at = member.sawAt(room.name, offset);
-      if (at === undefined || (isReader && shown.get(member)!.get(id) !== offset)) return undefined;
+      if (at === undefined || (isReader && offsetAt(member, id) !== offset)) return undefined;
       (isReader ? windowMs : inboxMs).push(at - dueAt);
     }
   }
