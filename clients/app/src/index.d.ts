@@ -227,6 +227,8 @@ export interface CallResult<CallContext = any, Body = any> {
   readonly text?: string;
   /** With `stream`: why the model stopped, if the service said so. */
   readonly finishReason?: FinishReason;
+  /** With `stream: "events"`: set if a format that nodes do not know ended with `[DONE]`. */
+  readonly done?: true;
   /** With `stream`: the tools that the model asks for. Only a whole answer has them. */
   readonly toolCalls?: readonly ToolCall[];
   /** With `stream`, if the service counted. */

@@ -48,6 +48,8 @@ export interface AnswerResult {
   readonly text?: string;
   readonly error?: string;
   readonly finishReason?: string;
+  /** Set if raw events of a format that nodes do not know ended with `[DONE]`. */
+  readonly done?: true;
   /** `arguments` is JSON text. */
   readonly toolCalls?: readonly { readonly id: string; readonly name: string; readonly arguments: string }[];
   readonly usage?: { readonly inputTokens?: number; readonly outputTokens?: number };

@@ -51,7 +51,7 @@ impl Default for Data {
 /// # Errors
 /// `bad_request`: it is nested more than 64 deep, has a number of more than 1,000 characters or beyond the range
 /// of a double, or half a surrogate pair.
-pub(crate) fn check_readable(text: &[u8]) -> Result<(), Error> {
+pub fn check_readable(text: &[u8]) -> Result<(), Error> {
     let (mut at, mut depth) = (0, 0_usize);
     while let Some(byte) = text.get(at) {
         match byte {

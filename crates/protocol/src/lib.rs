@@ -17,6 +17,7 @@ mod validate;
 pub use code::{CloseCode, Error, ErrorCode, RefusedItem, SizeLimit};
 pub use codec::{Codec, DecodeError, Frame};
 pub use command::CommandKind;
+pub use data::check_readable;
 pub use message::*;
 pub use properties::{Effect, Properties, ReplySize};
 pub use rest::{

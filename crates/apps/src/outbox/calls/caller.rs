@@ -20,7 +20,7 @@ use roomkeeper_rooms::{Failure, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, StreamStep, Via};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::value::RawValue;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::Outbox;
@@ -41,7 +41,7 @@ pub(super) struct Delta {
     pub(super) call: MessageId,
     pub(super) text: String,
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
-    pub(super) events: Vec<Value>,
+    pub(super) events: Vec<Box<RawValue>>,
 }
 
 /// What the stored deltas of a call have.

@@ -7,11 +7,11 @@ use std::time::Duration;
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_room::PARTS_MAX;
 use roomkeeper_types::{Attributes, StreamStep};
-use serde_json::Value;
 use tokio::time::Instant;
 
 use super::caller::{Caller, Delta, Written};
-use super::intent::{Ending, Intent, escaped_len, json_len};
+use super::intent::{Ending, Intent, escaped_len};
+use super::raw::RawEvent;
 use crate::metrics::CallOutcome;
 
 /// Longest wait for the room to take a delta.
@@ -30,7 +30,7 @@ pub(super) struct Deltas<'a> {
     count: u32,
     /// The content of the next delta, its bytes as JSON, and its earliest time.
     text: String,
-    events: Vec<Value>,
+    events: Vec<RawEvent>,
     bytes: usize,
     due: Instant,
 }
@@ -61,8 +61,10 @@ impl<'a> Deltas<'a> {
     }
 
     /// Adds to the next delta. Stores a full one first.
-    pub(super) async fn add(&mut self, text: &str, event: Option<Value>) -> Result<(), Ending> {
-        let bytes = escaped_len(text) + event.as_ref().map_or(0, |event| json_len(event) + 1);
+    pub(super) async fn add(&mut self, text: &str, event: Option<RawEvent>) -> Result<(), Ending> {
+        let text_bytes = escaped_len(text);
+        let event_bytes = event.as_ref().map_or(0, |event| event.bytes() + 1);
+        let bytes = text_bytes + event_bytes;
         if bytes > DELTA_BYTES_MAX {
             return Err(Ending::too_large("an event", DELTA_BYTES_MAX));
         }
@@ -70,8 +72,11 @@ impl<'a> Deltas<'a> {
             self.flush().await?;
         }
         self.text.push_str(text);
-        self.events.extend(event);
-        self.bytes += bytes;
+        let joined = self.events.last_mut().zip(event.as_ref()).and_then(|(last, event)| last.join(event));
+        if joined.is_none() {
+            self.events.extend(event);
+        }
+        self.bytes += text_bytes + joined.unwrap_or(event_bytes);
         Ok(())
     }
 
@@ -100,8 +105,8 @@ impl<'a> Deltas<'a> {
 
     /// Drops the delta's content if it fails.
     async fn store(&mut self, timeout: Option<Duration>) -> Result<(), Ending> {
-        let delta =
-            Delta { call: self.intent.id, text: take(&mut self.text), events: take(&mut self.events) };
+        let events = self.events.drain(..).map(RawEvent::into_json).collect();
+        let delta = Delta { call: self.intent.id, text: take(&mut self.text), events };
         self.bytes = 0;
         let until = timeout.map(|timeout| Instant::now() + timeout);
         if let Err(failure) = self.caller.send_delta(self.count, &delta, self.attributes(), until).await {

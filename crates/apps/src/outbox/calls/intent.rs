@@ -6,7 +6,6 @@ use bytes::Bytes;
 use roomkeeper_rooms::metrics::Label;
 use roomkeeper_types::MessageId;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::answer::Details;
@@ -14,8 +13,6 @@ use crate::metrics::CallOutcome;
 
 /// Bytes of a result's body, or text and tool calls, as JSON, with its type and context. The result then fits a message, and its text a row.
 const RESULT_BYTES_MAX: usize = 63 << 10;
-/// Deepest nesting of a message.
-const DEPTH_MAX: usize = 64;
 
 /// An event for the address of calls.
 #[derive(Deserialize)]
@@ -55,7 +52,7 @@ fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Box<RawValue>>,
 pub(super) struct Ending {
     pub(super) outcome: CallOutcome,
     pub(super) status: Option<u16>,
-    pub(super) body: Option<Value>,
+    pub(super) body: Option<Box<RawValue>>,
     /// Of a streamed response.
     pub(super) details: Option<Box<Details>>,
     /// For the app's log.
@@ -104,7 +101,7 @@ impl Intent {
             #[serde(skip_serializing_if = "Option::is_none")]
             status: Option<u16>,
             #[serde(skip_serializing_if = "Option::is_none")]
-            body: Option<&'a Value>,
+            body: Option<&'a RawValue>,
             #[serde(skip_serializing_if = "Option::is_none")]
             text: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,27 +117,12 @@ impl Intent {
             context: self.context.as_deref(),
             ok,
             status: ending.status,
-            body: ending.body.as_ref(),
+            body: ending.body.as_deref(),
             text: self.stream.then_some(text),
             error: (!ok).then(|| ending.outcome.value()),
             details: ending.details.as_deref(),
             depth: self.depth,
         })
-    }
-}
-
-/// The JSON of these bytes, or else their text. `levels`: how deep the value will be nested in its message.
-pub(super) fn json_or_text(bytes: &[u8], levels: usize) -> Value {
-    let parsed = serde_json::from_slice(bytes).ok().filter(|value| levels + depth(value) <= DEPTH_MAX);
-    parsed.unwrap_or_else(|| String::from_utf8_lossy(bytes).into())
-}
-
-/// The parser has bounded the recursion.
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
     }
 }
 

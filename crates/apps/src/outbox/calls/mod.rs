@@ -5,13 +5,15 @@
 //! result are in one shard, so backups need not pause calls.
 //!
 //! `schedule` starts the tasks, `request` talks to the service, and `caller` to the room. `stream` reads a streamed response:
-//! `events` splits it, `answer` interprets the events, and `deltas` stores their content.
+//! `events` splits it, `answer` interprets the events, and `deltas` stores their content, with `raw` for the events themselves.
 
 mod answer;
 mod caller;
 mod deltas;
 mod events;
+mod exact;
 mod intent;
+mod raw;
 mod request;
 mod schedule;
 mod service;

@@ -1,17 +1,19 @@
 //! Reads a streamed response into deltas, within the limits of time and size.
 
+use std::mem::take;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{Answer, is_done, is_failed_ollama_stream, is_ollama_event};
 use super::deltas::Deltas;
 use super::events::{BYTE_ORDER_MARK, Decoder, Event, EventTooLarge};
-use super::intent::{Ending, Intent, escaped_len, json_or_text};
+use super::exact::parse_lossy;
+use super::intent::{Ending, Intent, escaped_len};
+use super::raw::RawEvent;
 use super::service::Response;
 use crate::metrics::CallOutcome;
 
@@ -38,7 +40,8 @@ pub(super) async fn detect(mut response: Response, intent: &Intent) -> Result<(R
             && let Some(end) = chunk.iter().position(|byte| *byte == b'\n')
         {
             let line = [&head[..], &chunk[..end]].concat();
-            first_line = Some(json_or_text(line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line), 0));
+            first_line =
+                Some(parse_lossy(line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line)).unwrap_or_default());
             rest = &chunk[end..];
         }
         is_stream = first_line.as_ref().is_some_and(|line| {
@@ -116,22 +119,17 @@ impl<'a, 'call> Reader<'a, 'call> {
     }
 
     async fn add(&mut self, event: &Event) -> Result<(), Ending> {
-        let text = self.answer.read(event);
+        let mut text = self.answer.read(event);
         self.text_bytes += escaped_len(&text);
         if self.text_bytes + self.answer.tool_bytes() > self.intent.budget() {
             return Err(Ending::too_large("the answer", self.intent.budget()));
         }
-        self.deltas.add(&text, (self.intent.events && !is_done(event)).then(|| stored_form(event))).await
-    }
-}
-
-/// The event's data, with its name unless the data's `type` repeats that.
-fn stored_form(event: &Event) -> Value {
-    // Within a delta, its `events` and the object with the name.
-    let (name, data) = (String::from_utf8_lossy(&event.name), json_or_text(&event.data, 3));
-    if name.is_empty() || name == "message" || data["type"] == *name {
-        data
-    } else {
-        json!({ "event": name, "data": data })
+        if !self.intent.events || is_done(event) {
+            return self.deltas.add(&text, None).await;
+        }
+        for piece in RawEvent::of(event).split() {
+            self.deltas.add(&take(&mut text), Some(piece)).await?;
+        }
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Anthropic's Messages API (`RawMessageStreamEvent`).
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::tools::Fragment;
 use super::{Answer, FinishReason, REASONING, items, type_of};
@@ -39,9 +39,7 @@ fn read_block(index: Option<u64>, block: &Value, answer: &mut Answer) {
             id: block["id"].as_str(),
             name: block["name"].as_str(),
             // An empty object stands in for the deltas that follow.
-            arguments: block
-                .get("input")
-                .filter(|input| input.as_object().is_some_and(|all| !all.is_empty())),
+            arguments: block.get("input").filter(|input| !input.as_object().is_some_and(Map::is_empty)),
             signature: None,
         }),
         "thinking" | "redacted_thinking" => answer.skip(REASONING),

@@ -20,6 +20,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::events::Event;
+use super::exact::{parse_lossy, quote_objects};
 use super::intent::Ending;
 use tools::{ToolCall, ToolCalls};
 
@@ -29,6 +30,15 @@ pub(super) use ollama::{is_event as is_ollama_event, is_failed_stream as is_fail
 /// Names in `skipped`, and the bytes of a name that the service chose. They fit the 1 KiB that a result has beyond its budget.
 const SKIPPED_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 40;
+
+/// Where providers may send a tool's arguments as an object instead of its text.
+const ARGUMENTS: [&[&str]; 5] = [
+    &["candidates", "content", "parts", "functionCall", "args"],
+    &["choices", "delta", "tool_calls", "function", "arguments"],
+    &["content_block", "input"],
+    &["message", "content", "input"],
+    &["message", "tool_calls", "function", "arguments"],
+];
 
 const REASONING: &str = "reasoning";
 const UNKNOWN: &str = "unknown";
@@ -45,6 +55,9 @@ pub(super) struct Details {
     usage: Option<Usage>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     skipped: BTreeSet<String>,
+    /// Whether raw events of an unknown format ended with `[DONE]`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    done: bool,
 }
 
 /// Input includes cached tokens, and output includes reasoning.
@@ -113,11 +126,19 @@ impl Answer {
     /// Reads the next event, and returns the text that it adds.
     pub(super) fn read(&mut self, event: &Event) -> String {
         let data = event.data.trim_ascii();
-        match serde_json::from_slice::<Value>(data) {
+        match parse_lossy(data) {
             _ if event.name == b"error" => self.fail(&String::from_utf8_lossy(data).into()),
-            _ if is_done(event) => self.is_over = true,
+            _ if is_done(event) => {
+                self.is_over = true;
+                self.details.done = self.keeps_events && self.provider.is_none();
+            }
             _ if data.is_empty() || event.name == b"ping" => {}
-            Ok(event) => self.read_json(&event),
+            Ok(mut event) => {
+                for path in ARGUMENTS {
+                    quote_objects(&mut event, data, path);
+                }
+                self.read_json(&event);
+            }
             // A stream of plain text.
             Err(_) if self.keeps_events && !self.has_objects => {}
             Err(error) if data.starts_with(b"{") => {

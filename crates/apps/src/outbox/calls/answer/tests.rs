@@ -87,6 +87,20 @@ fn all_providers_give_the_same_result() {
 }
 
 #[test]
+fn arguments_that_arrive_as_an_object_keep_their_order_and_digits() {
+    let arguments = r#"{"name":"Oslo","area":90.28571428571429}"#;
+    for stream in [GEMINI, OLLAMA] {
+        assert_eq!(read(&stream.replace(r#"{"for":4}"#, arguments))["toolCalls"][0]["arguments"], arguments);
+    }
+}
+
+#[test]
+fn half_a_character_does_not_fail_the_answer() {
+    let stream = SOUP.replace("Soup", r"Soup\ud83d") + "\n[DONE]";
+    assert_eq!(read(&stream), json!({ "text": "Soup\u{fffd}" }));
+}
+
+#[test]
 fn stream_that_ends_after_any_earlier_event_is_interrupted_and_has_no_tool_calls() {
     for stream in STREAMS {
         for (end, _) in stream.match_indices('\n') {
@@ -146,7 +160,8 @@ fn unknown_events_fail_unless_they_are_stored() {
             read_text(stream, false),
             json!({ "text": "", "error": "interrupted", "skipped": ["unknown"] })
         );
-        assert_eq!(read_text(stream, true), json!({ "text": "" }));
+        let result = read_text(stream, true);
+        assert_eq!((&result["error"], result["done"] == true), (&Value::Null, stream.contains("[DONE]")));
     }
     assert_eq!(read_text("data: {\"token\":\"a\"}\n\ndata: {\"tok\n\n", true)["error"], "interrupted");
 }
