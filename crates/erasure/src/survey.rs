@@ -15,7 +15,7 @@ use crate::walk::{Entry, Room, Visitor};
 /// What to do for one user in one room, as far as one page shows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Work {
-    /// Messages and edits that are not redacted yet.
+    /// Messages, edits and streamed answers to those messages that are not redacted yet.
     pub(crate) offsets: Vec<Offset>,
     pub(crate) consumers: Vec<ConsumerId>,
     pub(crate) holds: Vec<HoldId>,
@@ -49,6 +49,8 @@ pub(crate) struct Survey {
     names: NameFinder,
     /// Whether a room that does not know who wrote its trimmed items counts every user as an author.
     reaches_unknown_authors: bool,
+    /// Whether the streams that reply to the users' messages are removed too.
+    reaches_answers: bool,
     /// The users that the current room knows.
     known: BTreeMap<usize, Findings>,
     work: BTreeMap<Target, Work>,
@@ -60,9 +62,15 @@ impl Survey {
             names: NameFinder::new(&users),
             users,
             reaches_unknown_authors,
+            reaches_answers: false,
             known: BTreeMap::new(),
             work: BTreeMap::new(),
         }
+    }
+
+    /// In a running cluster this needs format 5: earlier releases would keep the answers.
+    pub(crate) fn reaching_answers(self, reaches_answers: bool) -> Self {
+        Self { reaches_answers, ..self }
     }
 
     /// What the current room has shown of a user so far.
@@ -126,6 +134,17 @@ impl Survey {
         }
     }
 
+    fn visit_answer<R: Rows>(&mut self, rows: &R, room: &Room, item: &Item) -> Result<(), RowsError> {
+        let Some(question) = item.question().filter(|_| self.reaches_answers) else { return Ok(()) };
+        let question = roomkeeper_room::Target::read(rows, room.life, question)?;
+        if let Some(user) = question.author()
+            && let Some(work) = self.work_for(room, user)
+        {
+            work.offsets.push(item.offset);
+        }
+        Ok(())
+    }
+
     fn finish_room<R: Rows>(&mut self, rows: &R, room: &Room) -> Result<(), RowsError> {
         let has_app = room.row.app.is_some();
         for (index, user) in self.users.iter().enumerate() {
@@ -183,7 +202,10 @@ impl Visitor for Survey {
                     self.known.entry(index).or_default();
                 }
             }
-            Entry::Item(item) => self.visit_item(room, &item),
+            Entry::Item(item) => {
+                self.visit_item(room, &item);
+                self.visit_answer(rows, room, &item)?;
+            }
             Entry::End => self.finish_room(rows, room)?,
         }
         Ok(())

@@ -181,7 +181,8 @@ impl Worker<'_> {
         let reaches_unknown_authors =
             self.owned.has_format_4() && jobs.iter().any(|job| job.reaches_unknown_authors);
         let mut survey =
-            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors);
+            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors)
+                .reaching_answers(self.rooms.host.has_format_5());
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {

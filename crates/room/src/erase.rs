@@ -47,6 +47,15 @@ impl<R: Rows> Applier<'_, R> {
                 let item = room.item(run, *offset)?;
                 if (&item.from, item.via) == (user, Via::Client) {
                     messages += room.redact(run, item.id)?;
+                } else if let Some(question) = item.question()
+                    && room.target(run, question)?.author() == Some(user)
+                {
+                    // Only owners of format 5 list answers. Readers apply the `erasure` item to the user's own messages alone.
+                    let id = derived_id(&seed.0, *life, TellId { at: room.row.next, place: 1 });
+                    let redaction = Attributes::of_target(ItemKind::Redaction, item.id);
+                    effects.push(room.append_empty(run, sender, (id, &redaction), stamp)?);
+                    messages += room.redact(run, item.id)?;
+                    room.record_redaction(run, item.id, stamp.time);
                 }
             }
         }

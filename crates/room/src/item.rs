@@ -48,6 +48,15 @@ impl Item {
         self.payload.attributes().map(|boxed| *boxed).unwrap_or_default()
     }
 
+    /// The message that it answers, if it opens a stream and is not redacted. Erasing that message's author removes the stream too.
+    #[must_use]
+    pub fn question(&self) -> Option<MessageId> {
+        let attributes = self.payload.attributes()?;
+        attributes
+            .reference
+            .filter(|_| attributes.stream == Some(StreamStep::Open) && !attributes.is_redacted)
+    }
+
     /// How people see it.
     #[must_use]
     pub fn role(&self) -> ItemRole {

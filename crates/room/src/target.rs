@@ -1,7 +1,7 @@
 //! Finds the message that an edit or redaction names. Applying and the screening for apps share this lookup, so that they agree.
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset};
+use roomkeeper_types::{LifeId, MessageId, Offset, UserId, Via};
 
 use crate::message_log::{IdState, MessageLog};
 use crate::read::room_row;
@@ -36,6 +36,17 @@ impl Target {
     pub fn read<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Self, RowsError> {
         let Some(room) = room_row(rows, life)? else { return Ok(Self::Unknown) };
         Self::find(rows, &MessageLog::new(life), room.first, id, |key| rows.get(key))
+    }
+
+    /// The user who wrote it, if that is known. An app's message has none.
+    #[must_use]
+    pub fn author(&self) -> Option<&UserId> {
+        match self {
+            Self::Kept(Item { from, via, .. })
+            | Self::Edited { sender: Sender { from, via }, .. }
+            | Self::Trimmed(Some(Sender { from, via })) => (*via == Via::Client).then_some(from),
+            Self::Trimmed(None) | Self::Forgotten | Self::Unknown => None,
+        }
     }
 
     /// Looks an id up in a log that begins at `first`. `get` reads the rows outside the log.

@@ -50,6 +50,8 @@ pub struct Filter {
     /// The ids of the erasures that the room's app has not handled.
     untold: HashSet<MessageId>,
     users: HashSet<UserId>,
+    /// The items of erased users. Streams that reply to them count as redacted.
+    erased_items: HashSet<MessageId>,
     /// The targets of known redactions that the export lacks.
     redactions: HashSet<MessageId>,
     /// The items that lost their content here, if later records may refer to them, with their new digests.
@@ -100,6 +102,7 @@ impl Filter {
             reused: HashSet::new(),
             untold: erasures.iter().map(|erased| erased.id).collect(),
             users: HashSet::new(),
+            erased_items: HashSet::new(),
             redactions: HashSet::new(),
             emptied: HashMap::new(),
             unannounced: BTreeSet::new(),
@@ -130,7 +133,7 @@ impl Filter {
     /// [`FilterError::TooManyRemovals`].
     pub fn add_redactions(&mut self, ids: Vec<MessageId>) -> Result<(), FilterError> {
         self.redactions.extend(ids);
-        if self.redactions.len().max(self.emptied.len()) > IDS_MAX {
+        if self.redactions.len().max(self.emptied.len()).max(self.erased_items.len()) > IDS_MAX {
             Err(FilterError::TooManyRemovals)
         } else {
             Ok(())
@@ -259,6 +262,11 @@ impl Filter {
                 Some(traces) => *traces = Traces { has_content: true, has_item: false },
                 None => self.reused.extend(self.index_of(&item.from)),
             }
+        }
+        if self.is_erased(item) {
+            self.erased_items.insert(item.id);
+        } else if item.question().is_some_and(|question| self.erased_items.contains(&question)) {
+            self.redactions.insert(item.id);
         }
         let message = attributes.content_of().unwrap_or(item.id);
         let is_announced = self.is_erased(item) || self.emptied.contains_key(&message);

@@ -67,6 +67,24 @@ fn erased_message_takes_its_answer_and_the_edits_of_others_with_it() {
 }
 
 #[test]
+fn stream_that_replies_to_an_erased_message_is_redacted() {
+    let mut filter = filter(false);
+    let step =
+        |target, step| Attributes::of_message(Some(MessageId([target; 16])), false).in_stream(Some(step));
+    assert!(!keeps(&mut filter, "ann", 1, &Attributes::default()));
+    assert!(!keeps(&mut filter, "bot", 2, &step(1, StreamStep::Open)));
+    assert!(!keeps(&mut filter, "bot", 3, &step(2, StreamStep::End)));
+    assert!(keeps(&mut filter, "bob", 4, &Attributes::default()));
+    assert!(keeps(&mut filter, "bot", 5, &step(4, StreamStep::Open)));
+    let announced = filter.announcements(&ROOM.parse().unwrap(), Timestamp(20), MessageId::generate);
+    let targets = announced.filter_map(|record| match record {
+        Record::Message(item) => item.attributes().reference,
+        _ => None,
+    });
+    assert_eq!(targets.collect::<Vec<_>>(), [MessageId([2; 16])]);
+}
+
+#[test]
 fn new_user_of_an_erased_name_loses_nothing() {
     let mut filter = filter(true);
     let cursor =

@@ -82,6 +82,25 @@ fn manager_redacts_a_message_whose_sender_is_forgotten_or_was_never_kept() {
 }
 
 #[test]
+fn erasure_redacts_the_streams_that_reply_to_the_user_once() {
+    let mut shard = Shard { rules: Rules::Format5, ..Shard::with(RoomOptions::default()) };
+    for (asker, number) in [("ann", 10), ("bob", 20)] {
+        let opening = Attributes::of_message(Some(id(number)), false).in_stream(Some(StreamStep::Open));
+        shard.ok(say(asker, number, "why?"));
+        shard.ok(publish("bot", number + 1, Payload::with(&opening, json(""))));
+        shard.ok(part("bot", number + 2, number + 1, StreamStep::End, &format!("answer for {asker}")));
+    }
+    shard.ok(reply("bob", 30, 10));
+    let step = Command::Erase(erase(shard.info().life, "ann", 99));
+    assert_eq!(shard.ok(step.clone()), Outcome::Erased { messages: 3 });
+    assert_eq!(shard.ok(step), Outcome::Erased { messages: 0 });
+    assert!(!shard.stores("answer for ann") && shard.stores("answer for bob"));
+    let added: Vec<_> =
+        shard.items()[7..].iter().map(|item| (kind(item), item.attributes().reference)).collect();
+    assert_eq!(added, [(ItemKind::Redaction, Some(id(11))), (ItemKind::Erasure, None)]);
+}
+
+#[test]
 fn author_is_listed_until_its_erasure_is_trimmed() {
     let mut shard = trimmed(Rules::Format4);
     shard.ok(Command::Erase(erase(shard.info().life, "ann", 3)));
