@@ -19,12 +19,14 @@ export async function amend(queue: Queue, room: string, isExclusive: boolean): P
   const writes: Promise<void>[] = [];
   for (const change of changes) {
     const { ref } = change.messages[0]!;
-    const target = groupOf.get(ref);
+    // An earlier change may have renumbered it.
+    const target = queue.get(groupOf.get(ref)?.id ?? "");
     const result = target && apply(queue, change, target);
     if (!result) continue;
     groupOf.delete(ref);
     if (result.successor) index(result.successor);
     writes.push(queue.replace([target, ...result.obsolete], result.successor));
+    if (!result.successor && isPart(target)) writes.push(queue.closeGaps([target]));
   }
   await Promise.all(writes);
 }

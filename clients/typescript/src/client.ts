@@ -221,8 +221,14 @@ class ClientState {
         await this.#created(name, life, access === "token");
       },
       deleteRoom: async (name) => {
+        const subscription = this.#rooms.get(name)?.subscription;
+        const life = subscription?.life?.life;
         await this.#connection.request("delete", { room: name });
-        if (!this.#isOpen(name)) this.#forget(name);
+        // The caller may `rejoin` before the push arrives, and a room that is not joined gets none.
+        if (subscription && life !== undefined && life === subscription.life?.life) {
+          subscription.deleted();
+          subscription.lifeEnded(life);
+        } else if (!this.#isOpen(name)) this.#forget(name);
       },
       connect: () => {
         if (!this.#connection.isBusy) this.#account.asking();

@@ -11,7 +11,7 @@ import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
 import type { Json, Outbox } from "./types.js";
 import { uuid } from "./uuid.js";
-import { type Commands, isNoGrant, isUnknown, type Life, ServerError } from "./wire.js";
+import { type Commands, isNoGrant, isUnknown, type Life, type NewMessage, ServerError } from "./wire.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
 const PUBLISH_BYTES_MAX = 65_536;
@@ -124,18 +124,39 @@ export class Delivery {
     for (const [id, answer] of answers) this.#asked.get(id)?.(answer);
   }
 
+  /** Publishes a message without the outbox. Returns false if the room has another one with its id. */
+  async claim(room: string, message: NewMessage, life: string | undefined): Promise<boolean> {
+    const publish = async (life?: string) => {
+      if (isExtended({ messages: [message] })) this.connection.require(message.stream ? "pages" : "edits");
+      return this.connection.request("publish", { room, life, messages: [message] });
+    };
+    try {
+      await this.#repeat(room, this.queue.user, () => (life ? publish(life) : this.rooms.ifExists(room, publish, this.rooms.privateLife(room))));
+      return true;
+    } catch (error) {
+      if (error instanceof ServerError && error.code === "conflict") return false;
+      throw error;
+    }
+  }
+
   /** The reply was lost. The room knows the message, so publishing it again only returns the answer. */
   async #askAgain({ room, messages, user }: Group): Promise<Json> {
+    // No room expects offset 2^53 - 1, so a new room of that name does not store it.
+    const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
+    const publish = (life?: string) => this.connection.request("publish", { ...fields, life });
+    const { answers } = await this.#repeat(room, user, () => this.rooms.ifExists(room, publish));
+    return answers?.[0] ?? null;
+  }
+
+  /** Repeats a publish that is not in the queue until its result is known. */
+  async #repeat<T>(room: string, user: string | undefined, publish: () => Promise<T>): Promise<T> {
     const retry = this.connection.retrying({ kind: "write", room });
     for (;;) {
+      user ??= this.queue.user;
       if (user !== this.queue.user) throw otherUser();
       if (this.connection.failure) throw this.connection.failure;
       try {
-        // No room expects offset 2^53 - 1, so a new room of that name does not store it.
-        const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
-        const publish = (life?: string) => this.connection.request("publish", { ...fields, life });
-        const { answers } = await retry.track(this.rooms.ifExists(room, publish));
-        return answers?.[0] ?? null;
+        return await retry.track(publish());
       } catch (error) {
         if (!isUnknown(error) && (error as RoomkeeperError).code !== "rate_limited") throw error;
         await retry.wait(error);
@@ -198,7 +219,7 @@ export class Delivery {
     }
     const ids = new Set(groups.flatMap((group) => group.messages.map((message) => message.id)));
     const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => (group.action || isPart(group)) && isIdle(group));
-    await this.queue.remove([...groups, ...changes]);
+    await Promise.all([this.queue.remove([...groups, ...changes]), this.queue.closeGaps(groups)]);
     return true;
   }
 
@@ -328,6 +349,8 @@ export class Delivery {
 
   /** Publishes groups, and repeats that until the result is known or the connection is lost. */
   async #publish(room: string, groups: readonly Group[]): Promise<void> {
+    // A discard may have renumbered the parts since their batch was formed.
+    groups = groups.map((group) => (isPart(group) && this.queue.get(group.id)) || group);
     // A stream with a gap would pass for a whole one.
     const [gap] = this.#failedParts(groups.filter((group) => !group.allowGaps));
     if (gap) {

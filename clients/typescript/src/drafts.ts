@@ -14,7 +14,7 @@ export function toChange(action: "edit" | "redact", id: string, data: unknown): 
   return { action, messages: [{ ref: toId(id, "id"), data: toJson(data, "data") }] };
 }
 
-function toId(id: unknown, name: string): string {
+export function toId(id: unknown, name: string): string {
   if (typeof id === "string" && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)) return id.toLowerCase();
   throw new TypeError(`${name}: ${typeof id === "string" ? JSON.stringify(id) : `this ${typeof id}`} is not a UUID; pass a message's id`);
 }

@@ -56,7 +56,7 @@ export interface Ended {
 }
 
 /** Whether a group needs a server with the feature `edits`. */
-export function isExtended({ messages }: Group): boolean {
+export function isExtended({ messages }: Pick<Group, "messages">): boolean {
   return messages.some(({ ref, unread, stream }) => (ref ?? unread ?? stream) !== undefined);
 }
 

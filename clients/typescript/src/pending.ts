@@ -23,6 +23,6 @@ function apply<T>(item: Item<T>, change: UnsentMessage): Item<T> {
   if (item.kind !== "message") return item;
   if (change.state === "refused" || change.state === "uncertain") return { ...item, change };
   if (change.action === "edit") return { ...item, data: change.data as T, edited: change.time, change };
-  const { id, from, own, time, offset = 0 }: Message<T> = item;
-  return { ...gap("unreadable", offset, offset), id, redacted: { from, own, time }, change };
+  const { id, from, own, time, ref, offset = 0 }: Message<T> = item;
+  return { ...gap("unreadable", offset, offset), id, redacted: { from, own, time }, ...(ref !== undefined && { ref }), change };
 }

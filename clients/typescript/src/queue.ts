@@ -12,6 +12,9 @@ import { follow, uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
 import type { Life, NewMessage } from "./wire.js";
 
+/** The discarded parts of at most this many streams are counted. */
+const STREAMS_MAX = 10_000;
+
 /** What the caller decides about a new group. */
 export interface Draft {
   readonly messages: readonly Omit<NewMessage, "id">[];
@@ -33,6 +36,8 @@ export interface QueueNews {
   removed?: readonly string[];
   sending?: readonly string[];
   paused?: readonly string[];
+  /** For each discarded part, the id of its stream. */
+  gaps?: readonly string[];
 }
 
 export interface QueueHost {
@@ -57,6 +62,8 @@ export class Queue {
   readonly #views = new Map<string, View>();
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
+  /** By stream: the number of discarded parts that its writer has yet to subtract. */
+  readonly #discarded = new Map<string, number>();
   #isRead = false;
   /** Whether the disk has waiting groups that were not admitted. */
   #hasHidden = false;
@@ -240,6 +247,29 @@ export class Queue {
     this.vault.compact();
   }
 
+  /** Lowers the indexes of the parts that follow these discarded groups, because their streams are meant to go on without them. */
+  async closeGaps(discarded: readonly Group[]): Promise<void> {
+    const gaps = discarded.flatMap((group) => group.messages).filter(({ part_index }) => part_index !== undefined);
+    if (gaps.length === 0) return;
+    const streams = gaps.map(({ ref }) => ref!);
+    this.#countGaps(streams);
+    this.tabs.tell({ gaps: streams });
+    const renumber = (part: NewMessage): NewMessage => {
+      const { ref, part_index: index = 0 } = part;
+      const earlier = gaps.filter((gap) => gap.ref === ref && gap.part_index! < index).length;
+      return earlier === 0 ? part : { ...part, part_index: index - earlier };
+    };
+    const later = this.of(discarded[0]!.room).filter(({ messages }) => messages.some((message) => renumber(message) !== message));
+    await this.save(later.map((group) => ({ ...group, messages: group.messages.map(renumber) })));
+  }
+
+  /** The number of a stream's parts that were discarded since the last call. */
+  takeDiscarded(stream: string): number {
+    const count = this.#discarded.get(stream) ?? 0;
+    this.#discarded.delete(stream);
+    return count;
+  }
+
   /** Removes all groups of the user, in all tabs. */
   clear(): Promise<void> {
     return this.remove([...this.#groups.values()]);
@@ -256,7 +286,8 @@ export class Queue {
   }
 
   /** Applies changes of another tab. */
-  hear({ groups = [], stored = [], removed = [], sending, paused }: QueueNews): void {
+  hear({ groups = [], stored = [], removed = [], sending, paused, gaps = [] }: QueueNews): void {
+    this.#countGaps(gaps);
     for (const group of groups) this.#admit(group);
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length > 0) this.host.stored(known);
@@ -277,6 +308,13 @@ export class Queue {
   #moveEarly(): void {
     const early = [...this.#early].map((id) => this.#groups.get(id)!).filter((group) => group.tried === undefined);
     if (early.length > 0) void this.save(early.map((group) => ({ ...group, order: uuid() })));
+  }
+
+  #countGaps(streams: readonly string[]): void {
+    for (const stream of streams) {
+      this.#discarded.set(stream, this.takeDiscarded(stream) + 1);
+      if (this.#discarded.size > STREAMS_MAX) this.#discarded.delete(this.#discarded.keys().next().value!);
+    }
   }
 
   #admit(group: Group): void {

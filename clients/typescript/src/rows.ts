@@ -68,7 +68,7 @@ export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Rea
   const edited = edit?.time ?? row.edited;
   const own = isOwn(from);
   const unreadable = gap("unreadable", offset, offset);
-  if (row.redacted) return { ...unreadable, id, redacted: { from, own, time } };
+  if (row.redacted) return { ...unreadable, id, redacted: { from, own, time }, ...(ref !== undefined && { ref }) };
   const [data, binary] = edit ? [edit.content, edit.content_b64] : [row.data, row.data_b64];
   if (binary !== undefined) return unreadable;
   if (data === undefined) return { ...unreadable, private: true };

@@ -199,6 +199,8 @@ export interface Gap {
    * still unsent.
    */
   readonly redacted?: Pick<Message, "from" | "own" | "time">;
+  /** The `ref` of that message. */
+  readonly ref?: string;
   /** The user's redaction, while it is in the outbox. */
   readonly change?: UnsentMessage;
 }
@@ -403,6 +405,14 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   /** Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`. */
   readonly stream: (data: T, options?: StreamOptions) => StreamWriter;
   /**
+   * Stores a message under the UUID `id`, so that the room decides between clients that use the same one. Resolves with false if the room
+   * has another message with that id. An equal or redacted message of the same user counts as this one, so give `data` a random field.
+   * It waits for a connection, but bypasses the outbox, and never creates the room. Rejects with a `RoomkeeperError` if it is refused.
+   */
+  readonly claim: (id: string, data: T, options?: SendOptions) => Promise<boolean>;
+  /** Opens a stream as `claim` stores a message. Resolves with `undefined` if the id is taken. The parts use the outbox. */
+  readonly claimStream: (id: string, data: T, options?: StreamOptions) => Promise<StreamWriter | undefined>;
+  /**
    * Returns messages as people see them, with their replies counted and their reactions and parts attached: the newest ones, those around
    * a message or a time, or a thread. Equal options return the same object while it is in use.
    */
@@ -504,7 +514,7 @@ export interface Outbox extends Readable<OutboxSnapshot> {
    * `not_found` and `recreated`, and otherwise get new ones. It never brings back a deleted room.
    */
   readonly retry: (id: string) => void;
-  /** Deletes a message and the rest of its group. Returns false if an attempt to send it has already begun. */
+  /** Deletes a message and the rest of its group; a stream goes on without such a part. Returns false if an attempt to send it has already begun. */
   readonly discard: (id: string) => Promise<boolean>;
   /**
    * Resolves when no message is `queued` or `sending`; those that remain in the snapshot are `refused` or `uncertain`. Rejects with a

@@ -196,6 +196,45 @@ it.each([
   expect(server.items.map(({ data }) => data)).toEqual([...stored, ...refused]);
 });
 
+it.each(["queued", "refused", "refused and redacted"])("a stream goes on without a part that was discarded while %s", async (state) => {
+  servePages(() => ({}));
+  const { client, room } = await page({ connect: state !== "queued" });
+  server.intercept = (command, fields) => {
+    if (command === "publish" && JSON.stringify(fields).includes('"b"')) throw new Refusal("too_large");
+  };
+  const stream = room.stream("first");
+  for (const part of "abc") stream.append(part);
+  await pass();
+  const [b, c] = client.outbox.getSnapshot().messages.slice(-2);
+  if (state === "refused and redacted") room.redact(b!.id);
+  else expect(await client.outbox.discard(b!.id)).toBe(true);
+  client.outbox.retry(c!.id);
+  stream.end("last");
+  client.connect();
+  await pass();
+  expect(server.items.slice(1)).toMatchObject(["a", "c", "last"].map((data, part_index) => ({ data, part_index })));
+});
+
+it("a claim is repeated after an unknown result, and loses to another message with its id", async () => {
+  const { client, room } = await page();
+  const refusals = ["unavailable", undefined, "conflict", "forbidden"];
+  server.intercept = (command) => {
+    const code = command === "publish" && refusals.shift();
+    if (code) throw new Refusal(code);
+  };
+  room.subscribe(() => {});
+  await pass();
+  const id = crypto.randomUUID();
+  const results = [];
+  for (const data of ["first", "second", "third"]) {
+    const claimed = room.claim(id, data).catch(({ code }) => code);
+    await vi.advanceTimersByTimeAsync(2_000);
+    results.push(await claimed);
+  }
+  expect(results).toEqual([true, false, "forbidden"]);
+  expect([server.items, unsent(client)]).toMatchObject([[{ id, data: "first" }], []]);
+});
+
 it("a cluster without pages gets no stream", async () => {
   const { client, room } = await page();
   room.stream("first").end("last");

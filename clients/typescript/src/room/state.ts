@@ -1,6 +1,6 @@
 /** A room: its interface and its snapshot, assembled from the copy, the subscription, the members and the views. */
 import { RoomConsumer } from "../consumer.js";
-import { toChange, toMessages } from "../drafts.js";
+import { toChange, toId, toMessages } from "../drafts.js";
 import type { Group } from "../group.js";
 import { toJson } from "../json.js";
 import { noticesOf } from "../notices.js";
@@ -9,7 +9,7 @@ import { People } from "../people.js";
 import type { Draft } from "../queue.js";
 import type { Reader, Row } from "../rows.js";
 import { guard, Store } from "../store.js";
-import type { Entry, Json, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "../types.js";
+import type { Entry, Json, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, StreamOptions, Unsubscribe } from "../types.js";
 import { View } from "../view.js";
 import { Windows } from "../window/windows.js";
 import type { Presence, Summary, ViewPush } from "../wire.js";
@@ -19,7 +19,7 @@ import { follow } from "./follow.js";
 import { History } from "./history.js";
 import type { RoomHost } from "./host.js";
 import { OlderPages } from "./older.js";
-import { openStream } from "./stream.js";
+import { streamWriter, toOpening } from "./stream.js";
 import { Subscription } from "./subscription.js";
 
 export class RoomState<T> {
@@ -82,6 +82,10 @@ export class RoomState<T> {
       subscription.use(used);
       this.#joinAgain();
     });
+    const claim = (id: string, message: Draft["messages"][number]) =>
+      host.delivery.claim(name, { ...message, id: toId(id, "id") }, subscription.life?.life);
+    const writer = (id: string, options: StreamOptions | undefined) =>
+      streamWriter(id, options, host.queue, (messages) => this.#queue(messages, options?.allowGaps));
     this.api = {
       ...commands<T>(name, host, () => subscription.deletedLife?.life),
       name,
@@ -94,7 +98,9 @@ export class RoomState<T> {
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
-      stream: (data, options) => openStream(data, options, host.queue, (messages) => this.#queue(messages, options?.allowGaps)),
+      stream: (data, options) => writer(this.#queue([toOpening(data, options)], options?.allowGaps)[0]!, options),
+      claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!),
+      claimStream: async (id, data, options) => ((await claim(id, toOpening(data, options))) ? writer(toId(id, "id"), options) : undefined),
       window: (options) => this.#windows.get(options),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,

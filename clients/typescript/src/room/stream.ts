@@ -4,14 +4,18 @@ import { type Draft, errorOf, type Queue } from "../queue.js";
 import type { Json, StreamOptions } from "../types.js";
 import type { StreamWriter } from "../window/types.js";
 
-/** Queues the first item of a stream with `send`, and returns the writer of its parts. */
-export function openStream(
-  first: unknown,
+/** The first item of a stream. */
+export function toOpening(data: unknown, options: StreamOptions | undefined): Draft["messages"][number] {
+  return { ...toMessages([data], options)[0]!, stream: "open" };
+}
+
+/** Returns the writer of the stream `id`, which queues its parts with `send`. */
+export function streamWriter(
+  id: string,
   options: StreamOptions | undefined,
   queue: Queue,
   send: (messages: Draft["messages"]) => readonly string[],
 ): StreamWriter {
-  const id = send([{ ...toMessages([first], options)[0]!, stream: "open" }])[0]!;
   let { user } = queue;
   let unsent = [id];
   let parts = 0;
@@ -20,6 +24,7 @@ export function openStream(
     user ??= queue.user;
     if (isEnded) throw new RoomkeeperError("gone", "the stream has ended", false);
     if (user !== queue.user) throw new RoomkeeperError("forbidden", "another user has signed in since the stream was opened", false);
+    parts -= queue.takeDiscarded(id);
     // The server refuses a part if the stream has fewer before it, for example after a restore.
     unsent.push(...send([{ ...toMessages([data])[0]!, ref: id, stream, part_index: options?.allowGaps ? 0 : parts }]));
     parts++;
