@@ -56,9 +56,13 @@ export default defineConfig(({ mode }) => {
   const seed = process.env["TEST_SEED"] ?? String(isAll ? randomInt(2 ** 32) : 1);
   console.log(`TEST_SEED=${seed}`);
 
-  const project = (name: string, test: NonNullable<TestProjectInlineConfiguration["test"]>): TestProjectInlineConfiguration => ({
+  const project = (
+    name: string,
+    test: NonNullable<TestProjectInlineConfiguration["test"]>,
+    alias = {},
+  ): TestProjectInlineConfiguration => ({
     // An app's own tests need this alias too.
-    resolve: { alias: { "roomkeeper:app": "@roomkeeper/app" } },
+    resolve: { alias: { "roomkeeper:app": "@roomkeeper/app", ...alias } },
     test: {
       name,
       // Tests kill the nodes of a shared cluster.
@@ -81,6 +85,7 @@ export default defineConfig(({ mode }) => {
       projects: [
         project("app", { include: testsIn("clients/app") }),
         project("ai", { include: testsIn("clients/ai") }),
+        project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
         project("client", { include: testsIn("clients/typescript"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),

@@ -1,6 +1,7 @@
 /** Turns a stored answer into the AI SDK's chunks. */
 import { type AnswerResult, answerOf } from "@roomkeeper/client";
 import type { FinishReason, UIMessageChunk } from "ai";
+import { parseEvent } from "./json.js";
 import { fieldsOf, hasType, isRunning, type Turn } from "./turns.js";
 
 const FINISH_REASONS = new Map<string | undefined, FinishReason>([
@@ -17,6 +18,9 @@ export class ChunkReader {
   #parts = 0;
   #hasText = false;
   #isCut = false;
+  #hasFinished = false;
+  /** What has begun since the last `finish`, and has not ended. */
+  readonly #open = new Set<string>();
 
   /** Returns the chunks since the last call. Do not call it again once the turn has stopped running. */
   read(turn: Turn): UIMessageChunk[] {
@@ -24,12 +28,28 @@ export class ChunkReader {
     for (const chunk of this.#chunks(turn)) {
       const reason = whyCut(chunk);
       // Unlike an error, a part is still there after a reload.
-      if (reason !== undefined && !this.#isCut) chunks.push({ type: "data-incomplete", data: { reason } });
+      if (reason !== undefined && !this.#isCut) chunks.push(incomplete(reason));
       this.#isCut ||= reason !== undefined;
+      this.#track(chunk);
       // The room names the message.
       addChunk(chunks, chunk.type === "start" ? { type: "message-metadata", messageMetadata: chunk.messageMetadata } : chunk);
     }
     return chunks;
+  }
+
+  #track(chunk: UIMessageChunk): void {
+    if (chunk.type === "finish") {
+      this.#hasFinished = true;
+      this.#open.clear();
+    } else if (chunk.type === "start" || chunk.type === "start-step") {
+      this.#open.add("message");
+    } else {
+      const [, kind, step] = /^(text|reasoning|tool-input)-(\w+)$/.exec(chunk.type) ?? [];
+      const { id, toolCallId } = fieldsOf(chunk);
+      const part = `${kind} ${id ?? toolCallId}`;
+      if (step === "start" || step === "delta") this.#open.add(part);
+      else this.#open.delete(part);
+    }
   }
 
   *#chunks(turn: Turn): Generator<UIMessageChunk> {
@@ -42,7 +62,7 @@ export class ChunkReader {
         this.#hasText = true;
         yield { type: "text-delta", id: TEXT_ID, delta: text };
       }
-      if (Array.isArray(events)) yield* events.filter(hasType);
+      if (Array.isArray(events)) yield* events.map(parseEvent).filter(isChunk);
     }
     if (!isRunning(turn)) yield* this.#ending(turn);
   }
@@ -51,11 +71,16 @@ export class ChunkReader {
     if (this.#hasText) yield { type: "text-end", id: TEXT_ID };
     if (answer?.progress !== "ended") {
       yield isStopped ? { type: "abort" } : failure(answer ? "abandoned" : "redacted");
-    } else if (answer.via === "room") {
-      const result = answerOf(answer)?.result;
+      return;
+    }
+    const result = answerOf(answer)?.result;
+    if (answer.via === "room") {
       if (!this.#hasText && result?.toolCalls) yield { type: "start-step" };
       yield* result ? resultChunks(result) : [failure("the app refused the result")];
     }
+    // The node has judged a model's own format. A route that sends no `start` may end with `[DONE]` alone.
+    const isWhole = (result && this.#hasText) || (this.#open.size === 0 && (this.#hasFinished || result?.done));
+    if (!isWhole && !this.#isCut) yield incomplete("interrupted");
   }
 }
 
@@ -79,20 +104,39 @@ export function failure(why: string): UIMessageChunk {
   return { type: "error", errorText: `the answer failed: ${why}` };
 }
 
+export function incomplete(reason: string) {
+  return { type: "data-incomplete", data: { reason } } as const;
+}
+
+function isChunk(event: unknown): event is UIMessageChunk {
+  return hasType(event);
+}
+
 function whyCut(chunk: UIMessageChunk): string | undefined {
   if (chunk.type === "abort") return "stopped";
   if (chunk.type === "error") return "error";
   if (chunk.type !== "finish") return undefined;
-  return ["length", "content-filter", "error"].find((reason) => reason === chunk.finishReason);
+  const reason: string = chunk.finishReason ?? "stop";
+  if (reason === "stop" || reason === "tool-calls") return undefined;
+  // Providers report a stream that broke off as `interrupted`, `other` or `unknown`.
+  return ["length", "content-filter", "error"].includes(reason) ? reason : "interrupted";
 }
 
 /** Appends a chunk, or joins its text to the last one. */
-export function addChunk(chunks: UIMessageChunk[], chunk: UIMessageChunk): void {
+export function addChunk<Other>(chunks: (UIMessageChunk | Other)[], chunk: UIMessageChunk): void {
   const last = chunks.at(-1);
-  if ((chunk.type === "text-delta" || chunk.type === "reasoning-delta") && last?.type === chunk.type && last.id === chunk.id) {
-    chunks[chunks.length - 1] = { ...last, ...chunk, delta: last.delta + chunk.delta };
-  } else {
-    // The AI SDK changes data parts in place, and snapshots are immutable.
-    chunks.push({ ...chunk });
+  const joined = isChunk(last) && join(last, chunk);
+  if (joined) chunks[chunks.length - 1] = joined;
+  // The AI SDK changes data parts in place, and snapshots are immutable.
+  else chunks.push({ ...chunk });
+}
+
+function join(last: UIMessageChunk, chunk: UIMessageChunk): UIMessageChunk | undefined {
+  if ((chunk.type === "text-delta" || chunk.type === "reasoning-delta") && last.type === chunk.type && last.id === chunk.id) {
+    return { ...last, ...chunk, delta: last.delta + chunk.delta };
   }
+  if (chunk.type === "tool-input-delta" && last.type === chunk.type && last.toolCallId === chunk.toolCallId) {
+    return { ...chunk, inputTextDelta: last.inputTextDelta + chunk.inputTextDelta };
+  }
+  return undefined;
 }

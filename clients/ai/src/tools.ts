@@ -37,15 +37,20 @@ export function applyUpdates(message: UIMessage, updates: readonly ToolUpdate[])
   }
 }
 
+/** The chunks that give these calls their outputs. */
+export function* outputChunks(updates: readonly ToolUpdate[], calls: ReadonlySet<string>): Generator<UIMessageChunk> {
+  for (const { toolCallId, state, output, errorText = "" } of updates) {
+    if (!calls.has(toolCallId)) continue;
+    if (state === "output-available") yield { type: "tool-output-available", toolCallId, output };
+    if (state === "output-error") yield { type: "tool-output-error", toolCallId, errorText };
+  }
+}
+
 /** Rebuilds a message up to the answer of its last turn, since `useChat` resumes from an empty message. */
 export function* replayEarlier(turns: readonly Turn[]): Generator<UIMessageChunk> {
   const calls = new Set<string>();
   for (const turn of turns) {
-    for (const { toolCallId, state, output, errorText = "" } of turn.ask.tools ?? []) {
-      if (!calls.has(toolCallId)) continue;
-      if (state === "output-available") yield { type: "tool-output-available", toolCallId, output };
-      if (state === "output-error") yield { type: "tool-output-error", toolCallId, errorText };
-    }
+    yield* outputChunks(turn.ask.tools ?? [], calls);
     if (turn === turns.at(-1)) return;
     for (const chunk of new ChunkReader().read(turn)) {
       if (chunk.type === "tool-input-available") {

@@ -1,11 +1,15 @@
-/** The browser's side: sends requests, and follows their answers. */
+/** The browser's side. */
 import { type Json, type Room, RoomkeeperError, type WindowSnapshot } from "@roomkeeper/client";
 import type { ChatTransport, UIMessage, UIMessageChunk } from "ai";
-import { ChunkReader } from "./chunks.js";
-import { DEFAULT_LIMIT, loadHistory, messagesOf } from "./history.js";
-import { replayEarlier, toolPartsOf, updatesOf } from "./tools.js";
-import { isRefused, isRunning, type Stop, turnsOf } from "./turns.js";
-import { until, whileOpen } from "./watch.js";
+import { incomplete } from "./chunks.js";
+import { stopped, streamOf, watchTurn } from "./follow.js";
+import { DEFAULT_LIMIT, lastTurnIn, loadHistory, messagesOf } from "./history.js";
+import { idAfter, newAttempt } from "./ids.js";
+import { withoutHalves } from "./json.js";
+import { deleteMessage } from "./removal.js";
+import { outputChunks, replayEarlier, toolPartsOf, updatesOf } from "./tools.js";
+import { type IsAssistant, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
+import { whileOpen } from "./watch.js";
 
 export interface RoomTransportOptions {
   /** The user who answers with `respond`. Without it, only the room's app can answer. */
@@ -19,81 +23,160 @@ export interface RoomTransport<M extends UIMessage = UIMessage> extends ChatTran
    * `useChat` then resumes.
    */
   readonly loadMessages: (limit?: number) => Promise<M[]>;
+  /** Lets the transport mark an answer in the chat that stops it. That chat reads no further chunk. */
+  readonly attach: (chat: { messages: M[] }) => void;
+  /**
+   * Removes the content of the message with this id of `useChat` from the room. A user's message takes its answers and its earlier versions
+   * with it. Resolves when that is done, and rejects if the room refuses it.
+   */
+  readonly deleteMessage: (id: string) => Promise<void>;
+  /** For `onToolCall`: resolves with true in only one of the browsers that follow the answer, and only once. */
+  readonly claimToolCall: (toolCallId: string) => Promise<boolean>;
+}
+
+/** An answer to read. */
+interface Reading {
+  readonly request: string;
+  /** The id of the assistant's message. */
+  readonly message: string;
+  /** The chunks that precede the answer's own. */
+  readonly prelude?: (turn: Turn) => Iterable<UIMessageChunk>;
+  /** Of a continuation that this page has asked for. */
+  readonly claim?: Promise<unknown>;
 }
 
 /** Returns the transport for one `useChat`, whose chat is this room. */
 export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { worker }: RoomTransportOptions = {}): RoomTransport<M> {
   /** The request whose answer `loadMessages` left out. It is resumed even if it has ended meanwhile. */
   let omitted: string | undefined;
+  /** The request whose answer was read last. */
+  let current: string | undefined;
+  /** The stopped request that the page knows of, and how many outputs of tools it had not sent then. */
+  let knownStop: { readonly request: string; readonly outputs: number } | undefined;
+  let attached: { messages: M[] } | undefined;
   let resumes = 0;
 
-  const select = ({ items }: WindowSnapshot) => turnsOf(items, ({ from, via }) => (via ? via === "room" : from === worker));
+  const isAssistant: IsAssistant = ({ from, via }) => (via ? via === "room" : from === worker);
+  const select = ({ items }: WindowSnapshot) => turnsOf(items, isAssistant);
   const load = (limit: number, signal?: AbortSignal) => whileOpen(room.window(), (window) => loadHistory(window, select, limit, signal));
 
-  async function read(id: string, emit: (chunk: UIMessageChunk) => void, signal: AbortSignal): Promise<void> {
-    const reader = new ChunkReader();
-    const seen = { request: false, answer: false };
-    const isOver = (snapshot: WindowSnapshot) => {
-      const turn = select(snapshot).findLast(({ request }) => request.id === id);
-      const isLost = (seen.request && !turn) || (seen.answer && !turn?.answer);
-      if (isLost && snapshot.status === "live") throw new Error("the room no longer has the request or its answer");
-      if (isLost || !turn) return false;
-      if (isRefused(turn)) throw turn.request.error;
-      seen.request ||= turn.request.state === "stored";
-      seen.answer ||= turn.answer !== undefined;
-      reader.read(turn).forEach(emit);
-      return !isRunning(turn);
-    };
-    await until(room.window(), isOver, signal);
+  function stop(reading: Reading): void {
+    const { request, message, claim } = reading;
+    knownStop = { request, outputs: 0 };
+    const send = () => sendStop(room, reading);
+    // A stop must not overtake its request, and a refused request needs none.
+    if (claim) claim.then(send, () => {});
+    else send();
+    const mark = (one: M) => (one.id === message ? { ...one, parts: [...one.parts, incomplete("stopped")] } : one);
+    if (attached) attached.messages = attached.messages.map(mark);
   }
 
-  /** The chunks of the answer to the request `id`, after `first`. Aborting `signal` stops the answer for everybody. */
-  function follow(id: string, first: readonly UIMessageChunk[], signal?: AbortSignal): ReadableStream<UIMessageChunk> {
-    const reading = new AbortController();
-    const stop = () => {
-      reading.abort();
+  async function read(reading: Reading, emit: (chunk: UIMessageChunk) => void, signal: AbortSignal): Promise<void> {
+    const { request, message, claim } = reading;
+    let { prelude } = reading;
+    const show = (turn: Turn, chunks: UIMessageChunk[]) => {
+      for (const chunk of [...(prelude?.(turn) ?? []), ...chunks]) emit(chunk);
+      prelude = undefined;
+    };
+    emit({ type: "start", messageId: message });
+    const turn = await whileOpen(room.window(), async (window) => {
+      if (claim) await claim;
+      return watchTurn(window, select, request, show, signal);
+    });
+    if (!turn.isStopped) return;
+    // An app may know only the stops that name a running request.
+    if (claim && turn.followsStop) sendStop(room, reading);
+    knownStop = { request, outputs: 0 };
+    throw stopped();
+  }
+
+  /** The chunks of an answer. Aborting `signal` stops the answer for everybody. */
+  function follow(reading: Reading, signal?: AbortSignal): ReadableStream<UIMessageChunk> {
+    const cancelled = new AbortController();
+    const abort = () => {
+      cancelled.abort();
       const resumesAtAbort = resumes;
       // `resumeStream` also aborts its predecessor, just before it reconnects.
       queueMicrotask(() => {
-        if (resumes === resumesAtAbort) sendStop(room, id);
+        if (resumes === resumesAtAbort) stop(reading);
       });
     };
-    signal?.addEventListener("abort", stop);
-    return new ReadableStream({
-      start(controller) {
-        for (const chunk of first) controller.enqueue(chunk);
-        read(id, (chunk) => controller.enqueue(chunk), reading.signal)
-          .then(() => controller.close())
-          .catch((error) => controller.error(error))
-          .finally(() => {
-            signal?.removeEventListener("abort", stop);
-            if (omitted === id) omitted = undefined;
-          });
-      },
-      cancel: () => reading.abort(),
-    });
+    const end = () => {
+      signal?.removeEventListener("abort", abort);
+      if (omitted === reading.request) omitted = undefined;
+    };
+    current = reading.request;
+    signal?.addEventListener("abort", abort);
+    return streamOf(
+      (emit) => read(reading, emit, cancelled.signal).finally(end),
+      () => cancelled.abort(),
+    );
+  }
+
+  /** Each turn has one continuation. A page that comes too late reads the one that the room has. */
+  async function proceed(message: M, messages: M[], body: unknown, signal?: AbortSignal): Promise<Reading> {
+    const history = await load(messages.length, signal);
+    const turns = history.entries.findLast(({ id }) => id === message.id)?.turns ?? [];
+    const previous = await lastTurnIn(message, turns);
+    if (!previous) throw new Error(`the room has no answer ${message.id} to continue`);
+    const tools = updatesOf(messages, await messagesOf(history));
+    signal?.throwIfAborted();
+
+    const calls = new Set(toolPartsOf([message]).map(({ toolCallId }) => toolCallId));
+    const prelude = ({ ask }: Turn) => outputChunks(ask.tools ?? [], calls);
+    const next = turns[turns.indexOf(previous) + 1];
+    if (next) return { request: next.request.id, message: message.id, prelude };
+
+    const last = previous.request.id;
+    const outputs = tools.filter(({ state }) => state !== "approval-responded").length;
+    // The page sends by itself when an answer ends, and when a tool does. Only the user can continue a stopped answer.
+    if (previous.isStopped && (knownStop?.request !== last || knownStop.outputs !== outputs)) {
+      knownStop = { request: last, outputs };
+      throw stopped();
+    }
+    const request = idAfter(last, "continuation");
+    const ask = { type: "ask", continues: message.id, follows: previous.isStopped ? undefined : last, tools, body };
+    return { request, message: message.id, prelude, claim: room.claim(request, withoutHalves(ask) as Json) };
   }
 
   return {
     resumeStreamIsReplay: true,
 
+    attach(chat) {
+      attached = chat;
+    },
+
+    deleteMessage: (id) => deleteMessage(room, id, isAssistant),
+
+    async claimToolCall(toolCallId) {
+      if (current === undefined) throw new Error("claimToolCall works only for an answer that this transport reads");
+      return room.claim(idAfter(current, `tool ${toolCallId}`), { type: "claim", attempt: newAttempt() }, { ref: current, unread: false });
+    },
+
     async loadMessages(limit = DEFAULT_LIMIT) {
       const history = await load(limit);
       const last = history.turns.at(-1);
       omitted = last && isRunning(last) ? last.request.id : undefined;
+      if (last?.isStopped) knownStop = { request: last.request.id, outputs: 0 };
       return (await messagesOf(history)) as M[];
     },
 
     async sendMessages({ messages, trigger, messageId, body, abortSignal }) {
-      const subject = subjectOf(messages, trigger === "regenerate-message", messageId);
+      const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
+      if (message?.role === "assistant" && messageId === message.id) {
+        const reading = await proceed(message, messages, body, abortSignal);
+        omitted = undefined;
+        return follow(reading, abortSignal);
+      }
+      if (message?.role !== "user") throw new TypeError("a room takes only a user's message, or the continuation of an answer");
       // Usually this sends at once, so that the outbox has the request while the device is offline.
-      const answers = messages.filter(({ role }) => role === "assistant");
-      const hasTools = subject.continues !== undefined || toolPartsOf(answers.slice(-1)).length > 0;
+      const hasTools = toolPartsOf(messages.filter(({ role }) => role === "assistant").slice(-1)).length > 0;
       const tools = hasTools ? updatesOf(messages, await messagesOf(await load(messages.length, abortSignal))) : undefined;
       abortSignal?.throwIfAborted();
-      const id = room.send({ type: "ask", ...subject, tools, body } as Json);
+      const replaces = trigger === "regenerate-message" || messageId !== undefined || undefined;
+      const request = room.send(withoutHalves({ type: "ask", message, replaces, tools, body }) as Json);
       omitted = undefined;
-      return follow(id, [{ type: "start", messageId: subject.continues ?? id }], abortSignal);
+      return follow({ request, message: request }, abortSignal);
     },
 
     async reconnectToStream({ abortSignal }) {
@@ -103,25 +186,17 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
       const turn = turns.find(({ request }) => request.id === omitted) ?? turns.slice(-1).find(isRunning);
       const entry = turn && entries.findLast((entry) => entry.turns.includes(turn));
       if (!entry) return null;
-      const earlier = replayEarlier(entry.turns.slice(0, entry.turns.indexOf(turn) + 1));
-      return follow(turn.request.id, [{ type: "start", messageId: entry.id }, ...earlier], abortSignal);
+      const prelude = () => replayEarlier(entry.turns.slice(0, entry.turns.indexOf(turn) + 1));
+      return follow({ request: turn.request.id, message: entry.id, prelude }, abortSignal);
     },
   };
 }
 
-function sendStop(room: Room, id: string): void {
+function sendStop(room: Room, { request, message }: Reading): void {
   try {
-    room.send({ type: "stop" } satisfies Stop, { ref: id, unread: false });
+    room.send({ type: "stop", message } satisfies Stop, { ref: request, unread: false });
   } catch (error) {
     // A page that signs out closes its client, and then unmounts its chat.
     if (!(error instanceof RoomkeeperError && error.code === "client_closed")) throw error;
   }
-}
-
-/** The fields of an `Ask` that say what to answer. */
-function subjectOf(messages: readonly UIMessage[], regenerates: boolean, messageId: string | undefined) {
-  const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
-  if (message?.role === "user") return { message, replaces: regenerates || messageId !== undefined || undefined };
-  if (message?.role === "assistant" && messageId === message.id) return { continues: message.id };
-  throw new TypeError("a room takes only a user's message, or the continuation of an answer");
 }

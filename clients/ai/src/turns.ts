@@ -11,6 +11,8 @@ export interface Ask<M extends UIMessage = UIMessage> {
   readonly replaces?: true;
   /** The id of the assistant's message that the answer continues. */
   readonly continues?: string;
+  /** The previous request of that message. A stop of it stops this one too. */
+  readonly follows?: string;
   readonly tools?: readonly ToolUpdate[];
   /** The `body` option of `sendMessage`. */
   readonly body?: Json;
@@ -28,6 +30,16 @@ export interface ToolUpdate {
 /** Stops the answer to the request that its `ref` names. */
 export interface Stop {
   readonly type: "stop";
+  /** The id of the assistant's message. Its continuations stop too. */
+  readonly message?: string;
+  /** Set if that message is being deleted. */
+  readonly deletes?: true;
+}
+
+/** Asks the worker to redact its answer to a request of the same user. */
+export interface Deletion {
+  readonly type: "delete";
+  readonly request: string;
 }
 
 /** A request and its answer. */
@@ -35,9 +47,11 @@ export interface Turn {
   readonly request: WindowMessage;
   readonly ask: Ask;
   readonly isStopped: boolean;
+  /** Whether it is stopped because the request that it follows is. */
+  readonly followsStop: boolean;
   answer?: WindowMessage;
-  /** Whether a redacted answer follows the request. Its `ref` is no longer known. */
-  isRedacted?: true;
+  /** Whether its answer was redacted, or was deleted before it began. */
+  isRedacted: boolean;
 }
 
 /** Says whose streams are answers. */
@@ -47,17 +61,18 @@ const UPDATED_STATES = ["output-available", "output-error", "approval-responded"
 
 export function turnsOf(items: readonly WindowItem[], isAssistant: IsAssistant): Turn[] {
   const turns = new Map<string | undefined, Turn>();
-  let last: Turn | undefined;
   for (const item of items) {
     if (item.kind === "gap") {
-      if (last && item.redacted && item.redacted.from !== last.request.from) last.isRedacted = true;
+      const turn = turns.get(item.ref);
+      if (turn && item.redacted && item.redacted.from !== turn.request.from) turn.isRedacted = true;
     } else if (item.stream === "open") {
       const turn = turns.get(item.ref);
       if (turn && isAssistant(item)) turn.answer ??= item;
     } else if (isAsk(item.data)) {
-      const isStopped = item.latestReactions.some(({ data }) => fieldsOf(data)["type"] === "stop");
-      last = { request: item, ask: item.data, isStopped };
-      turns.set(item.id, last);
+      const stops = item.latestReactions.map(({ data }) => fieldsOf(data)).filter(({ type }) => type === "stop");
+      const followsStop = turns.get(item.data.follows)?.isStopped ?? false;
+      const isRedacted = stops.some(({ deletes }) => deletes === true);
+      turns.set(item.id, { request: item, ask: item.data, isStopped: stops.length > 0 || followsStop, followsStop, isRedacted });
     }
   }
   return [...turns.values()];
@@ -80,6 +95,11 @@ function isAsk(data: unknown): data is Ask {
   if (message === undefined) return typeof continues === "string";
   const { id, role, parts } = fieldsOf(message);
   return continues === undefined && typeof id === "string" && role === "user" && Array.isArray(parts) && parts.every(hasType);
+}
+
+export function isDeletion(data: unknown): data is Deletion {
+  const { type, request } = fieldsOf(data);
+  return type === "delete" && typeof request === "string";
 }
 
 export function isToolUpdate(value: unknown): value is ToolUpdate {

@@ -27,6 +27,15 @@ export async function until(
   }
 }
 
+/** Like `until`, for a live window that has loaded the newest messages. */
+export async function untilAtEnd(window: RoomWindow, test = (_: WindowSnapshot) => true): Promise<WindowSnapshot> {
+  for (;;) {
+    const snapshot = await until(window, (now) => now.status === "live" && !now.loadingNewer && (now.hasNewer || test(now)));
+    if (!snapshot.hasNewer) return snapshot;
+    await window.loadNewer();
+  }
+}
+
 /** Keeps a window subscribed during `work`. */
 export function whileOpen<T>(window: RoomWindow, work: (window: RoomWindow) => Promise<T>): Promise<T> {
   const unsubscribe = window.subscribe(() => {});

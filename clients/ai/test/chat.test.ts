@@ -48,7 +48,22 @@ describe.each(["assistant", "worker"] as const)("%s", (kind) => {
     await sent;
     await expect.poll(() => call.abortSignal?.aborted).toBe(true);
     expect([chat.status, lines(chat)]).toEqual(["ready", ["Count", "One[stopped]"]]);
-    expect(lines((await open()).chat)).toEqual(lines(chat));
+    for (const each of [other.chat, (await open()).chat]) expect(lines(each)).toEqual(lines(chat));
+  });
+
+  test("the model's context has no turn of an answer that was stopped before its first word", async () => {
+    const { open, nextCall, log } = newChat(kind);
+    const { chat } = await open();
+    void chat.sendMessage({ text: "One" });
+    await nextCall();
+    await expect.poll(log).toContain("text-start");
+    await chat.stop();
+    const sent = chat.sendMessage({ text: "Two" });
+    const call = await nextCall();
+    call.finish("Fine.");
+    await sent;
+    expect(call.prompt).not.toContain("assistant");
+    for (const each of [chat, (await open()).chat]) expect(lines(each)).toEqual(["One", "[stopped]", "Two", "Fine."]);
   });
 });
 
@@ -144,6 +159,22 @@ test("a refused request is an error, and no part of the chat", async () => {
   await chat.sendMessage({ text: "x".repeat(70_000) });
   expect(chat.error).toMatchObject({ code: "too_large" });
   expect(await transport.loadMessages()).toEqual([]);
+});
+
+test("half a character in a request is replaced", async () => {
+  const { open, answerWith } = newChat("worker");
+  answerWith([{ type: "finish" }]);
+  await (await open()).chat.sendMessage({ text: "😀😀".slice(0, 3) });
+  expect(lines((await open()).chat)).toEqual(["😀\ufffd"]);
+});
+
+test("an answer fails for the worker and the page if the room refuses its last part", async () => {
+  const { open, answerWith, failures } = newChat("picky");
+  answerWith([{ type: "data-forbidden", data: 1 }, { type: "finish" }]);
+  const { chat } = await open();
+  await chat.sendMessage({ text: "Hi" });
+  for (const each of [chat, (await open()).chat]) expect(lines(each)).toEqual(["Hi", "[error]"]);
+  await expect.poll(() => failures).toMatchObject([{ code: "invalid" }]);
 });
 
 test("redacting a running answer ends it for the worker and the reader", async () => {

@@ -3,14 +3,25 @@ import { readFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { Chat } from "@ai-sdk/react";
+import { Chat as ReactChat } from "@ai-sdk/react";
 import { createClient, type Room } from "@roomkeeper/client";
-import { type ChatInit, convertToModelMessages, jsonSchema, stepCountIs, streamText, tool, type UIMessage } from "ai";
+import {
+  AbstractChat,
+  type ChatInit,
+  type ChatState,
+  convertToModelMessages,
+  jsonSchema,
+  stepCountIs,
+  streamText,
+  tool,
+  type UIMessage,
+  type UIMessageChunk,
+} from "ai";
 import { MockLanguageModelV3 } from "ai/test";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 import { startNodes } from "../../typescript/test/support/cluster.js";
-import { loadRequest, respond, roomTransport } from "../src/index.js";
+import { type Generate, loadRequest, respond, roomTransport } from "../src/index.js";
 
 type ModelPart = Awaited<ReturnType<MockLanguageModelV3["doStream"]>>["stream"] extends ReadableStream<infer Part> ? Part : never;
 
@@ -21,6 +32,31 @@ const tools = {
   locate: tool({ inputSchema, outputSchema: jsonSchema<string>({ type: "string" }) }),
 };
 const usage = { inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 }, outputTokens: { total: 1, text: 1, reasoning: 0 } };
+
+/** Keeps its messages as React's `Chat` does. */
+class PlainChat extends AbstractChat<UIMessage> {
+  constructor({ messages = [], ...init }: ChatInit<UIMessage>) {
+    const state: ChatState<UIMessage> = {
+      status: "ready",
+      error: undefined,
+      messages,
+      snapshot: (value) => structuredClone(value),
+      pushMessage(message) {
+        state.messages = [...state.messages, message];
+      },
+      popMessage() {
+        state.messages = state.messages.slice(0, -1);
+      },
+      replaceMessage(index, message) {
+        state.messages = state.messages.with(index, structuredClone(message));
+      },
+    };
+    super({ ...init, state });
+  }
+}
+
+/** The tests also run with `ai` 7, while the installed `@ai-sdk/react` always extends `ai` 6. */
+export const Chat: typeof PlainChat = ReactChat.prototype instanceof AbstractChat ? ReactChat : PlainChat;
 
 /** One request to the model. */
 function modelCall(
@@ -49,7 +85,7 @@ const server = createServer(async (request, response) => {
   await routes.get(room)?.(id, response);
 });
 
-async function admin(method: string, path: string, body: unknown) {
+export async function admin(method: string, path: string, body: unknown) {
   const headers = { "Roomkeeper-Admin": "1", "Content-Type": "application/json" };
   const response = await fetch(`http://127.0.0.1:${node.port + 2}/v1/${path}`, { method, headers, body: JSON.stringify(body) });
   expect(response.ok, await response.text()).toBe(true);
@@ -62,6 +98,9 @@ beforeAll(async () => {
   const [, source = ""] = /```ts\n(.*?)```/s.exec(readFileSync(new URL("../README.md", import.meta.url), "utf8")) ?? [];
   await admin("PUT", "apps/assistant", { entry: "app.ts", files: { "app.ts": source } });
   await admin("PUT", "apps/direct", { entry: "app.ts", files: { "app.ts": source.replace('"events"', "true") } });
+  const picky = `import { app, refuse } from "roomkeeper:app";
+    export default app({ on: { ask() {}, answer() {}, delta: ({ events }) => events[0]?.type === "data-forbidden" && refuse("no") } });`;
+  await admin("PUT", "apps/picky", { entry: "app.ts", files: { "app.ts": picky } });
 });
 
 afterAll(async () => {
@@ -69,10 +108,12 @@ afterAll(async () => {
   await node.stop();
 });
 
-/** A new chat. `assistant` has the README's app and route, `worker` a worker, and `direct` an app that calls the model. */
-export function newChat(kind: "assistant" | "worker" | "direct" | "plain") {
+/** A new chat. `assistant` has the README's app and route, `worker` a worker, `direct` an app that calls the model, and `picky` a worker and an app. */
+export function newChat(kind: "assistant" | "worker" | "direct" | "picky" | "plain") {
   const name = `${kind}:${crypto.randomUUID()}`;
   const calls: ReturnType<typeof modelCall>[] = [];
+  const failures: unknown[] = [];
+  let script: readonly UIMessageChunk[] | undefined;
   const model = new MockLanguageModelV3({
     doStream: async (options) => ({ stream: new ReadableStream({ start: (output) => calls.push(modelCall(options, output)) }) }),
   });
@@ -90,30 +131,52 @@ export function newChat(kind: "assistant" | "worker" | "direct" | "plain") {
   }
 
   async function work(room: Room) {
+    const answer: Generate = async ({ messages, abortSignal }) => (await generate(messages, abortSignal)).toUIMessageStream();
     for await (const item of room.consume("assistant", { credit: 1_000 })) {
       if (item.kind !== "message" || item.ref !== undefined) continue;
-      await respond(room, item.id, async ({ messages, abortSignal }) => (await generate(messages, abortSignal)).toUIMessageStream());
+      await respond(room, item.id, script ? () => streamOf(script!) : answer).catch((error) => failures.push(error));
     }
   }
 
   const bot = connect("bot").room;
-  if (kind === "worker") void work(bot);
+  if (kind === "worker" || kind === "picky") void work(bot);
   routes.set(name, async (id, response) => {
     const closed = new AbortController();
     response.on("close", () => closed.abort());
-    const { client, room } = connect("bot");
-    const { messages } = await loadRequest(room, id).finally(client.close);
-    (await generate(messages, closed.signal)).pipeUIMessageStreamToResponse(response);
+    try {
+      const { messages } = await loadRequest(bot, id);
+      (await generate(messages, closed.signal)).pipeUIMessageStreamToResponse(response);
+    } catch (error) {
+      failures.push(error);
+      response.writeHead(400).end();
+    }
   });
 
   return {
+    name,
     bot,
     connect,
+    /** The model's calls that `nextCall` has not taken, and the errors of the route or the worker. */
+    calls,
+    failures,
     /** Opens the chat on a new device. */
-    async open(init: ChatInit<UIMessage> = {}) {
-      const device = connect("ann");
+    async open(init: ChatInit<UIMessage> = {}, user = "ann") {
+      const device = connect(user);
       const transport = roomTransport(device.room, { worker: "bot" });
-      return { ...device, transport, chat: new Chat({ ...init, transport, messages: await transport.loadMessages() }) };
+      const chat = new Chat({ ...init, transport, messages: await transport.loadMessages() });
+      transport.attach(chat);
+      return { ...device, transport, chat };
+    },
+    /** The room's log, as JSON. */
+    async log() {
+      const response = await fetch(`http://127.0.0.1:${node.port}/v1/rooms/${name}/messages?limit=1000`);
+      expect(response.ok).toBe(true);
+      return response.text();
+    },
+    /** Replaces the model with these chunks. The route sends `ending` after them. */
+    answerWith(chunks: readonly UIMessageChunk[], ending = "") {
+      script = chunks;
+      routes.set(name, (_, response) => response.writeHead(200, { "Content-Type": "text/event-stream" }).end(eventsOf(chunks) + ending));
     },
     async nextCall() {
       await expect.poll(() => calls.length).toBeGreaterThan(0);
@@ -121,10 +184,23 @@ export function newChat(kind: "assistant" | "worker" | "direct" | "plain") {
     },
     /** Replaces the route with these chunks of a chat completion. */
     complete(...choices: unknown[]) {
-      const body = choices.map((choice) => `data: ${JSON.stringify({ choices: [choice] })}\n\n`).join("");
+      const body = eventsOf(choices.map((choice) => ({ choices: [choice] })));
       routes.set(name, (_, response) => response.writeHead(200, { "Content-Type": "text/event-stream" }).end(body));
     },
   };
+}
+
+export function eventsOf(events: readonly unknown[]): string {
+  return events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join("");
+}
+
+export function streamOf(chunks: readonly UIMessageChunk[]): ReadableStream<UIMessageChunk> {
+  return new ReadableStream({
+    start(controller) {
+      for (const chunk of chunks) controller.enqueue(chunk);
+      controller.close();
+    },
+  });
 }
 
 /** One line for each message. */

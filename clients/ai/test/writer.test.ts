@@ -7,7 +7,7 @@ function newWriter() {
   const sizes: number[] = [];
   const append = (part: unknown) => void sizes.push(Buffer.byteLength(JSON.stringify(part)));
   const writer = new ChunkWriter({ id: "", append, end: append }, (error) => expect.unreachable(String(error)));
-  return { sizes, say: (delta: string) => writer.add({ type: "text-delta", id: "t", delta }) };
+  return { sizes, writer, say: (delta: string) => writer.add({ type: "text-delta", id: "t", delta }) };
 }
 
 test("ten minutes of tokens fit a stream", () => {
@@ -21,8 +21,8 @@ test("ten minutes of tokens fit a stream", () => {
 });
 
 test("the writer throws before the room would refuse a part", () => {
-  const { sizes, say } = newWriter();
-  expect(() => say("ü".repeat(33_000))).toThrow("a text-delta chunk has");
+  const { sizes, writer, say } = newWriter();
+  expect(() => writer.add({ type: "data-large", data: "ü".repeat(33_000) })).toThrow("a data-large chunk has");
   expect(() => {
     for (let n = 0; n < 100; n++) say("ü".repeat(10_000));
   }).toThrow("the answer is too long");

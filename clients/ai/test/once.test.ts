@@ -1,0 +1,108 @@
+/** One request has one answer, however many workers, tabs and devices there are. */
+import { lastAssistantMessageIsCompleteWithToolCalls as sendAutomaticallyWhen } from "ai";
+import { describe, expect, test, vi } from "vitest";
+import { idAfter } from "../src/ids.js";
+import { loadRequest, respond } from "../src/index.js";
+import { lines, newChat, streamOf } from "./support.js";
+
+const located = (output: string) => ({ tool: "locate", toolCallId: "locate", output });
+const question = { type: "ask", message: { id: "q", role: "user", parts: [{ type: "text", text: "Hi" }] } };
+
+/** Two tabs whose answer has ended with a call of the browser's tool. */
+async function twoTabs(kind: "assistant" | "worker") {
+  const made = newChat(kind);
+  const first = await made.open({ sendAutomaticallyWhen });
+  const sent = first.chat.sendMessage({ text: "Where?" });
+  (await made.nextCall()).callTool("locate");
+  await sent;
+  return { ...made, first, second: await made.open({ sendAutomaticallyWhen }), request: first.chat.lastMessage!.id };
+}
+
+test("derived ids never change, because clients of different releases must agree", () => {
+  expect(idAfter("0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01", "answer")).toBe("0f78b7c9-907a-8217-832b-c89183074994");
+});
+
+test("one of several workers runs the model, also within one client", async () => {
+  const { connect, bot, log } = newChat("plain");
+  const { client, room } = connect("ann");
+  const id = room.send(question);
+  await client.outbox.drained();
+  const generate = vi.fn(() => streamOf([{ type: "finish" }]));
+  await Promise.all([bot, bot, connect("bot").room, connect("bot").room].map((each) => respond(each, id, generate)));
+  expect(generate).toHaveBeenCalledOnce();
+  expect((await log()).match(/"open"/g)).toHaveLength(1);
+});
+
+test("one of the browsers gets a tool's call", async () => {
+  const { open, nextCall } = newChat("assistant");
+  const claims: boolean[] = [];
+  async function tab() {
+    const opened = await open({
+      async onToolCall({ toolCall }): Promise<void> {
+        claims.push(await opened.transport.claimToolCall(toolCall.toolCallId));
+      },
+    });
+    return opened.chat;
+  }
+  const sent = (await tab()).sendMessage({ text: "Where?" });
+  const call = await nextCall();
+  const second = await tab();
+  call.callTool("locate");
+  await Promise.all([sent, second.resumeStream()]);
+  expect(claims.sort()).toEqual([false, true]);
+});
+
+describe.each(["assistant", "worker"] as const)("%s", (kind) => {
+  test.each(["at once", "after the end"])("a second tab that continues %s reads the first continuation", async (when) => {
+    const { first, second, nextCall, open, log } = await twoTabs(kind);
+    void first.chat.addToolOutput(located("harbour"));
+    if (when === "at once") void second.chat.addToolOutput(located("station"));
+    const call = await nextCall();
+    call.finish("There.");
+    const expected = ["Where?", `Wait.[tool-locate Oslo: ${call.prompt.includes("harbour") ? "harbour" : "station"}]There.`];
+    await expect.poll(() => [first.chat.status, lines(first.chat)]).toEqual(["ready", expected]);
+    if (when !== "at once") void second.chat.addToolOutput(located("station"));
+    await expect.poll(() => [second.chat.status, lines(second.chat)]).toEqual(["ready", expected]);
+    expect(lines((await open()).chat)).toEqual(expected);
+    expect((await log()).match(/"continues"/g)).toHaveLength(1);
+  });
+
+  test("after a stop on another device, only the user continues the answer", async () => {
+    const { open, nextCall, log } = newChat(kind);
+    const { chat } = await open({ sendAutomaticallyWhen: ({ messages }) => !lines({ messages }).at(-1)?.endsWith("Done.") });
+    const sent = chat.sendMessage({ text: "Weather?" });
+    (await nextCall()).callTool("weather");
+    await nextCall();
+    const phone = (await open()).chat;
+    void phone.resumeStream();
+    await expect.poll(() => lines(phone).at(-1)).toContain("rain");
+    await phone.stop();
+    await sent;
+    expect([chat.status, await log()]).toEqual(["ready", expect.not.stringContaining('"continues"')]);
+
+    const continued = chat.sendMessage();
+    (await nextCall()).finish("Done.");
+    await continued;
+    for (const each of [chat, (await open()).chat]) expect(lines(each)[1]).toBe("Wait.[tool-weather Oslo: rain in Oslo][stopped]Done.");
+  });
+
+  test("a tool that ends after a stop does not continue the answer", async () => {
+    const { second, request, open, log } = await twoTabs(kind);
+    await second.room.ask({ type: "stop" }, { ref: request, unread: false });
+    const onFinish = vi.fn();
+    const { chat } = await open({ sendAutomaticallyWhen, onFinish });
+    await chat.addToolOutput(located("harbour"));
+    await expect.poll(() => onFinish).toHaveBeenCalledWith(expect.objectContaining({ isAbort: true }));
+    expect(await log()).not.toContain('"continues"');
+  });
+
+  test("a late stop ends the continuation, even if no page follows it", async () => {
+    const { first, second, request, nextCall, bot } = await twoTabs(kind);
+    void first.chat.addToolOutput(located("harbour"));
+    const call = await nextCall();
+    await first.client.close();
+    second.room.send({ type: "stop", message: request }, { ref: request, unread: false });
+    await expect.poll(() => call.abortSignal?.aborted).toBe(true);
+    await expect.poll(() => loadRequest(bot, idAfter(request, "continuation")).catch(String)).toContain("was stopped");
+  });
+});
