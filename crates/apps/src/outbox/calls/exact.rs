@@ -13,11 +13,23 @@ pub(super) fn json_or_text(bytes: &[u8], levels: usize) -> Box<RawValue> {
         check_readable(nested.as_bytes()).is_ok()
     };
     let stored = match serde_json::from_slice::<&RawValue>(bytes).ok().filter(is_readable) {
-        // Valid JSON has line breaks only between its tokens.
-        Some(json) => RawValue::from_string(json.get().replace(['\r', '\n'], "")),
+        Some(json) => RawValue::from_string(without_blanks(json.get())),
         None => to_raw_value(&String::from_utf8_lossy(bytes)),
     };
     stored.expect("both are valid JSON")
+}
+
+/// Removes the white space between the tokens of valid JSON.
+fn without_blanks(json: &str) -> String {
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    let mut compact = json.to_owned();
+    compact.retain(|c| {
+        is_in_string ^= c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        is_in_string || !c.is_ascii_whitespace()
+    });
+    compact
 }
 
 /// Parses JSON, with U+FFFD for each half of a surrogate pair.
@@ -88,6 +100,7 @@ mod tests {
             stored(" {\"b\":90.28571428571429,\r\n\"a\":1.0}\n"),
             r#"{"b":90.28571428571429,"a":1.0}"#
         );
+        assert_eq!(stored(r#"[ "\" \\", " " ]"#), r#"["\" \\"," "]"#);
         let deep = "[".repeat(64) + &"]".repeat(64);
         for text in [r#"["\ud83d"]"#, "1e999", deep.as_str(), "{", ""] {
             assert_eq!(stored(text), Value::from(text).to_string());
