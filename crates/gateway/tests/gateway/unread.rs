@@ -219,3 +219,37 @@ async fn stalled_fallback_stream_holds_one_chunk_and_pays_for_it() {
     drop(unread);
     until(&node, "eve", 200).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn backlog_that_subscribers_do_not_read_counts_for_their_user_and_delays_only_that_user() {
+    let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 8 << 20).await;
+    fill(&node).await;
+    let mut stalled = Vec::new();
+    for _ in 0..12 {
+        let url = format!("{}/v1/ws?user=eve", node.url.replacen("http", "ws", 1));
+        let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(&node).await).await.unwrap();
+        let join = json!({ "id": 1, "join": { "room": "a", "from": "beginning" } });
+        socket.send(join.to_string().into()).await.unwrap();
+        stalled.push(socket);
+    }
+    until(&node, "eve", 429).await;
+    let mut ann = node.client("/v1/ws?user=ann").await;
+    ann.ok("join", json!({ "room": "a", "from": "beginning" })).await;
+    ann.offsets(15).await;
+    let mut eve = node.client("/v1/ws?user=eve").await;
+    eve.ok("join", json!({ "room": "a", "from": "beginning" })).await;
+    drop(stalled);
+    assert!(eve.offsets(15).await.into_iter().eq(1..=15));
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_is_delivered_whole_at_the_users_rate_of_work() {
+    let (_cluster, node) = one_node_with(|config| config.rates.work_per_user = 40).await;
+    fill(&node).await;
+    let mut eve = node.client("/v1/ws?user=eve").await;
+    let begun = Instant::now();
+    eve.ok("join", json!({ "room": "a", "from": "beginning" })).await;
+    assert!(eve.offsets(15).await.into_iter().eq(1..=15));
+    // 220 units, of which the burst and the last page do not wait.
+    assert!(begun.elapsed() > Duration::from_secs(2), "{:?}", begun.elapsed());
+}

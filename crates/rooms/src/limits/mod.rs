@@ -227,6 +227,11 @@ impl Limiter {
         self.replies.overdraw(user, bytes)
     }
 
+    /// Charges a user for bytes if the budget has room for them, and counts no refusal otherwise.
+    pub(crate) fn reserve(&self, user: &UserId, bytes: usize) -> Option<Charge> {
+        self.replies.charge(user, bytes)
+    }
+
     /// Whether the budget has room for these bytes of a user.
     pub(crate) fn has_room(&self, user: &UserId, bytes: usize) -> bool {
         self.replies.charge(user, bytes).is_some()

@@ -1,7 +1,8 @@
 //! The work that each user causes at this node: rows that its reads examine, and items that its writes rewrite or trim.
 //!
 //! Work is known only afterwards. So a command is charged when it is done, and a user in debt has to wait. The room's owner does both,
-//! whichever node the user is connected to. [`roomkeeper_room::work`] defines the unit.
+//! whichever node the user is connected to. A subscription's node charges the pages of the log that it reads.
+//! [`roomkeeper_room::work`] defines the unit.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -72,6 +73,11 @@ impl WorkAccounts {
         if let Some(rate) = self.rate.get().filter(|_| units > 0) {
             self.users.owe(user, rate, units, Instant::now());
         }
+    }
+
+    /// Charges a scan of so many rows, with so many bytes in all.
+    pub(crate) fn charge_scan(&self, user: &UserId, rows: usize, bytes: usize) {
+        self.charge(user, (bytes as u64).max(rows as u64 * SCANNED_ROW_BYTES) / UNIT_BYTES);
     }
 
     /// How long the user has to wait.

@@ -49,9 +49,11 @@ pub struct Deliveries {
     /// Turns until newly woken subscriptions are added to `due`.
     turns_left: usize,
     woken: Vec<SubscriptionId>,
-    /// Subscriptions whose ownership is in doubt, and when they are checked again.
+    /// Subscriptions that wait for their ownership or for a budget, and when they are checked again.
     suspended: Vec<SubscriptionId>,
     suspended_until: Instant,
+    /// The charges of the last two pages of the log. A transport may have queued one, and wait with the other.
+    unwritten: [Option<Box<Charge>>; 2],
 }
 
 impl Deliveries {
@@ -75,6 +77,7 @@ impl Deliveries {
             woken: Vec::new(),
             suspended: Vec::new(),
             suspended_until: Instant::now(),
+            unwritten: [None, None],
         };
         // Boxed: it is passed through several async functions, and each would reserve room for it.
         (client, Box::new(deliveries))
@@ -82,6 +85,8 @@ impl Deliveries {
 
     /// Resolves when [`Deliveries::next`] may have something again. Cancel-safe.
     pub async fn ready(&mut self) {
+        // The transport has flushed.
+        self.unwritten = [None, None];
         tokio::select! {
             biased;
             received = self.queue.next(), if self.received.is_none() => self.received = received,
@@ -239,10 +244,15 @@ impl Deliveries {
             true => Ok(Turn::Rejoin),
             false => subscription.turn(&self.client.rooms).await,
         };
-        subscription.is_due = matches!(turn, Ok(Turn::Push(_) | Turn::Suspended));
+        subscription.is_due = matches!(turn, Ok(Turn::Push(_) | Turn::Page(..) | Turn::Suspended));
         let room = || subscription.room().clone();
         let last_push = match turn {
             Ok(Turn::Push(push)) => {
+                self.due.push_back(id);
+                return Some(Delivery::Push(push));
+            }
+            Ok(Turn::Page(push, charge)) => {
+                self.unwritten = [self.unwritten[1].take(), charge];
                 self.due.push_back(id);
                 return Some(Delivery::Push(push));
             }

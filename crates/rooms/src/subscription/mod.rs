@@ -4,6 +4,7 @@
 //! and whether they may be sent now.
 
 mod beat;
+mod catch_up;
 mod credit;
 mod events;
 mod guard;
@@ -20,10 +21,11 @@ use roomkeeper_types::{Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
-use crate::limits::{Bucket, Rate, item_size};
+use crate::limits::{Bucket, Charge, Rate, item_size};
 use crate::mirrors::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
+use catch_up::CatchUp;
 use events::HoldsMissed;
 use guard::Guard;
 
@@ -60,6 +62,7 @@ pub(crate) struct Subscription {
     credit: Option<Credit>,
     /// Whether the client wants only events. The position still moves, so that a revocation ends the subscription.
     skips_items: bool,
+    catch_up: CatchUp,
     heartbeats: HeartbeatState,
     /// The heartbeat that is being answered.
     beat: Option<Beat>,
@@ -86,9 +89,11 @@ pub(crate) struct DeliveredFrom {
 pub(crate) enum Turn {
     /// These messages; there may be more.
     Push(Arc<SharedPush>),
+    /// These messages from the log, with the charge for their bytes.
+    Page(Arc<SharedPush>, Option<Box<Charge>>),
     /// Nothing for now.
     Wait,
-    /// Nothing while the ownership is in doubt. Ask again soon.
+    /// Nothing while the ownership is in doubt, or the user has used up a budget. Ask again soon.
     Suspended,
     /// Nothing any more: its range is complete.
     Ended,
@@ -137,6 +142,7 @@ impl Subscription {
             _alive: None,
             credit: None,
             skips_items: false,
+            catch_up: CatchUp::new((!identity.is_of_node()).then(|| identity.user().clone())),
             heartbeats: HeartbeatState::new(from),
             beat: None,
             synced: Bucket::default(),
@@ -224,7 +230,8 @@ impl Subscription {
     pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
         loop {
             match self.next_turn(rooms).await? {
-                Turn::Push(push) if self.skips_items && matches!(push.push(), Push::Messages { .. }) => {}
+                Turn::Push(push) | Turn::Page(push, _)
+                    if self.skips_items && matches!(push.push(), Push::Messages { .. }) => {}
                 turn => return Ok(turn),
             }
         }
@@ -376,13 +383,17 @@ impl Subscription {
 
     /// Reads the log at the position, up to `kept_to`.
     async fn page(&mut self, rooms: &Rooms, kept_to: Offset) -> Result<Turn, LogGap> {
+        if !self.catch_up.reserve(&rooms.limiter) {
+            return Ok(Turn::Suspended);
+        }
         let wanted = self.position;
         let to = self.until(kept_to);
         let ask = PageAsk { life: self.subscriber.life(), from: wanted, to };
         match self.read_page(rooms, ask).await? {
             Page::Here(batch) if batch.first() == wanted => {
                 rooms.metrics.log_pages.inc();
-                Ok(Turn::Push(self.take(rooms, batch)))
+                let charge = self.catch_up.pay(&rooms.limiter, &batch);
+                Ok(Turn::Page(self.take(rooms, batch), charge))
             }
             Page::Here(batch) => Err(LogGap::Trimmed { wanted, found: batch.first() }),
             Page::Trimmed(found) => Err(LogGap::Trimmed { wanted, found }),
@@ -486,6 +497,7 @@ impl Subscription {
         let to = self.until(end.unwrap_or(last));
         self.must_rejoin = end == Some(to);
         self.position = to.next();
+        self.catch_up.release();
         if !self.skips_items {
             rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
         }
