@@ -40,7 +40,7 @@ impl Repository {
     async fn are_related(&self, backups: &[&(BackupId, Manifest)]) -> Result<bool, Error> {
         let mut previous = None;
         for (_, manifest) in backups {
-            let removals = match self.removals(manifest).await {
+            let removals = match Box::pin(self.removals(manifest)).await {
                 Ok(removals) => removals,
                 Err(Error::Damaged { .. }) => return Ok(false),
                 Err(error) => return Err(error),

@@ -215,7 +215,7 @@ impl Runner {
         let newest =
             manifests.find(|manifest| manifest.cluster == self.node.identity().cluster).map(|it| it.time);
         self.metrics.newest.set(newest.map_or(0, seconds));
-        if let Err(error) = self.node.report_scheduled_backup(newest, self.schedule.every).await {
+        if let Err(error) = Box::pin(self.node.report_scheduled_backup(newest, self.schedule.every)).await {
             tracing::warn!(%error, "the cluster does not know of the newest backup yet");
         }
         // A backup from the future, after a clock was wrong, must not hold up the next ones.
