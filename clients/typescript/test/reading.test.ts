@@ -54,6 +54,20 @@ it("a window takes its messages from the room's copy, and after a reload from th
 });
 
 it.each([
+  [0, [0, 1, 2, 3], false],
+  [4, [2, 3, 4, 5], true],
+  [7, [4, 5, 6, 7], true],
+])("a window at the read position %i needs no page if that is near the end", async (offset, expected, hasOlder) => {
+  servePages(() => ({ items: [], next: 1, head: 1 }));
+  filler(8);
+  const { room } = await page();
+  room.markReadUpTo(offset);
+  const window = await open(room, { unread: true, page: 4 });
+  expect([texts(window), server.commands.includes("page")]).toEqual([expected, false]);
+  expect(window.getSnapshot()).toMatchObject({ status: "live", hasOlder, hasNewer: offset < 7 });
+});
+
+it.each([
   ["subscribes", (room: Room) => room.subscribe(() => {})],
   ["polls", (room: Room) => room.getSnapshot()],
 ])("entering a room loads no messages until the application %s", async (_, read) => {

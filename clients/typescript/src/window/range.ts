@@ -77,7 +77,7 @@ export class MessageRange<T> {
     }
     this.#setSlots(side === "backward" ? [...slots, ...this.#slots] : [...this.#slots, ...slots]);
     if (this.#slots.length <= MESSAGES_MAX) return;
-    if (side === "backward") this.#keepOldest(MESSAGES_KEPT);
+    if (side === "backward") this.keepOldest(MESSAGES_KEPT);
     else this.keepNewest(MESSAGES_KEPT);
   }
 
@@ -163,7 +163,7 @@ export class MessageRange<T> {
     this.#drop(({ id, offset }) => offset <= last && id !== this.options.ref);
   }
 
-  #keepOldest(count: number): void {
+  keepOldest(count: number): void {
     this.next = this.#slots[count]!.message.offset;
     this.isAtEnd = false;
     this.#drop(({ offset }) => offset >= this.next);

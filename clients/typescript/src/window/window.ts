@@ -10,7 +10,7 @@ import type { Subscription } from "../room/subscription.js";
 import { Store } from "../store.js";
 import { background, LEAVE_MS, pause } from "../time.js";
 import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire.js";
-import { newestFromCopy } from "./newest.js";
+import { rangeFromCopy } from "./from-copy.js";
 import { MessageRange } from "./range.js";
 import { type TrimmedRoom, watchTrims } from "./trims.js";
 import type { RoomWindow, WindowOptions, WindowSnapshot } from "./types.js";
@@ -254,7 +254,7 @@ export class LiveWindow<T> {
     const isOver = this.#begin();
     const from = this.#start();
     const limit = Math.min(Math.max(this.#page, this.#size), LIMIT_MAX);
-    const range = (await newestFromCopy(this.room, this.options, { from, limit })) ?? (await this.#firstPage(from, limit, isOver));
+    const range = (await rangeFromCopy(this.room, this.options, { from, limit })) ?? (await this.#firstPage(from, limit, isOver));
     if (!range || isOver()) return;
     if (this.#range) range.inherit(this.#range);
     this.#range = range;

@@ -9,28 +9,31 @@ import type { WindowOptions } from "./types.js";
 /** The copy grows by at most this many of its pages. Unlike the pages of a window, they stay on the device. */
 const LOADS_MAX = 2;
 
-/** The newest `limit` messages of a live room, or fewer. `undefined` if the window starts elsewhere, or the copy cannot tell. */
-export async function newestFromCopy<T>(
+/** Up to `limit` messages of a live room, at its end or around an offset. `undefined` if the copy cannot tell. */
+export async function rangeFromCopy<T>(
   { copy, older }: { readonly copy: RoomCopy<T>; readonly older: OlderPages<T> },
   options: WindowOptions,
   { from, limit }: Pick<PageQuery, "from" | "limit">,
 ): Promise<MessageRange<T> | undefined> {
   const { log, reader, page } = copy;
-  const start = from === "latest" ? Number.POSITIVE_INFINITY : "offset" in from ? from.offset : 0;
+  const start = from === "latest" ? Number.POSITIVE_INFINITY : "offset" in from ? from.offset : undefined;
   for (let loads = 0; ; loads++) {
     const previous = log.missing()?.[1];
-    if (options.ref !== undefined || older.isFilling || !log.start || start < log.start || (previous ?? 0) > log.start) return undefined;
+    if (start === undefined || options.ref !== undefined || older.isFilling || !log.start || (previous ?? 0) > log.start) return undefined;
     const range = new MessageRange(options, log, reader);
     range.addLog();
     range.previous = previous;
     const count = range.items.length;
-    const first = range.findIndex(({ offset }) => offset >= start);
-    // A page around that start would not reach the end.
-    if (first >= 0 && count - first > limit / 2) return undefined;
+    const found = range.findIndex(({ offset }) => offset >= start);
+    /** The position of the window's first message; negative if that is older than the copy. */
+    const first = Math.min((found < 0 ? count : found) - (limit >> 1), count - limit) - Math.max(0, log.start - start);
+    const lacking = Math.min(-first, log.start - log.first);
     // Where most items are parts, edits or reactions, a page is smaller than its items.
-    const isWorthLoading = limit - count <= (LOADS_MAX - loads) * page && log.last! - log.start < 2 * count;
-    if (count >= limit || previous === undefined || !isWorthLoading) {
-      range.keepNewest(limit);
+    const isWorthLoading = lacking <= (LOADS_MAX - loads) * page && log.last! - log.start < 2 * count;
+    if (lacking <= 0 || !isWorthLoading) {
+      if (lacking > 0 && start < log.start) return undefined;
+      range.keepNewest(count - Math.max(first, 0));
+      if (range.items.length > limit) range.keepOldest(limit);
       return range;
     }
     try {
