@@ -76,11 +76,15 @@ export class Cluster {
     await runCommand(this.#options, folder, ["app", "deploy", join(REPOSITORY, "examples/team-chat/app/team.ts")]);
   }
 
+  async waitUntilReady(): Promise<void> {
+    for (const node of this.nodes) await node.waitFor("/readyz");
+  }
+
   /** Waits until every node is ready, and every shard has its replicas and its preferred owner. */
   async settle(): Promise<void> {
-    for (const node of this.nodes) await node.waitFor("/readyz");
+    await this.waitUntilReady();
     const isSettled = (shard: Shard): boolean => shard.owner === shard.preferred && !shard.missing_voters && !shard.moving_to;
-    await waitFor("the shards to settle", async () => {
+    await waitFor("the shards to reach their preferred owners; a node that lacks CPU time gets none", async () => {
       const shards = await this.#shards();
       const owners = new Set(shards.map((shard) => shard.owner));
       return shards.every(isSettled) && owners.size === this.nodes.length;

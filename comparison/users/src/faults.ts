@@ -70,7 +70,7 @@ async function probe(company: Company, rooms: readonly ChatRoom[]): Promise<Map<
   return arrivals;
 }
 
-/** Restarts each node in turn, as soon as the cluster has settled, while the users write. */
+/** Restarts each node in turn, as soon as all are ready, while the users write. */
 export async function measureRollout(company: Company): Promise<void> {
   const { cluster, users, options } = company;
   const countConnections = (): number => sum(users.map((user) => user.wire.connections));
@@ -81,9 +81,10 @@ export async function measureRollout(company: Company): Promise<void> {
     for (const node of cluster.nodes) {
       await node.stop("SIGTERM");
       node.launch();
-      await cluster.settle();
-      note(`the node at ${node.url} has restarted, and has its shards back`);
+      await cluster.waitUntilReady();
+      note(`the node at ${node.url} has restarted as pid ${node.pid}`);
     }
+    await cluster.settle();
     seconds = (performance.now() - began) / 1_000;
   };
   const schedule = everybodyWrites(company, () => seconds !== undefined);
