@@ -76,7 +76,8 @@ fn stream_that_replies_to_an_erased_message_is_redacted() {
     assert!(!keeps(&mut filter, "bot", 3, &step(2, StreamStep::End)));
     assert!(keeps(&mut filter, "bob", 4, &Attributes::default()));
     assert!(keeps(&mut filter, "bot", 5, &step(4, StreamStep::Open)));
-    let announced = filter.announcements(&ROOM.parse().unwrap(), Timestamp(20), MessageId::generate);
+    let room = ROOM.parse().unwrap();
+    let announced = filter.announcements(&room, Timestamp(20), MessageId::generate);
     let targets = announced.filter_map(|record| match record {
         Record::Message(item) => item.attributes().reference,
         _ => None,
