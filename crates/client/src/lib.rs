@@ -82,8 +82,8 @@ pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, Roo
 pub use inbox::Inbox;
 pub use item::{Draft, LogItem, LogPage};
 pub use model::{
-    ClusterMap, Gap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion,
-    ReplicaEntry, ReplicaLag, RoomInfo, ShardEntry, ShardMove, Survival,
+    ClusterMap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry,
+    ReplicaLag, RoomInfo, ShardEntry, ShardMove, Survival, SurvivalGap,
 };
 pub use outbox::timeline::{
     Entry, Gap, GapReason, Line, Message, MessageLine, Restored, Timeline, TimelineSnapshot, TimelineStatus,

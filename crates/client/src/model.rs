@@ -4,7 +4,7 @@
 //! releases, and a missing `peer` is an empty string here.
 
 pub use roomkeeper_protocol::admin::{
-    Gap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, Survival,
+    Gap as SurvivalGap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, Survival,
 };
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};

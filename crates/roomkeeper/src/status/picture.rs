@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer, TransferPhase};
-use roomkeeper_client::{ClusterMap, Gap, NodeLoad, NodeVersion, ShardEntry, ShardMove, Survival};
+use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry, ShardMove, Survival, SurvivalGap};
 use serde::Serialize;
 
 use super::View;
@@ -168,7 +168,7 @@ impl Picture {
             maps.iter().any(|(_, map)| map.meta_leader.is_some()) || nodes.iter().any(|node| node.ready);
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())
             && shards.iter().all(|shard| shard.problems.is_empty())
-            && !survival.is_some_and(|survival| survival.gaps.iter().any(Gap::degrades));
+            && !survival.is_some_and(|survival| survival.gaps.iter().any(SurvivalGap::degrades));
         let is_served = meta_has_majority && shards.iter().all(ShardState::is_served);
         Self {
             status: match (is_served, whole) {

@@ -109,7 +109,7 @@ fn shard_with_too_few_voters_is_degraded_though_it_is_served() {
 
 #[test]
 fn gap_degrades_the_cluster_unless_it_is_deliberate_or_of_backups() {
-    let gap = |kind| Gap::new(kind, "", "");
+    let gap = |kind| SurvivalGap::new(kind, "", "");
     for (gap, status) in [
         (gap(GapKind::Zone), "degraded"),
         (gap(GapKind::Node), "degraded"),

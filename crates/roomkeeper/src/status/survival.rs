@@ -50,7 +50,7 @@ pub(crate) fn diagnose_gaps(survival: &Survival, earlier: &[Finding]) -> Vec<Fin
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_client::Gap;
+    use roomkeeper_client::SurvivalGap;
 
     use super::*;
 
@@ -61,7 +61,7 @@ mod tests {
         survival.zones = vec!["b".to_owned()];
         survival.critical_zones = vec!["a".to_owned()];
         survival.backup_age_s = Some(3 * 3_600);
-        survival.gaps = vec![Gap::new(GapKind::Zone, "Zone a.", "Add a node.")];
+        survival.gaps = vec![SurvivalGap::new(GapKind::Zone, "Zone a.", "Add a node.")];
         assert_eq!(
             survival_lines(&survival),
             "Nodes:   can lose any 1\nZones:   can lose any 1 of b; cannot lose a\nBackup:  the newest verified one is 3 h old"

@@ -1,6 +1,6 @@
 //! Renders a [`Picture`] as tables, a summary and the next step.
 
-use roomkeeper_client::Gap;
+use roomkeeper_client::SurvivalGap;
 use roomkeeper_client::types::NodeId;
 
 use super::picture::{NodeState, Picture, Problem, ShardState};
@@ -219,7 +219,7 @@ pub(crate) fn summary(picture: &Picture) -> String {
         );
     }
     let mut gaps = picture.survival.iter().flat_map(|survival| &survival.gaps);
-    if picture.is_whole() && gaps.any(Gap::degrades) {
+    if picture.is_whole() && gaps.any(SurvivalGap::degrades) {
         text += "; one failure could stop it";
     }
     match first_step(picture) {
