@@ -122,7 +122,10 @@ async fn measure_habit(
         Some(ended) = noise.join_next() => match ended?? {},
     };
     let served = counts.served.load(Ordering::Relaxed);
-    ensure!(served > 0 || habit == Habit::Stall, "no command was served; choose a longer --duration");
+    // The user's connections share one rate, so each round of a long habit may take longer than the probe.
+    if served == 0 && habit != Habit::Stall {
+        eprintln!("  warning: no connection completed the habit {habit:?}; try a longer --duration");
+    }
     figures.insert(Figure::Served, served as f64);
     figures.insert(Figure::Refused, counts.refused.load(Ordering::Relaxed) as f64);
     Ok(figures)
