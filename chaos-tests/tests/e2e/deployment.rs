@@ -247,9 +247,8 @@ fn join_line_ends_with_its_withdrawal_or_a_restore() {
 #[test]
 fn retired_token_key_stays_retired_on_a_node_that_was_away_and_after_two_restores() {
     let mut site = Site::new();
-    let line_in =
-        |said: String| said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned();
-    site.line = line_in(site.until("node1", "roomkeeper init node1.example"));
+    let said = site.until("node1", "roomkeeper init node1.example");
+    site.line = said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned();
     site.until("node2", "roomkeeper join rk1.…");
     site.until("node3", "roomkeeper join rk1.…");
     site.until("node1", "roomkeeper status");
