@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
 /// Every metric of docs/reference/metrics.md, with its type.
-const DOCUMENTED: [(&str, &str); 21] = [
+const DOCUMENTED: [(&str, &str); 23] = [
     ("app_calls_total", "counter"),
     ("app_events_total", "counter"),
     ("app_run_duration_seconds", "histogram"),
@@ -28,6 +28,8 @@ const DOCUMENTED: [(&str, &str); 21] = [
     ("publish_duration_seconds", "histogram"),
     ("redirects_total", "counter"),
     ("relays_total", "counter"),
+    ("resumptions_total", "counter"),
+    ("resumptions_failed_total", "counter"),
     ("sockets_closed_total", "counter"),
     ("sockets_received_bytes_total", "counter"),
     ("sockets_sent_bytes_total", "counter"),

@@ -172,8 +172,9 @@ async fn revocation_holds_at_the_next_owner() {
     let mut bob = socket(&owner, "bob").await;
     bob.ok("join", json!({ "room": "team" })).await;
     cluster.set_owner_of_all(other.id());
-    assert!(bob.push().await.unwrap()["moved"].is_object());
+    bob.resumed("team").await;
     revoke(&mut ann, "bob").await;
+    assert_eq!(column(&items_until_moved(&mut bob).await, "kind"), json!(["revocation"]));
     let join = json!({ "room": "team", "from": { "offset": 2 } });
     assert_no_grant(&bob.call("join", join).await.unwrap_err(), "join");
 }
