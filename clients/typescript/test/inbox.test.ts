@@ -1,10 +1,11 @@
 /** The requests of the inbox, with a paused clock and scripted replies. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Client } from "../src/index.js";
-import { close, connect, disk, page, pass, server } from "./support/fake-device.js";
+import { type Client, createClient } from "../src/index.js";
+import { close, connect, disk, page, pass, server, storage } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 
 const NOTICES = "~ann:grants";
+const TOKEN = `e30.${Buffer.from('{"sub":"ann"}').toString("base64url")}.c2ln`;
 let granted: string[];
 let ownerless: Set<string>;
 let notices: { life: string; first: number; items: object[] };
@@ -184,6 +185,18 @@ describe("with a node that tags summaries", () => {
     server.say("two");
     expect(line(await open())?.last).toMatchObject({ data: "two" });
     expect(sent).toEqual(["whole", "unchanged", "unchanged", "whole"]);
+  });
+
+  it("a reload names its summaries also if it learns its user only from the device", async () => {
+    const { respond } = server;
+    server.respond = (command, fields) => respond(command, Object.assign(fields, { user: "ann" }));
+    for (let run = 0; run < 2; run++) {
+      const client = createClient({ url: "http://127.0.0.1:9", profile: "p", token: () => TOKEN, WebSocket: server.WebSocket, storage });
+      client.grantedRooms.subscribe(() => {});
+      await pass();
+      await close(client);
+    }
+    expect(sent).toEqual(["whole", "unchanged"]);
   });
 
   it("a parked last message is not shown offline, and leaves the device when the next client runs", async () => {

@@ -309,11 +309,12 @@ export class Inbox {
   async #load(isOver: () => boolean): Promise<void> {
     const [saved, parked, hasLines] = await Promise.all([
       this.#saved.read(),
-      this.#parked.take(),
+      this.#parked.read(),
       this.#status === "loading" && this.#lines.load(isOver),
     ]);
     if (isOver()) return;
     this.#isLoaded = true;
+    this.#parked.erase();
     const { names, life, next, listed } = saved ?? {};
     const isIntact = Array.isArray(names);
     if (isIntact && life && next && listed) this.#checkpoint = { life, next, listed };

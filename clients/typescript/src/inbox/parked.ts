@@ -16,10 +16,9 @@ export class ParkedSummaries {
     if (lasting.length > 0) this.saved.write(lasting);
   }
 
-  /** Removes them from the device, and returns the intact ones. */
-  async take(): Promise<Map<string, Summary>> {
+  /** Skips damaged ones. */
+  async read(): Promise<Map<string, Summary>> {
     const parked = await this.saved.read();
-    this.erase();
     return new Map(Array.isArray(parked) ? parked.filter((entry) => typeof entry?.[1]?.tag === "string") : []);
   }
 
