@@ -281,7 +281,7 @@ fn small_requests_have_the_contracts_shape() {
         format!(r#"{{"id":7,"leave":{{{room}}}}}"#),
         format!(r#"{{"id":7,"signal":{{{room},"data":{{"typing": true}}}}}}"#),
         format!(
-            r#"{{"id":7,"commit":{{{room},"consumer":"worker 1","offset":4,"reset":true,"user":"ann"}}}}"#
+            r#"{{"id":7,"commit":{{{room},"consumer":"worker 1","offset":4,"reset":true,"user":"ann","lazy":true}}}}"#
         ),
         format!(r#"{{"id":7,"credit":{{{room},"more":100}}}}"#),
         format!(r#"{{"id":7,"heartbeat":{{"rooms":{rooms}}}}}"#),
