@@ -255,7 +255,7 @@ async fn timer_that_a_jump_of_the_clock_has_made_due_waits_and_is_not_lost() {
     let timers = [pass(room, 1, 500), pass(room, 2, 31_000)];
     node.client("/v1/ws").await.ok("publish", publish(room, &timers)).await;
     // Scans skip what has been due for over ten minutes, unless they know that it waits.
-    sleep(Duration::from_secs(11 * 60)).await;
+    tokio::time::advance(Duration::from_secs(11 * 60)).await;
     assert_eq!(counted(&node, room, 1).await.len(), 1);
     cluster.set_unconfirmed(cluster.shard_of(room), None);
     let told: Vec<_> = counted(&node, room, 2).await.iter().map(|told| told[1].clone()).collect();
