@@ -15,6 +15,10 @@ use crate::centrifuge_table::{Task, Tasks};
 
 /// The reason that Centrifugo gives.
 const UNSUBSCRIBED: &str = "server unsubscribe";
+/// For this code Centrifugo closes the socket without advice, and the SDKs report a closed transport.
+const CONNECTION_CLOSED: u16 = 3000;
+/// The close code of RFC 6455 that has the same effect.
+const GOING_AWAY: u16 = 1001;
 
 impl Session {
     /// Carries out the orders that wait. The backend may have been told that they are done.
@@ -42,8 +46,9 @@ impl Session {
                 }
             }
             Action::Disconnect { code, reason } => {
+                let code = if *code == CONNECTION_CLOSED { GOING_AWAY } else { *code };
                 let counted_as = Disconnect::Forced.into();
-                self.closing.get_or_insert(Closing { code: *code, reason: reason.clone(), counted_as });
+                self.closing.get_or_insert(Closing { code, reason: reason.clone(), counted_as });
             }
         }
     }

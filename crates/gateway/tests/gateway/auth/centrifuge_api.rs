@@ -44,6 +44,8 @@ async fn disconnect_closes_the_named_sockets_of_a_user_on_every_node() {
     for client in [&mut exempt, &mut namesake] {
         client.ok("unsubscribe", json!({ "channel": "a" })).await;
     }
+    ok(&here, "disconnect", json!({ "user": "anna", "disconnect": { "code": 3000 } })).await;
+    assert_eq!(namesake.next().await, Err(1001));
 }
 
 #[tokio::test(start_paused = true)]
