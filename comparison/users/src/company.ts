@@ -15,6 +15,7 @@ const REQUESTS_AT_ONCE = 32;
 const OPENINGS_AT_ONCE = 10;
 /** Longer than the SDK's shortest pause between read marks. */
 const QUIET_MS = 2_500;
+const NOTE_EVERY_MS = 15_000;
 
 export interface ChatRoom {
   readonly name: string;
@@ -96,9 +97,15 @@ export class Company {
   }
 
   #waitForUsers(what: string, users: readonly User[], condition: (user: User) => boolean): Promise<void> {
+    let noteAt = performance.now() + NOTE_EVERY_MS;
     return waitFor(what, () => {
       this.cluster.checkRunning();
-      return users.every(condition);
+      const late = users.find((user) => !condition(user));
+      if (late && performance.now() > noteAt) {
+        noteAt += NOTE_EVERY_MS;
+        note(`still waiting for ${what}: ${late.describe()}`);
+      }
+      return late === undefined;
     });
   }
 

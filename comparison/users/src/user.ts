@@ -80,6 +80,16 @@ export class User {
     return inbox.status === "live" && isInboxWhole && window.status === "live" && !window.hasNewer && !this.wire.isWaiting;
   }
 
+  /** What {@link isLive} depends on, and the frames so far. */
+  describe(): string {
+    const { status: inbox, rooms } = this.#client.grantedRooms.getSnapshot();
+    const { status: window, hasNewer } = this.#window.getSnapshot();
+    const previews = rooms.filter((room) => room.last !== undefined).length;
+    const { isWaiting, frames } = this.wire;
+    const state = { inbox, rooms: rooms.length, previews, window, hasNewer, isWaiting, frames: Object.fromEntries(frames) };
+    return `${this.account.name} has ${JSON.stringify(state)}`;
+  }
+
   /** Types for {@link TYPING_MS}, and sends a message to the open room. Returns its id. */
   async say(): Promise<string> {
     this.#signal("typing");
