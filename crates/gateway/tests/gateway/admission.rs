@@ -67,7 +67,8 @@ async fn read_is_refused_with_a_delay_at_its_deadline_or_when_it_holds_up_a_publ
         late.send("join", json!({ "room": room })).await;
     }
     let refusal = client.reply().await["error"].take();
-    assert_eq!((&refusal["code"], asked.elapsed().as_secs()), (&json!("rate_limited"), 10));
+    // Two thirds of `hold` and `command_timeout`, which are 10.7 s in these tests.
+    assert_eq!((&refusal["code"], asked.elapsed().as_secs()), (&json!("rate_limited"), 7));
     assert!((500..12_000).contains(&refusal["retry_after_ms"].as_u64().unwrap()), "{refusal}");
 }
 
