@@ -155,7 +155,7 @@ async fn service_is_added_called_restored_replaced_and_removed() {
     run(&restored, &add(&["--replace", "--apps", "other"]), 0).await;
     ask(&restored, 4, false).await;
     assert_eq!(results(&restored, 4).await[3], json!([4, "not_configured"]));
-    run(&restored, &add(&["--replace"]), 0).await;
+    run(&restored, &add(&["--replace", "--all-apps"]), 0).await;
     assert_eq!(
         listed(&restored).await,
         json!([{ "name": "model", "url": shown_url, "headers": [], "apps": null }])

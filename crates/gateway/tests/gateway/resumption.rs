@@ -106,6 +106,22 @@ async fn revocation_during_the_pause_ends_the_subscription_even_if_the_user_is_i
 }
 
 #[tokio::test(start_paused = true)]
+async fn subscriber_that_lags_behind_its_revocation_gets_no_signal_from_the_next_owner() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let mut ann = socket(&second, "ann").await;
+    create(&mut ann, "team").await;
+    grant(&mut ann, "bob").await;
+    let mut bob = socket(&first, "bob").await;
+    bob.ok("join", json!({ "room": "team", "credit": 0 })).await;
+    revoke(&mut ann, "bob").await;
+    grant(&mut ann, "bob").await;
+    cluster.set_owner_of_all(second.id());
+    bob.resumed("team").await;
+    ann.ok("signal", json!({ "room": "team", "data": 1 })).await;
+    assert!(bob.is_quiet_for(QUIET).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn retention_that_changed_during_the_pause_makes_the_client_join_again() {
     let (cluster, [first, second, _]) = nodes().await;
     let mut ann = socket(&first, "ann").await;

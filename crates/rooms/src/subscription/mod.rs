@@ -74,6 +74,8 @@ pub(crate) struct Subscription {
     watch: Option<Arc<GrantWatch>>,
     /// Offsets between the join and the start of `watch`. No event is sent until they are checked for changes of the grant.
     unchecked: Range<Offset>,
+    /// No event is sent before the position reaches this offset. A resumed join misses a revocation that a new grant has followed.
+    events_from: Offset,
     /// An event for a mirror, and the offset that the mirror must reach first.
     deferred: Option<(Offset, Arc<SharedPush>)>,
 }
@@ -149,6 +151,7 @@ impl Subscription {
             events: None,
             watch: None,
             unchecked: from..from,
+            events_from: Offset::default(),
             deferred: None,
         }
     }
@@ -335,6 +338,9 @@ impl Subscription {
 
     /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
     fn next_event(&mut self) -> Result<Option<Arc<SharedPush>>, LogGap> {
+        if self.position < self.events_from {
+            return Ok(None);
+        }
         let Some(events) = &mut self.events else { return Ok(None) };
         if matches!(self.guard, Guard::Mirror { .. }) {
             // The mirror's node must know all earlier revocations when it gets an event.

@@ -39,8 +39,12 @@ impl Subscription {
 
     /// Reads on at the owner that has answered a new join, and takes the events from that join.
     pub(crate) fn resume(&mut self, joined: Self) {
-        let Self { id, subscriber, waiter, source, events, watch, unchecked, retain_ms, .. } = joined;
+        let Self { id, subscriber, waiter, source, events, watch, unchecked, retain_ms, at_join, .. } =
+            joined;
         self.reattach(Attachment { id, subscriber, waiter, source });
+        if watch.is_some() {
+            self.events_from = at_join.end;
+        }
         self.events = events;
         self.watch = watch;
         self.unchecked = unchecked;
