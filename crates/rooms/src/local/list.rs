@@ -16,8 +16,8 @@ use roomkeeper_types::{Access, Action, LifeId, NodeId, Offset, RoomName, ShardId
 use tokio::time::{Instant, timeout};
 
 use super::current_view;
+use super::cursors::Cursor;
 use super::read::counting;
-use super::write::Cursor;
 use crate::errors;
 use crate::fanout::to_protocol;
 use crate::host::{Owned, Owner, Route, View};

@@ -1,12 +1,17 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod app_rows;
+mod create;
+mod cursors;
 mod grants;
+mod holds;
 mod limits;
 mod list;
+mod manage;
 mod page;
 mod proofs;
 mod read;
+mod signal;
 mod transfer;
 mod write;
 
@@ -30,13 +35,15 @@ use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
 pub use app_rows::RowsQuery;
+pub(crate) use create::check_app;
+pub use cursors::Cursor;
 pub use grants::VisibleRoom;
+pub(crate) use holds::open_holds;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
 pub(crate) use read::Span;
 pub use transfer::StepOutcome;
-pub use write::{Cursor, publish_of};
-pub(crate) use write::{check_app, open_holds};
+pub use write::publish_of;
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
 ///

@@ -12,7 +12,7 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Access, Action, Life, LifeId, Offset};
 use tokio::time::Instant;
 
-use super::write::open_holds;
+use super::holds::open_holds;
 use super::{LocalRoom, VisibleRoom};
 use crate::app_runtime::ViewId;
 use crate::errors;

@@ -1,0 +1,38 @@
+//! Sends signals. They are not stored, so they bypass the shard's log.
+
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_protocol::{Error, Push, Signal, SignalPush};
+
+use super::LocalRoom;
+use crate::errors;
+use crate::fanout::SharedPush;
+use crate::limits::Rate;
+use crate::metrics::Limit;
+
+impl LocalRoom {
+    /// Sends a signal to the room's subscribers, including the sender. At most once: clients that are away or lag
+    /// miss it.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
+    pub(crate) async fn signal(&self, identity: &Identity, signal: Signal) -> Result<(), Error> {
+        // Without a quorum, as signals are delivered at most once anyway.
+        let info =
+            self.visible_in(&self.owned.view(), identity, &[Action::Publish], signal.room.life).await?.info;
+        if !self.owned.is_current() {
+            return Err(errors::no_owner());
+        }
+        let budget = Rate::new(self.rooms.config().rates.signal_deliveries_per_room);
+        if budget.is_some_and(|budget| !self.rooms.hub.admit_signal(info.life, budget)) {
+            self.rooms.metrics.limited(Limit::RoomSignals);
+            return Ok(());
+        }
+        let push = Push::Signal(SignalPush {
+            room: self.name.clone(),
+            from: identity.user().clone(),
+            data: signal.data,
+        });
+        self.rooms.hub.tell(info.life, SharedPush::new(push));
+        Ok(())
+    }
+}
