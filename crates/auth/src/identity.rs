@@ -1,6 +1,7 @@
 //! A client's verified identity and permissions.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use roomkeeper_types::{ReservedName, RoomName, Timestamp, UserId, Via};
@@ -29,6 +30,9 @@ pub struct Identity {
     /// Whether `create` in its scopes gives a room only the default options. Nodes before format 5 ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_opens: bool,
+    /// How many of its last scopes were `channels` at the client's node. Nodes before format 5 ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    channel_scopes: Option<NonZeroUsize>,
 }
 
 /// A scope for one room, which ends with the token that gave it.
@@ -132,6 +136,7 @@ impl Identity {
             token: None,
             channels: None,
             only_opens: false,
+            channel_scopes: None,
         }
     }
 
@@ -229,7 +234,9 @@ impl Identity {
         let mut endless = Self { expires: None, token: None, ..self };
         if let (Some(channels), Reach::Scopes(scopes)) = (endless.channels.take(), &mut endless.reach) {
             let added = channels.iter().filter_map(|(room, channel)| Scope::of_room(room, channel.actions));
+            let own = scopes.len();
             *scopes = scopes.iter().cloned().chain(added).collect();
+            endless.channel_scopes = NonZeroUsize::new(scopes.len() - own);
         }
         endless
     }
@@ -282,7 +289,7 @@ impl Identity {
     /// Whether it may choose the options of the room when it creates it. A client that may only open the room gets the defaults.
     #[must_use]
     pub fn may_configure(&self, room: &RoomName) -> bool {
-        let own = self.own_actions(room);
+        let own = self.actions_without(self.channel_scopes.map_or(0, NonZeroUsize::get), room);
         own.has(Action::Create) && (!self.only_opens || own.has(Action::Manage))
     }
 
@@ -296,7 +303,7 @@ impl Identity {
     /// All that may be done with the room. A client with a [`ReservedName`] or a service's name may do nothing.
     #[must_use]
     pub fn actions(&self, room: &RoomName) -> Actions {
-        self.own_actions(room).and(self.channel(room).map_or(Actions::NONE, |channel| channel.actions))
+        self.actions_without(0, room).and(self.channel(room).map_or(Actions::NONE, |channel| channel.actions))
     }
 
     fn channel(&self, room: &RoomName) -> Option<&Channel> {
@@ -308,8 +315,8 @@ impl Identity {
         is_reserved || !self.holder.may_use(&self.user)
     }
 
-    /// The actions that its own token allows.
-    fn own_actions(&self, room: &RoomName) -> Actions {
+    /// The actions that it has without its channels, and without so many of its last scopes.
+    fn actions_without(&self, last_scopes: usize, room: &RoomName) -> Actions {
         match (&self.reach, room.user()) {
             _ if self.has_forbidden_name() => Actions::NONE,
             (Reach::Scopes(_), _) if room.is_audit() && self.role.is_none() => Actions::NONE,
@@ -321,7 +328,8 @@ impl Identity {
             (_, Some(_)) if room.belongs_to(&self.user) && !self.is_visitor() => Actions::ALL,
             (_, Some(_)) => Actions::NONE,
             (Reach::Scopes(scopes), None) => {
-                let granting = scopes.iter().filter(|scope| scope.rooms.matches(room));
+                let granting =
+                    scopes.iter().rev().skip(last_scopes).filter(|scope| scope.rooms.matches(room));
                 granting.fold(Actions::NONE, |granted, scope| granted.and(scope.actions))
             }
         }

@@ -65,6 +65,19 @@ fn only_a_token_with_its_own_scopes_or_a_manager_chooses_options() {
 }
 
 #[test]
+fn subscription_token_chooses_no_options_at_the_owner_either() {
+    let scopes = vec![scope("own", &[Action::Create, Action::Manage])];
+    for connection in [ann(scopes.clone()), Identity::of_centrifugo("ann".parse().ok(), scopes, None)] {
+        let subscriber = connection.clone().with_channel(room("lobby"), Actions::ALL, &connection);
+        let sent = serde_json::to_string(&subscriber.without_end()).unwrap();
+        let vouched: Identity = serde_json::from_str(&sent).unwrap();
+        assert!(vouched.allows(Action::Create, &room("lobby")));
+        assert!(!vouched.may_configure(&room("lobby")));
+        assert!(vouched.may_configure(&room("own")));
+    }
+}
+
+#[test]
 fn identity_may_do_what_any_of_its_scopes_grants() {
     let ann = ann(vec![
         scope("chat.*", &[Action::Publish, Action::Subscribe]),

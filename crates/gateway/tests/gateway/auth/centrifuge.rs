@@ -118,6 +118,12 @@ async fn first_subscriber_does_not_become_the_manager_of_a_private_channel() {
             let create = json!({ "method": "create", "data": { "room": "team" } });
             assert_eq!(client.code("rpc", create).await, 103, "{user}");
         }
+        // Its connection token has scopes, but for another room.
+        let token = super::token("eve", super::scope("other", &["create"]));
+        let mut eve = Centrifuge::open(node).await;
+        eve.ok("connect", json!({ "token": token })).await;
+        let request = subscribe("team", json!({ "sub": "eve", "channel": "team" }));
+        assert_eq!(eve.code("subscribe", request).await, 103);
     }
     assert_eq!(rest(&owner, Some(&master("ann"))).put("/v1/rooms/team").await.status, 201);
 }
