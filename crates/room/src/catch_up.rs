@@ -1,9 +1,13 @@
 //! Applies to a staged room what its original has removed while the import ran. This is part of the command that names the room, so no
 //! removal falls between the two.
 
-use roomkeeper_types::{Attributes, GrantStart, ItemKind, LifeId, Lineage, Offset, RestoredLog, UserId, Via};
+use roomkeeper_types::{
+    Attributes, GrantStart, ItemKind, LifeId, Lineage, MessageId, Offset, RestoredLog, Timestamp, UserId, Via,
+};
 
 use crate::apply::{Applier, Stop};
+use crate::hash::Digest;
+use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::{Run, Stamp};
 use crate::ran::derived_id;
@@ -55,6 +59,10 @@ impl<R: Rows> Applier<'_, R> {
                     if run.is_overspent() {
                         return Ok(false);
                     }
+                    if run.rules >= Rules::Format5 && room.redact_held(run, target, stamp.time)? {
+                        effects.extend(room.redacted(1));
+                        continue;
+                    }
                     room.redact(run, target)?;
                     room.redact_trimmed(run, target)?;
                     let id = derived_id(&target.0, life, TellId { at: room.row.next, place: 0 });
@@ -95,6 +103,32 @@ impl OpenRoom {
             changes.extend(payload.attributes().filter(|it| !it.is_counted()).map(|it| *it));
         }
         Ok((changes.len() as u64 == expected).then_some(changes))
+    }
+
+    /// Drops the hold of a message that the original has confirmed and redacted since. Returns whether this room never stored it.
+    fn redact_held<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        target: MessageId,
+        now: Timestamp,
+    ) -> Result<bool, RowsError> {
+        let id = match self.log.id(run.rows, target)?.map(|known| known.state) {
+            Some(IdState::Held(id)) => id,
+            Some(IdState::Dropped) => return Ok(true),
+            Some(IdState::Stored { .. }) | None => return Ok(false),
+        };
+        let hold = self.held(run, id)?;
+        self.drop_hold(run, id, &hold, now)?;
+        // A digest of the content would confirm a guess.
+        let digest = Digest::of_redacted((&hold.from, Via::Client));
+        for new in &hold.messages {
+            self.log.put_id(
+                &mut run.writes,
+                new.id,
+                KnownId { digest, state: IdState::Dropped, answer: None },
+            );
+        }
+        Ok(true)
     }
 
     /// Gives a user the grant that it has in the replaced room, whose history is `present`.

@@ -3,7 +3,8 @@
 use roomkeeper_room::tombstones::{Removed, TOMBSTONE_MS, Tombstone, TombstoneId};
 use roomkeeper_room::transfer::{CatchUp, Position, Records, Step};
 use roomkeeper_room::{
-    Authorship, Commit, CursorId, DEDUPE_MIN_MS, Import, Table, TargetError, authorship, orphans,
+    Authorship, Commit, CursorId, DEDUPE_MIN_MS, Hold, HoldRef, Import, Table, TargetError, authorship,
+    orphans,
 };
 use roomkeeper_types::{GrantStart, Origin};
 
@@ -181,6 +182,38 @@ fn last_step_of_an_import_applies_the_removals_just_before_it() {
     assert!(!shard.stores("secret"));
     assert_eq!(shard.items().last().map(kind), Some(ItemKind::Redaction));
     assert_eq!(["bob", "kim"].map(|name| shard.grant_of(name)), [None, Some((Actions::MEMBER, 4))]);
+}
+
+#[test]
+fn last_step_of_an_import_drops_a_hold_that_was_confirmed_and_redacted_meanwhile() {
+    let mut shard = Shard { rules: Rules::Format5, ..Shard::with(RoomOptions::default()) };
+    let hold = |numbers: &[u32], text: &str| {
+        let message = |number: &u32| NewMessage { id: id(*number), sent: None, payload: json(text) };
+        Command::Hold(Hold {
+            room: room(),
+            life: None,
+            from: user("ann"),
+            messages: numbers.iter().map(message).collect(),
+            hold_ms: 60_000,
+            create: None,
+            placed: false,
+        })
+    };
+    let confirm = |numbers: &[u32]| {
+        let ids = numbers.iter().copied().map(id).collect();
+        Command::Confirm(HoldRef { room: room(), life: None, from: user("ann"), ids })
+    };
+    shard.ok(hold(&[1, 2], "secret"));
+    shard.ok(hold(&[3], "other"));
+    let last = shard.stage();
+    for command in [confirm(&[1, 2]), redact("ann", 4, 1), redact("ann", 5, 2)] {
+        shard.ok(command);
+    }
+    assert!(matches!(shard.ok(last), Outcome::Staged { .. }));
+    assert!(!shard.stores("secret"));
+    assert!(matches!(shard.refusal(confirm(&[1, 2])), Refusal::Gone(_)));
+    shard.ok(confirm(&[3]));
+    assert_eq!(shard.items().len(), 1);
 }
 
 #[test]
