@@ -1,7 +1,7 @@
 //! A client's verified identity and permissions.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU32, NonZeroUsize};
 use std::sync::Arc;
 
 use roomkeeper_types::{ReservedName, RoomName, Timestamp, UserId, Via};
@@ -33,6 +33,9 @@ pub struct Identity {
     /// How many of its last scopes were `channels` at the client's node. Nodes before format 5 ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     channel_scopes: Option<NonZeroUsize>,
+    /// See [`Identity::visit`]. Nodes before format 5 ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    visit: Option<NonZeroU32>,
 }
 
 /// A scope for one room, which ends with the token that gave it.
@@ -137,6 +140,7 @@ impl Identity {
             channels: None,
             only_opens: false,
             channel_scopes: None,
+            visit: None,
         }
     }
 
@@ -150,6 +154,19 @@ impl Identity {
     #[must_use]
     pub fn is_visitor(&self) -> bool {
         self.holder == Holder::Visitor
+    }
+
+    /// A random number that tells a visitor's connection from the others. It proves nothing.
+    #[must_use]
+    pub fn visit(&self) -> Option<NonZeroU32> {
+        self.visit
+    }
+
+    /// The same on the connection with this number. No effect unless it has the name that all visitors share.
+    #[must_use]
+    pub fn with_visit(self, number: u32) -> Self {
+        let visit = NonZeroU32::new(number).filter(|_| self.user == UserId::anonymous());
+        Self { visit, ..self }
     }
 
     /// Whether it is the client of a session, whom nobody needs to know.

@@ -33,7 +33,7 @@ pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use replies::Charge;
 pub(crate) use replies::{REPLY_BYTES, item_size, member_size, reply_size, room_size};
-pub(crate) use work::{Bill, WorkAccounts};
+pub(crate) use work::{Bill, Payer, WorkAccounts};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);

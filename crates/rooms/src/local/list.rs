@@ -21,7 +21,7 @@ use super::read::counting;
 use crate::errors;
 use crate::fanout::to_protocol;
 use crate::host::{Owned, Owner, Route, View};
-use crate::limits::{REPLY_BYTES, room_size};
+use crate::limits::{Payer, REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
 use crate::visibility::Reader;
 
@@ -59,7 +59,7 @@ async fn own_rooms(
 ) -> Result<Page, Error> {
     let node = rooms.host.identity().node;
     let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
-    let bill = rooms.limiter.work.admit_read(reader.user()).await?;
+    let bill = rooms.limiter.work.admit_read(Payer::of(reader)).await?;
     let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
     let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());

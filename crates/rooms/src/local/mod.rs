@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::errors;
 use crate::host::{Owned, View};
-use crate::limits::Bill;
+use crate::limits::{Bill, Payer};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
@@ -201,7 +201,7 @@ impl LocalRoom {
             // A mirror reads for all clients of its node.
             _ if identity.is_of_node() => None,
             Command::History(_) | Command::Page(_) | Command::Grants(_) | Command::Watch(_) => {
-                Some(work.admit_read(identity.user()).await.map_err(Error::from)?)
+                Some(work.admit_read(Payer::of(identity)).await.map_err(Error::from)?)
             }
             // A former owner may have run these, so a refusal could be wrong.
             Command::Confirm(_) | Command::Rollback(_) => {

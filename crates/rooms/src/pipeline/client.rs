@@ -260,7 +260,7 @@ impl Client {
 
     /// See [`Principal::offer`].
     pub fn offer_identity(&self, identity: Identity) {
-        self.who.lock().offer(identity);
+        self.who.lock().offer(identity.with_visit(self.id as u32));
     }
 
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including

@@ -16,6 +16,7 @@ use super::watches::NewValue;
 use super::{Pipeline, Responder};
 use crate::app_runtime::{ViewId, Viewer};
 use crate::fanout::SharedPush;
+use crate::limits::Payer;
 use crate::metrics::Limit;
 
 /// A socket may watch thousands of summaries. Longer arguments than any summary needs count as unread bytes while it is watched.
@@ -83,7 +84,8 @@ impl LocalUpstream {
         mut responder: Responder,
     ) -> Option<Responder> {
         let room = self.room.clone();
-        let found = match room.rooms.limiter.work.admit_read(&client.user()).await {
+        let payer = Payer::of(&client.identity());
+        let found = match room.rooms.limiter.work.admit_read(payer).await {
             Err(exceeded) => Err(exceeded.into()),
             Ok(_) if view.is_summary() => room.info(life).await,
             Ok(_) => room.open(&client.identity(), life).await,

@@ -21,7 +21,7 @@ use roomkeeper_types::{Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
-use crate::limits::{Bucket, Charge, Rate, item_size};
+use crate::limits::{Bucket, Charge, Payer, Rate, item_size};
 use crate::mirrors::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
@@ -144,7 +144,7 @@ impl Subscription {
             _alive: None,
             credit: None,
             skips_items: false,
-            catch_up: CatchUp::new((!identity.is_of_node()).then(|| identity.user().clone())),
+            catch_up: CatchUp::new((!identity.is_of_node()).then(|| Payer::of(identity))),
             heartbeats: HeartbeatState::new(from),
             beat: None,
             synced: Bucket::default(),

@@ -9,7 +9,7 @@ use roomkeeper_protocol::CommandKind;
 use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::json;
 
-use crate::common::{Served, config, one_node_with, two_nodes, uuid};
+use crate::common::{Centrifuge, Served, config, one_node_with, two_nodes, uuid};
 use table::{Case, cases};
 use writer::Writer;
 
@@ -113,6 +113,28 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
     assert!(owner.scrape().value("limited_total{limit=\"user_work\"}") >= 12.0);
     limit_work(&owner, 0);
     eve.client.ok("publish", publish()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn heavy_visitor_is_refused_and_other_visitors_are_served() {
+    for is_relayed in [false, true] {
+        let (_cluster, owner, other) = two_nodes().await;
+        let node = if is_relayed { &other } else { &owner };
+        let mut eve = Writer::new(&owner, "eve").await;
+        eve.stream(200, 1).await;
+        let page = || json!({ "method": "page", "data": { "room": "a" } });
+        let mut heavy = Centrifuge::connect(node, "").await;
+        // The first page exceeds the connection's share, and the second one causes a long debt.
+        for rate in [1_000, 10] {
+            limit_work(&owner, rate);
+            heavy.ok("rpc", page()).await;
+        }
+        assert_eq!(heavy.code("rpc", page()).await, 111);
+
+        // A new connection is served, but its debt holds for the next one: reconnecting avoids no limit.
+        Centrifuge::connect(node, "").await.ok("rpc", page()).await;
+        assert_eq!(Centrifuge::connect(node, "").await.code("rpc", page()).await, 111);
+    }
 }
 
 #[tokio::test(start_paused = true)]
