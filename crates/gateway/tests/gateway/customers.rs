@@ -256,6 +256,20 @@ async fn bytes_of_all_owners_count_together_also_during_a_failover() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn failover_hides_no_bytes_that_the_lost_owner_has_stored() {
+    let nodes = Limited::start("prefix:acme.", json!({ "bytes": 3 * SIZE })).await;
+    let [here, there] = nodes.rooms_of_both("acme.");
+    let mut ann = nodes.client("ann").await;
+    assert_eq!(fill(&mut ann, &there).await, 3);
+    let shard = nodes.cluster.shard_of(&there);
+    nodes.cluster.set_owner(shard, None);
+    assert_eq!(ann.code("publish", publish(&here)).await, "rate_limited");
+    nodes.cluster.set_owner(shard, Some(nodes.owner.id()));
+    sleep(SECOND).await;
+    assert_eq!(fill(&mut ann, &here).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn owners_share_a_rate_and_one_gets_all_of_it_when_the_other_is_idle() {
     let nodes = Limited::start("user:ann", json!({ "messages_per_second": 20 })).await;
     let [here, there] = nodes.rooms_of_both("room");

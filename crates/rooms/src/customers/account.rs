@@ -12,6 +12,8 @@ const SECOND: Duration = Duration::from_secs(1);
 const MEASUREMENT_VALID: Duration = Duration::from_secs(2);
 /// An account that is written to is measured at least this often.
 const MEASURE_EVERY: Duration = Duration::from_secs(60);
+/// How long incomplete measurements admit nothing. A failover ends sooner, and a longer outage must not stop the other shards' rooms.
+const FAILOVER_WAIT: Duration = Duration::from_secs(10);
 /// Longest wait that a client is told, so that it soon notices a higher limit.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 /// From this limit on, a node writes a thousandth of it without a measurement. So ordinary use of a generous limit never waits.
@@ -66,6 +68,15 @@ impl Recent {
 struct Measurement {
     bytes: u64,
     began: Instant,
+    /// Since when measurements have lacked a shard.
+    incomplete_since: Option<Instant>,
+}
+
+impl Measurement {
+    /// Whether it lacks a shard that should soon have an owner. Other nodes may have filled that shard since it was last counted.
+    fn awaits_owner(self) -> bool {
+        self.incomplete_since.is_some_and(|since| self.began < since + FAILOVER_WAIT)
+    }
 }
 
 /// What all nodes have answered about an account.
@@ -179,12 +190,14 @@ impl Account {
         if fits && added <= slack(limit) {
             return Space::Free;
         }
-        let Some(Measurement { bytes: stored, began }) = self.measurement else {
+        let Some(measured) = self.measurement else {
             return Space::Uncertain { fits };
         };
+        let Measurement { bytes: stored, began, .. } = measured;
+        let fits = fits && !measured.awaits_owner();
         let is_newer = began > load.arrived;
         let is_within_share = added <= free / nodes && now <= began + MEASUREMENT_VALID;
-        if is_within_share || (fits && is_newer && pending == 0) {
+        if fits && (is_within_share || (is_newer && pending == 0)) {
             Space::Free
         } else if is_newer && load.bytes > free && self.in_flight == 0 {
             Space::Full { stored }
@@ -237,8 +250,15 @@ impl Account {
         if let Some(Stored { bytes, is_complete }) = findings.stored {
             // A shard without an owner must not make room.
             let former = self.measurement.filter(|_| !is_complete).map_or(0, |measured| measured.bytes);
-            self.measurement = Some(Measurement { bytes: bytes.max(former), began: findings.began });
-            self.unmeasured = self.unmeasured.saturating_sub(findings.unmeasured);
+            let began = findings.began;
+            let recent = self.measurement.filter(|measured| began <= measured.began + MEASURE_EVERY);
+            let since = recent.and_then(|measured| measured.incomplete_since).unwrap_or(began);
+            let incomplete_since = (!is_complete).then_some(since);
+            let measured = Measurement { bytes: bytes.max(former), began, incomplete_since };
+            self.measurement = Some(measured);
+            if !measured.awaits_owner() {
+                self.unmeasured = self.unmeasured.saturating_sub(findings.unmeasured);
+            }
         }
     }
 
@@ -316,5 +336,27 @@ mod tests {
         assert_eq!(account.space(limit, load, 3, later), Space::Full { stored: 950 });
         measure(&mut account, 900, true, later);
         assert_eq!(account.space(limit, load, 3, later), Space::Free);
+    }
+
+    #[test]
+    fn incomplete_measurement_admits_nothing_until_a_failover_should_have_ended() {
+        let now = Instant::now();
+        let limit = NonZeroU64::new(1_000).unwrap();
+        let load = Load { messages: 1, bytes: 100, arrived: now };
+        let mut account = Account::new(now);
+        let mut space_after = |seconds: u32, is_complete: bool| {
+            let began = now + SECOND * seconds;
+            measure(&mut account, 500, is_complete, began);
+            account.space(limit, load, 3, began)
+        };
+        let waits = Space::Uncertain { fits: false };
+        assert_eq!(space_after(1, true), Space::Free);
+        assert_eq!(space_after(2, false), waits);
+        assert_eq!(space_after(3, true), Space::Free);
+        assert_eq!(space_after(4, false), waits);
+        assert_eq!(space_after(13, false), waits);
+        assert_eq!(space_after(14, false), Space::Free);
+        // Another outage, with no measurement between the two.
+        assert_eq!(space_after(600, false), waits);
     }
 }
