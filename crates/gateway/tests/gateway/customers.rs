@@ -36,12 +36,30 @@ impl Nodes for Peers {
     }
 }
 
+/// The same, and a third node that is down.
+struct OneSilent(Peers);
+
+impl Nodes for OneSilent {
+    fn count(&self) -> usize {
+        3
+    }
+
+    fn ask_all(&self, question: Bytes, timeout: Duration) -> BoxFuture<'_, Answers<Bytes>> {
+        Box::pin(async move {
+            let mut answers = self.0.ask_all(question, timeout).await;
+            answers.push((NodeId(9), Err("it is silent".to_owned())));
+            answers
+        })
+    }
+}
+
 /// Two nodes with limits. `owner` owns everything.
 struct Limited {
     cluster: Cluster,
     owner: Served,
     other: Served,
     exchange: Arc<Exchange>,
+    peers: Peers,
 }
 
 impl Limited {
@@ -52,7 +70,7 @@ impl Limited {
         for (_, exchange) in peers.0.get_or_init(|| exchanges.to_vec()).clone() {
             tokio::spawn(async move { exchange.run().await });
         }
-        let limited = Self { cluster, owner, other, exchange: exchanges[0].1.clone() };
+        let limited = Self { cluster, owner, other, exchange: exchanges[0].1.clone(), peers };
         limited.set(&[(subject, limit)]);
         limited
     }
@@ -267,6 +285,20 @@ async fn failover_hides_no_bytes_that_the_lost_owner_has_stored() {
     nodes.cluster.set_owner(shard, Some(nodes.owner.id()));
     sleep(SECOND).await;
     assert_eq!(fill(&mut ann, &here).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn listing_names_a_silent_node_only_while_a_shard_is_not_counted() {
+    let nodes = Limited::start("prefix:a", json!({ "bytes": 3 * SIZE })).await;
+    nodes.client("ann").await.ok("publish", publish("a")).await;
+    let exchange = nodes.owner.rooms.exchange(OneSilent(nodes.peers.clone()));
+    let shard = nodes.cluster.shard_of("a");
+    nodes.cluster.set_owner(shard, None);
+    assert_eq!(exchange.list().await.errors, ["the rooms of n9 are not counted: it is silent"]);
+    nodes.cluster.set_owner(shard, Some(nodes.other.id()));
+    let listing = exchange.list().await;
+    assert_eq!(listing.errors, Vec::<String>::new());
+    assert_eq!(listing.limits[0].usage.unwrap().bytes, SIZE);
 }
 
 #[tokio::test(start_paused = true)]

@@ -94,7 +94,7 @@ pub(super) struct Figures {
 pub(super) struct Reports {
     reports: Vec<(NodeId, Report)>,
     shard_count: usize,
-    /// One for each node that has not answered.
+    /// One for each node that has not answered, unless the others own all shards.
     pub(super) errors: Vec<String>,
 }
 
@@ -180,7 +180,7 @@ impl Exchange {
     }
 
     pub(super) async fn ask_usage(&self, asked: Vec<Asked>) -> Reports {
-        let (mut reports, errors) = self.ask::<Report>(&Question::Usage(asked), Duration::ZERO).await;
+        let (mut reports, mut errors) = self.ask::<Report>(&Question::Usage(asked), Duration::ZERO).await;
         let mut covered = BTreeSet::new();
         for (_, report) in &mut reports {
             if report.shards.iter().any(|shard| covered.contains(shard)) {
@@ -190,7 +190,11 @@ impl Exchange {
                 covered.extend(report.shards.iter().copied());
             }
         }
-        Reports { reports, shard_count: self.local.host.shards().get() as usize, errors }
+        let shard_count = self.local.host.shards().get() as usize;
+        if covered.len() == shard_count {
+            errors.clear();
+        }
+        Reports { reports, shard_count, errors }
     }
 
     /// The answers, and an error for each node that has none. `takes` is the time that the question itself takes.
