@@ -165,6 +165,23 @@ async fn new_rooms_and_grants_count_against_a_rate_but_revocations_pass() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn empty_rooms_fill_a_limit_of_bytes() {
+    let nodes = Limited::start("user:ann", json!({ "bytes": 150 })).await;
+    let mut ann = nodes.client("ann").await;
+    let room = |name: &str| json!({ "room": format!("~ann:{name}") });
+    ann.ok("create", room("a")).await;
+    ann.ok("join", room("b")).await;
+    for command in ["create", "join"] {
+        assert_eq!(ann.code(command, room("c")).await, "too_large", "{command}");
+    }
+    assert_eq!(nodes.exchange.list().await.limits[0].usage.unwrap().bytes, 128);
+    assert_eq!(ann.code("create", room("a")).await, "already_exists");
+    ann.ok("delete", room("a")).await;
+    ann.ok("create", room("c")).await;
+    ann.ok("join", room("grants")).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn full_rooms_refuse_every_transport() {
     let nodes = Limited::start("prefix:acme.", json!({ "bytes": 3 * SIZE })).await;
     let (owner, other) = (&nodes.owner, &nodes.other);

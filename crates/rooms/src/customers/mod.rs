@@ -39,7 +39,7 @@ pub(crate) use ledger::{Denial, Reservation, Verdict};
 pub use listing::{Listed, Listing, Usage};
 pub(crate) use rules::Bound;
 pub use rules::{Limit, LimitChange, Subject};
-pub(crate) use stored::MESSAGE_OVERHEAD;
+pub(crate) use stored::{MESSAGE_OVERHEAD, ROOM_BYTES_MIN};
 
 /// The parts of this node that answer questions about customers.
 pub(crate) struct LocalNode {

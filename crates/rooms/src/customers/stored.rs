@@ -16,6 +16,8 @@ use crate::host::{Owned, Route, View};
 
 /// What each stored message counts beyond its data: about what its id and offset take on disk. Otherwise empty messages were free.
 pub(crate) const MESSAGE_OVERHEAD: u64 = 64;
+/// What a room counts at least. It is no more than any message counts, so a publish that creates its room needs no further charge.
+pub(crate) const ROOM_BYTES_MIN: u64 = MESSAGE_OVERHEAD;
 /// A size is reused for this long for each of its rooms, which is about ten times what reading the room takes.
 const REUSE_PER_ROOM: Duration = Duration::from_micros(50);
 /// How long a size is kept after that, for a caller that cannot wait for the next scan.
@@ -126,7 +128,7 @@ fn scan(rows: &impl Rows, prefix: &str) -> Result<Found, RowsError> {
         if let Some(room) = read::life(rows, life)?.filter(|_| !name.is_audit()) {
             let Found { bytes, rooms } = total.get();
             let size = room.bytes + room.messages * MESSAGE_OVERHEAD + room.app.map_or(0, |app| app.bytes);
-            total.set(Found { bytes: bytes + size, rooms: rooms.saturating_add(1) });
+            total.set(Found { bytes: bytes + size.max(ROOM_BYTES_MIN), rooms: rooms.saturating_add(1) });
         }
         // No name is collected, so the scan covers the whole range in constant memory.
         Ok(false)

@@ -20,7 +20,7 @@ impl LocalRoom {
     /// Creates the room.
     ///
     /// # Errors
-    /// `already_exists`, `rate_limited`; `not_found`: there is no such app; `bad_request`: no operator has enabled
+    /// `already_exists`, `rate_limited`, `too_large`; `not_found`: there is no such app; `bad_request`: no operator has enabled
     /// proofs, or the name is that of another app; `unavailable`, …
     pub(crate) async fn create(
         &self,
@@ -111,11 +111,11 @@ impl LocalRoom {
         if !self.may_found(identity, options) {
             return Err(errors::no_grant(Action::Create));
         }
-        self.admit_change(identity).await?;
+        let reservation = self.admit_room(identity).await?;
         let from = identity.user().clone();
         let (room, placed) = (self.name.clone(), self.is_placed());
         let create = CreateEntry { room, from, exclusive, options, placed, app };
-        match self.submit(Command::Create(create)).await? {
+        match self.submit_reserved(Command::Create(create), reservation).await? {
             Outcome::Created { life, .. } => Ok(life),
             other => Err(unexpected(&other)),
         }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, HoldRef, NewMessage, Publish};
-use roomkeeper_room::{RowsError, read};
+use roomkeeper_room::{RowsError, is_notice_room, read};
 use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Via};
 use tokio::time::{Instant, timeout_at};
 
 use super::LocalRoom;
-use crate::customers::{Bound, Denial, Load, MESSAGE_OVERHEAD, Reservation, Verdict};
+use crate::customers::{Bound, Denial, Load, MESSAGE_OVERHEAD, ROOM_BYTES_MIN, Reservation, Verdict};
 use crate::host::View;
 
 /// Longest wait for measurements. Then an estimate decides.
@@ -87,11 +87,27 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
-    /// Counts a new room or grant as one message against the rates.
+    /// Charges an empty room as one message. If the room exists, the command passes, so that the log answers it.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::admit_publish`].
+    pub(super) async fn admit_room(&self, identity: &Identity) -> Result<Reservation, Error> {
+        let bounds = self.bounds(identity);
+        if bounds.is_empty() {
+            return Ok(Reservation::default());
+        }
+        // A user whose rooms are full must still learn of its grants.
+        let bytes = if is_notice_room(&self.name) { 0 } else { ROOM_BYTES_MIN };
+        let load = Load { messages: 1, bytes, arrived: Instant::now() };
+        let ids = || Ids { life: None, ids: Vec::new(), may_be_held: false };
+        Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
+    }
+
+    /// Counts a grant as one message against the rates.
     ///
     /// # Errors
     /// `rate_limited`.
-    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<(), Error> {
+    pub(super) async fn admit_grant(&self, identity: &Identity) -> Result<(), Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
             return Ok(());

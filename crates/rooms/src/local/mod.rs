@@ -234,7 +234,7 @@ impl LocalRoom {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
-                self.admit_change(identity).await?;
+                self.admit_grant(identity).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change).await?)
