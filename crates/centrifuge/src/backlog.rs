@@ -2,15 +2,19 @@
 
 use std::collections::HashMap;
 
-use roomkeeper_protocol::{Data, Item};
-use roomkeeper_types::{ItemKind, Offset};
+use roomkeeper_protocol::{Data, Direction, Error, Item, RoomRef};
+use roomkeeper_types::{ItemKind, ItemRole, Offset};
 
-use crate::Encoding;
+use crate::codes::unrecoverable;
+use crate::edits::Edits;
 use crate::publication::{self, Content};
 use crate::wire::{OVERHEAD_BYTES, Publication};
+use crate::{Encoding, Runner};
 
 /// Most bytes of recovered publications in a reply. The SDKs wait 5 s for it, which suffices for this much at 350 kbit/s.
 pub const BYTES_MAX: usize = 192 << 10;
+/// Most messages that one call of [`look_up_edits`] takes.
+const LOOKUPS_MAX: usize = 1_000;
 
 /// The items from a subscriber's position on.
 #[derive(Debug)]
@@ -28,6 +32,8 @@ pub struct Recovered {
     pub in_reply: Vec<Publication>,
     /// The others, which follow as pushes.
     pub later: Vec<Publication>,
+    /// In place of both: messages whose edits may lie in the rest of the backlog. They need [`look_up_edits`].
+    pub unchecked: Vec<Item>,
 }
 
 impl Backlog {
@@ -58,6 +64,10 @@ impl Backlog {
     /// Its publications. A subscriber that gets no edits gets the edited data instead.
     #[must_use]
     pub fn finish(mut self, content: Content, encoding: Encoding) -> Recovered {
+        if content == Content::Data && !self.is_complete() {
+            self.items.retain(publication::is_plain);
+            return Recovered { in_reply: Vec::new(), later: Vec::new(), unchecked: self.items };
+        }
         if content == Content::Data {
             self.apply_changes();
         }
@@ -69,7 +79,7 @@ impl Backlog {
             bytes > BYTES_MAX
         });
         let later = in_reply.split_off(beyond.unwrap_or(in_reply.len()));
-        Recovered { in_reply, later }
+        Recovered { in_reply, later, unchecked: Vec::new() }
     }
 
     fn apply_changes(&mut self) {
@@ -86,4 +96,39 @@ impl Backlog {
             }
         }
     }
+}
+
+/// Appends the first of these messages to `current`, each with its latest data, up to about [`BYTES_MAX`]. What it has appended stays
+/// valid if it fails or is cancelled.
+///
+/// # Errors
+/// As `page`; `trimmed` if a message is gone.
+pub async fn look_up_edits(
+    runner: &impl Runner,
+    room: RoomRef,
+    messages: &[Item],
+    current: &mut Vec<Item>,
+) -> Result<(), Error> {
+    let messages = &messages[..messages.len().min(LOOKUPS_MAX)];
+    let mut edits = Edits::new(runner, room, Direction::Forward, messages);
+    let mut bytes = 0;
+    for message in messages {
+        let latest = edits.latest(message).await?;
+        let data = match latest {
+            Some(data) => data,
+            // A page of reactions leaves out those that were taken back.
+            None if is_reaction(message) => Data::Withheld,
+            None => return Err(unrecoverable()),
+        };
+        bytes += data.bytes().len() + OVERHEAD_BYTES;
+        current.push(Item { data, ..message.clone() });
+        if bytes >= BYTES_MAX {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn is_reaction(message: &Item) -> bool {
+    message.attributes.as_ref().is_some_and(|it| it.role(message.via, true) == ItemRole::Reaction)
 }

@@ -32,6 +32,13 @@ impl wire::Error {
         Self { code: 108, ..Error::bad_request(format!("{feature} is not available")).into() }
     }
 
+    /// The server has subscribed the client to the channel.
+    #[must_use]
+    pub fn already_subscribed() -> Self {
+        let text = "the backend has subscribed this connection to the channel";
+        Self { code: 105, ..Error::new(ErrorCode::AlreadyExists, text).into() }
+    }
+
     /// The SDK asks its application for a new token.
     #[must_use]
     pub fn token_expired() -> Self {

@@ -23,14 +23,14 @@ impl<'r, R: Runner> Edits<'r, R> {
         Self { runner, room, direction, wanted }
     }
 
-    /// The data of the next message after its edits. It is withheld if the message was trimmed or redacted since it was read.
-    pub(crate) async fn latest(&mut self, message: &Item) -> Result<Data, Error> {
+    /// The data of the next message after its edits. `None`: no page has the message any more.
+    pub(crate) async fn latest(&mut self, message: &Item) -> Result<Option<Data>, Error> {
         let attributes = message.attributes.as_deref().cloned().unwrap_or_default();
         let thread = match attributes.role(message.via, true) {
             ItemRole::Message => None,
             ItemRole::Reaction => attributes.reference,
             // A part has no edits, and no page has an app's hidden events.
-            ItemRole::Part | ItemRole::Hidden => return Ok(message.data.clone()),
+            ItemRole::Part | ItemRole::Hidden => return Ok(Some(message.data.clone())),
         };
         if self.wanted.get(&message.offset).is_some_and(Option::is_none) {
             self.read(Page {
@@ -43,7 +43,7 @@ impl<'r, R: Runner> Edits<'r, R> {
             })
             .await?;
         }
-        Ok(self.wanted.remove(&message.offset).flatten().unwrap_or(Data::Withheld))
+        Ok(self.wanted.remove(&message.offset).flatten())
     }
 
     async fn read(&mut self, page: Page) -> Result<(), Error> {

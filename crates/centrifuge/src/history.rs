@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use roomkeeper_protocol::{
-    Command, Direction, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
+    Command, Data, Direction, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
 };
 use roomkeeper_types::{ItemKind, Life, Lineage, Offset};
 
@@ -117,7 +117,7 @@ impl Page {
                 break;
             }
             if let Some(edits) = &mut edits {
-                message.data = edits.latest(&message).await?;
+                message.data = edits.latest(&message).await?.unwrap_or(Data::Withheld);
             }
             if let Some(publication) = publication::of(&message, Content::Data, encoding) {
                 bytes += publication.size();

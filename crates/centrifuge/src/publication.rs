@@ -35,7 +35,8 @@ impl Content {
 }
 
 /// Whether a subscriber of [`Content::Data`] gets the item.
-pub(crate) fn is_plain(item: &Item) -> bool {
+#[must_use]
+pub fn is_plain(item: &Item) -> bool {
     item.kind() == ItemKind::Message && item.data != Data::Withheld
 }
 

@@ -170,7 +170,10 @@ async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<
 }
 
 /// A connection for one request, and the future that serves it until the node closes it.
-fn connect(rooms: &Arc<Rooms>, identity: Identity) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
+pub(super) fn connect(
+    rooms: &Arc<Rooms>,
+    identity: Identity,
+) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
     let setup = Setup { principal: Principal::proved(identity), peer: None, scope: Scope::Multiplexed };
     let (connection, mut deliveries) = rooms.connect(setup);
     let (commands, requests) = Commands::new(rooms.clone(), connection.client().limits());
@@ -193,7 +196,7 @@ fn connect(rooms: &Arc<Rooms>, identity: Identity) -> (Arc<Commands>, impl Futur
     (commands, async { tokio::join!(connection.serve(requests), answering).1 })
 }
 
-async fn unless_closed<T>(
+pub(super) async fn unless_closed<T>(
     serving: impl Future<Output = Error>,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {

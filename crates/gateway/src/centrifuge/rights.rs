@@ -45,6 +45,12 @@ impl Rights {
         self.with_subscriptions(&self.connection)
     }
 
+    /// The identity that reads the latest data of messages which a subscription has delivered. The user's grant still applies.
+    pub(super) fn reader_of(&self, room: &RoomName) -> Identity {
+        let actions: Actions = [Action::History].into_iter().collect();
+        self.connection.clone().with_channel(room.clone(), actions, &self.connection)
+    }
+
     fn with_subscriptions(&self, connection: &Identity) -> Identity {
         let with_tokens = self.subscriptions.iter().map(|(room, holder)| (room, &**holder));
         let ordered = self.ordered.iter().map(|room| (room, connection));

@@ -132,6 +132,13 @@ async fn exchange(
             if bytes >= TURN_BYTES {
                 break;
             }
+            if session.has_unchecked() {
+                if input.serve_during(pin!(writer.flush()), &mut session).await?.is_none() {
+                    return Ok(None);
+                }
+                Box::pin(session.push_unchecked()).await;
+                break;
+            }
             let Some(delivery) = deliveries.next().await else {
                 if input.serve_during(pin!(writer.flush()), &mut session).await?.is_none() {
                     return Ok(None);

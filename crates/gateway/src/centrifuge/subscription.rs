@@ -11,7 +11,7 @@ use roomkeeper_centrifuge::publication::{self, Content};
 use roomkeeper_centrifuge::wire::{self, OVERHEAD_BYTES, SubscribeRequest, SubscribeResult};
 use roomkeeper_centrifuge::{Encoding, Runner, channel};
 use roomkeeper_protocol::{
-    Command, CommandId, Error, ErrorCode, Frame, From, Join, JoinOk, Push, Reply, RoomRef,
+    Command, CommandId, Error, ErrorCode, Frame, From, Item, Join, JoinOk, Push, Reply, RoomRef,
 };
 use roomkeeper_rooms::{SharedPush, errors};
 use roomkeeper_types::{Offset, RoomName};
@@ -96,6 +96,10 @@ pub(super) struct Subscription {
     content: Content,
     encoding: Encoding,
     roster: Roster,
+    /// Messages before this offset may have been edited while the client was away. It is 0 if the client gets edits itself.
+    missed_end: Offset,
+    /// Those that did not go into the reply, until their edits are looked up.
+    pub(super) unchecked: Vec<Item>,
 }
 
 impl Subscription {
@@ -139,6 +143,8 @@ impl Subscription {
             content: Content::asked_by(request),
             encoding,
             roster: Roster::default(),
+            missed_end: Offset(0),
+            unchecked: Vec::new(),
         };
         subscription.join(commands);
         Ok(subscription)
@@ -244,6 +250,9 @@ impl Subscription {
             recovered: matches!(recovery, Recovery::Wanted | Recovery::Required),
             ..SubscribeResult::default()
         };
+        if result.recovered && self.content == Content::Data {
+            self.missed_end = joined.next;
+        }
         // The push that announces the backend's subscription has no place for publications.
         if result.recovered && joined.from < joined.next && self.origin != Origin::Backend {
             let backlog = Backlog::until(joined.next);
@@ -274,7 +283,8 @@ impl Subscription {
         let Recovering { result, backlog, members } = *self.recovering.take()?;
         self.due = None;
         let is_complete = backlog.is_complete();
-        let Recovered { in_reply, later } = backlog.finish(self.content, self.encoding);
+        let Recovered { in_reply, later, unchecked } = backlog.finish(self.content, self.encoding);
+        self.unchecked = unchecked;
         let is_partial = !is_complete || !later.is_empty();
         let plain = wire::Push { channel: channel::of(&self.room), ..wire::Push::default() };
         let later = later.into_iter().map(|it| wire::Push { r#pub: Some(it), ..plain.clone() });
@@ -286,10 +296,23 @@ impl Subscription {
         })))
     }
 
+    /// The frame for the first of the unchecked messages. `current` has them with their latest data.
+    pub(super) fn on_checked(&mut self, current: &[Item]) -> Option<Message> {
+        self.unchecked = self.unchecked.split_off(current.len());
+        let frame = publication::frame(&self.room, current, self.content, self.encoding)?;
+        Some(message(frame, self.encoding))
+    }
+
     /// The frame for a push of the room, if the client gets one. `client` is its id.
     pub(super) fn on_push(&mut self, push: &SharedPush, client: &str) -> Option<Message> {
         let encoding = self.encoding;
         match (self.follower.on_push(push.push()), push.push()) {
+            (Verdict::Deliver, Push::Messages { items, .. })
+                if items.first().is_some_and(|first| first.offset < self.missed_end) =>
+            {
+                self.unchecked.extend(items.iter().filter(|item| publication::is_plain(item)).cloned());
+                None
+            }
             (Verdict::Deliver, Push::Messages { room, items }) => {
                 let shared = &push.encoded(|_| Frames::default()).0[encoding as usize][self.content as usize];
                 let encode = || {

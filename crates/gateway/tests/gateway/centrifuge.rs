@@ -5,12 +5,25 @@ use std::time::Duration;
 use roomkeeper_room::RoomOptions;
 use serde_json::{Value, json};
 
-use crate::common::{Centrifuge, Log, one_node, one_node_with, two_nodes, uuid};
+use crate::common::{Centrifuge, Log, Served, one_node, one_node_with, two_nodes, uuid};
 use crate::metrics::until;
 use crate::transfer::{export, restore, restore_deleted};
 
 fn recover(epoch: &Value, offset: u64, flag: u8) -> Value {
     json!({ "channel": "a", "recover": true, "epoch": epoch, "offset": offset, "flag": flag })
+}
+
+/// A new client of the channel `a`, and its subscription's result.
+async fn subscribe_at(node: &Served, position: Value, is_server_side: bool) -> (Centrifuge, Value) {
+    let mut client = Centrifuge::open(node).await;
+    let result = if is_server_side {
+        let token = Centrifuge::token(json!({ "sub": "ann", "channels": ["a"] }));
+        client.ok("connect", json!({ "token": token, "subs": { "a": position } })).await["subs"]["a"].take()
+    } else {
+        client.ok("connect", json!({})).await;
+        client.ok("subscribe", position).await
+    };
+    (client, result)
 }
 
 /// One field of each publication of a result.
@@ -239,23 +252,47 @@ async fn history_and_recovery_have_the_data_of_the_latest_edit() {
 async fn backlog_beyond_the_bound_of_a_reply_follows_it_in_order() {
     let (cluster, owner, other) = two_nodes().await;
     (0..100).for_each(|_| cluster.append(cluster.shard_of("a"), "a", json!("x".repeat(10_000))));
-    let token = Centrifuge::token(json!({ "sub": "ann", "channels": ["a"] }));
     for (node, is_server_side) in [(&owner, false), (&other, false), (&owner, true), (&other, true)] {
-        let position = recover(&json!(""), 0, 0);
-        let mut client = Centrifuge::open(node).await;
-        let result = if is_server_side {
-            client.ok("connect", json!({ "token": token, "subs": { "a": position } })).await["subs"]["a"]
-                .take()
-        } else {
-            client.ok("connect", json!({})).await;
-            client.ok("subscribe", position).await
-        };
+        let mut position = recover(&json!(""), 0, 0);
+        position["data"] = json!({ "items": true });
+        let (mut client, result) = subscribe_at(node, position, is_server_side).await;
         let mut offsets = each(&result, "offset");
         assert!((10..20).contains(&offsets.len()), "{}", offsets.len());
         while offsets.len() < 100 {
             offsets.push(client.push("pub").await["offset"].take());
         }
         assert_eq!(offsets, (1..=100).collect::<Vec<u64>>());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_beyond_the_bound_of_a_reply_has_the_data_of_the_latest_edit() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut writer = owner.room("a").await;
+    let mut ids = Vec::new();
+    for _ in 0..8 {
+        let id = uuid();
+        let long = json!({ "id": uuid(), "data": "x".repeat(60_000) });
+        writer.ok("publish", json!({ "messages": [{ "id": id, "data": "old" }, long] })).await;
+        ids.push(id);
+    }
+    // Together, these exceed what one lookup returns.
+    let edited = "y".repeat(50_000);
+    for id in ids {
+        writer.ok("edit", json!({ "messages": [{ "id": uuid(), "ref": id, "data": edited }] })).await;
+    }
+    writer.publish(None, json!("last")).await;
+    let expected: Vec<u64> = (1..=16).chain([25]).collect();
+    for (node, is_server_side) in [(&owner, false), (&other, false), (&owner, true), (&other, true)] {
+        let (mut client, result) = subscribe_at(node, recover(&json!(""), 0, 0), is_server_side).await;
+        assert_eq!(result["recovered"], true);
+        let mut publications = result["publications"].as_array().cloned().unwrap_or_default();
+        while publications.len() < expected.len() {
+            publications.push(client.push("pub").await);
+        }
+        let offsets: Vec<u64> = publications.iter().map(|it| it["offset"].as_u64().unwrap()).collect();
+        assert_eq!(offsets, expected);
+        assert_eq!(publications.iter().filter(|it| it["data"] == edited.as_str()).count(), 8);
     }
 }
 

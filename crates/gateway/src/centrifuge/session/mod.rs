@@ -1,12 +1,14 @@
 //! The state of one socket. It takes commands, deliveries and the time, and leaves frames to write.
 //!
-//! `connect` has the commands about the connection, `subscribe` those about subscriptions, and `orders` the backend's requests.
+//! `connect` has the commands about the connection, `subscribe` those about subscriptions, and `orders` the backend's requests. `catch_up` pushes the
+//! missed messages that no reply has.
 
+mod catch_up;
 mod connect;
 mod orders;
 mod subscribe;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,6 +56,8 @@ pub(super) struct Session {
     pub(super) rights: Rights,
     /// Bounded by `max_rooms_per_socket`, above which joins fail.
     subscriptions: HashMap<RoomName, Box<Subscription>>,
+    /// The rooms whose subscriptions have unchecked messages.
+    unchecked: BTreeSet<RoomName>,
     unanswered: Option<Unanswered>,
     pub(super) calls: Calls,
     /// The backend's requests, from `connect` on. They wait until that is answered.
@@ -86,6 +90,7 @@ impl Session {
             id: MessageId::generate().to_string(),
             phase: Phase::New,
             subscriptions: HashMap::new(),
+            unchecked: BTreeSet::new(),
             unanswered: None,
             calls: Calls::new(),
             tasks: None,

@@ -27,6 +27,10 @@ impl Session {
             return Err(Error::bad_request("tf: filters are not available").into());
         }
         let room = channel::room(&request.channel)?;
+        // Replacing it would also take back the rights that came with it.
+        if self.subscriptions.get(&room).is_some_and(|it| it.origin == Origin::Backend) {
+            return Err(wire::Error::already_subscribed());
+        }
         self.cancel(&room);
         let ttl =
             if request.token.is_empty() { 0 } else { self.take_subscription_token(&room, &request.token)? };
@@ -72,6 +76,7 @@ impl Session {
 
     pub(super) fn remove(&mut self, room: &RoomName) -> Option<Box<Subscription>> {
         let subscription = self.subscriptions.remove(room)?;
+        self.unchecked.remove(room);
         self.leave(room);
         if subscription.origin == Origin::Backend {
             self.rights.close(room);
@@ -89,7 +94,13 @@ impl Session {
         id: u32,
         request: &SubRefreshRequest,
     ) -> Result<(), wire::Error> {
-        let ttl = self.take_subscription_token(&channel::room(&request.channel)?, &request.token)?;
+        let ttl = match self.take_subscription_token(&channel::room(&request.channel)?, &request.token) {
+            // After a final error, the SDKs would end the subscription for good instead of asking for another token.
+            Err(error) if error == wire::Error::token_expired() => {
+                return Err(wire::Error { temporary: true, ..error });
+            }
+            taken => taken?,
+        };
         let result = SubscribeResult { expires: ttl > 0, ttl, ..SubscribeResult::default() };
         self.write(Reply { id, sub_refresh: Some(result), ..Reply::default() });
         Ok(())
@@ -149,6 +160,9 @@ impl Session {
             }
             (Some(subscription), _) => {
                 self.output.push(subscription.on_push(push, &self.id));
+                if !subscription.unchecked.is_empty() {
+                    self.unchecked.insert(room.clone());
+                }
                 let due = subscription.due;
                 self.wake_at(due);
             }
@@ -183,6 +197,9 @@ impl Session {
         let Some(subscription) = self.subscriptions.get_mut(room) else { return };
         let origin = subscription.origin;
         let change = event(subscription, &self.commands);
+        if !subscription.unchecked.is_empty() {
+            self.unchecked.insert(room.clone());
+        }
         let task = subscription.task.take_if(|_| change.is_some());
         let due = subscription.due;
         self.wake_at(due);

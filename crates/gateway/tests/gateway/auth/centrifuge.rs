@@ -68,6 +68,9 @@ async fn subscription_token_opens_one_channel_until_it_expires_or_is_revoked() {
         cluster.append(cluster.shard_of(room), room, json!(room));
     }
     assert_eq!(ann.push("pub").await["data"], "b");
+    let stale = subscribe("b", json!({ "sub": "ann", "channel": "b", "exp": 1 }));
+    let error = ann.call("sub_refresh", stale).await.unwrap_err();
+    assert!(error["code"] == 109 && error["temporary"] == true, "{error}");
     cluster.revoke(Subject::Id("j".into()), None);
     assert_eq!(ann.push("unsubscribe").await["code"], 2501);
     assert_eq!(ann.code("subscribe", json!({ "channel": "b" })).await, 103);

@@ -75,6 +75,23 @@ async fn subscribe_opens_a_channel_until_unsubscribe() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn subscribe_recovers_the_latest_text_and_outlasts_the_clients_own_subscribe() {
+    let (_cluster, owner, other) = nodes().await;
+    let mut writer = open(&owner, "/v1/rooms/a/ws", &master("bob")).await;
+    let id = uuid();
+    writer.ok("publish", json!({ "messages": [{ "id": id, "data": "old" }] })).await;
+    writer.ok("edit", json!({ "messages": [{ "id": uuid(), "ref": id, "data": "new" }] })).await;
+    let mut ann = Centrifuge::connect(&other, "ann").await;
+    ok(&owner, "subscribe", json!({ "user": "ann", "channel": "a", "recover_since": { "offset": 0 } })).await;
+    ann.push("subscribe").await;
+    assert_eq!(ann.push("pub").await["data"], "new");
+    assert_eq!(ann.code("history", json!({ "channel": "a" })).await, 103);
+    assert_eq!(ann.code("subscribe", json!({ "channel": "a" })).await, 105);
+    writer.publish(None, json!("next")).await;
+    assert_eq!(ann.push("pub").await["data"], "next");
+}
+
+#[tokio::test(start_paused = true)]
 async fn unsubscribe_without_a_channel_ends_the_clients_own_subscriptions_too() {
     let (_cluster, owner, other) = nodes().await;
     let mut ann = Centrifuge::connect(&other, "ann").await;

@@ -1,0 +1,73 @@
+//! Pushes missed messages with their latest data, where the subscriber gets no edits and the backlog did not fit its reply.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_auth::Identity;
+use roomkeeper_centrifuge::backlog;
+use roomkeeper_protocol::{Error, ErrorCode, Item, RoomRef};
+use roomkeeper_rooms::{Rooms, errors};
+use tokio::time::timeout;
+
+use super::Session;
+use crate::centrifuge::api::{connect, unless_closed};
+use crate::centrifuge::subscription::Change;
+
+/// Longest time for which a lookup holds up the socket's commands.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Session {
+    /// Whether [`Session::push_unchecked`] has to run before the next delivery. That keeps the order, and bounds what waits.
+    pub(in crate::centrifuge) fn has_unchecked(&self) -> bool {
+        self.is_connected() && !self.unchecked.is_empty()
+    }
+
+    /// Pushes some of the messages that wait for their edits, or ends their subscription, which the client then recovers.
+    pub(in crate::centrifuge) async fn push_unchecked(&mut self) {
+        let Some(room) = self.unchecked.first().cloned() else { return };
+        let named = self.subscriptions[&room].joined();
+        let messages = self.subscriptions[&room].unchecked.clone();
+        let rooms = self.shared.edge.rooms.clone();
+        let identity = self.rights.reader_of(&room);
+        let current = look_up(rooms, identity, named, messages).await;
+        // An order may have ended the subscription meanwhile.
+        self.take_tasks();
+        if !self.unchecked.remove(&room) || self.closing.is_some() {
+            return;
+        }
+        match current {
+            Ok(current) => {
+                let subscription = self.subscriptions.get_mut(&room).expect("it has unchecked messages");
+                self.output.push(subscription.on_checked(&current));
+                if !subscription.unchecked.is_empty() {
+                    self.unchecked.insert(room);
+                }
+            }
+            Err(error) => self.update(&room, |_, _| Some(Change::Ended(error))),
+        }
+    }
+}
+
+/// The first of these messages, at least one, with their latest data. It uses a connection of its own, as the socket's replies wait behind
+/// its pushes.
+async fn look_up(
+    rooms: Arc<Rooms>,
+    identity: Identity,
+    room: RoomRef,
+    messages: Vec<Item>,
+) -> Result<Vec<Item>, Error> {
+    let (commands, serving) = connect(&rooms, identity);
+    let mut current = Vec::new();
+    let reading = unless_closed(serving, backlog::look_up_edits(&*commands, room, &messages, &mut current));
+    let result = timeout(LOOKUP_TIMEOUT, reading).await.unwrap_or_else(|_| Err(errors::timed_out()));
+    match result {
+        Err(error) if current.is_empty() => match error.code {
+            // The user's grant allows no pages, so it gets what the subscription has delivered.
+            ErrorCode::Forbidden => Ok(messages),
+            ErrorCode::NotFound => Err(error),
+            _ => Err(Error::new(ErrorCode::Unavailable, format!("the recovery was interrupted: {error}"))),
+        },
+        // The next lookup begins at the message that has failed.
+        Ok(()) | Err(_) => Ok(current),
+    }
+}
