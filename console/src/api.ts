@@ -14,6 +14,8 @@ export interface NodeEntry {
   readonly votes: boolean;
   /** Heard from within the last seconds. */
   readonly alive: boolean;
+  /** The `warnings` of its own map, which `merge` copies here. */
+  readonly warnings?: readonly string[];
   readonly load?: {
     readonly messages_per_s: number;
     readonly bytes_per_s: number;
@@ -72,6 +74,8 @@ export interface ClusterMap {
   readonly shards: readonly ShardEntry[];
   readonly nodes: readonly NodeEntry[];
   readonly moves?: readonly ShardMove[];
+  /** What is wrong with the disk, clock or certificates of the node that answered. */
+  readonly warnings?: readonly string[];
   /** Absent while the cluster is down. */
   readonly survival?: Survival;
 }

@@ -76,7 +76,16 @@ test("a gap is named with its remedy, and degrades the cluster unless it is deli
   expect(health({ ...map(1, [shard(0, 1, 1)], [node(1)]), survival: uneven })).toEqual({
     level: "degraded",
     problems: ["No zone. Add one."],
-    notes: ["It can lose any 1 of its nodes.", "It can lose any 1 of the zones b.", "The newest verified backup is 3 hours old."],
+    notes: ["It can lose any 1 of its nodes.", "It can lose zone b.", "The newest verified backup is 3 hours old."],
+  });
+});
+
+test("a warning of any node degrades the cluster, and names that node", () => {
+  const of = (id: number, warnings: string[]) => ({ ...map(id, [shard(0, 1, 1)], [node(1), node(2)]), warnings });
+  expect(health(merge(of(1, []), [of(2, [])])).level).toBe("healthy");
+  expect(health(merge(of(1, ["its disk is full"]), [of(2, ["the certificate has expired"])]))).toMatchObject({
+    level: "degraded",
+    problems: ["n1: its disk is full", "n2: the certificate has expired"],
   });
 });
 

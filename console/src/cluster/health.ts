@@ -24,6 +24,7 @@ export function health({ nodes, shards, meta_leader, survival }: ClusterMap): He
     ...(ownerless > 0 ? [`${of(ownerless, shards)} without an owner: their rooms wait.`] : []),
     ...(thin > 0 ? [`${of(thin, shards)} with fewer copies than they should have. Add a node.`] : []),
     ...(damaged > 0 ? [`${of(damaged, shards)} with a damaged copy.`] : []),
+    ...nodes.flatMap(({ node, warnings = [] }) => warnings.map((warning) => `n${node}: ${warning}`)),
     ...gaps.filter(degrades).map(describeGap),
   ];
   const notes = [
@@ -47,7 +48,8 @@ function describeGap({ text, remedy }: Gap): string {
 function describeSurvival({ nodes, zones, backup_age_s }: Survival): string[] {
   const sentences: string[] = [];
   if (nodes > 0) sentences.push(`It can lose any ${nodes} of its nodes.`);
-  if (zones.length > 0) sentences.push(`It can lose any 1 of the zones ${zones.join(", ")}.`);
+  if (zones.length === 1) sentences.push(`It can lose zone ${zones[0]}.`);
+  if (zones.length > 1) sentences.push(`It can lose any 1 of the zones ${zones.join(", ")}.`);
   if (backup_age_s !== null) sentences.push(`The newest verified backup is ${span(backup_age_s)} old.`);
   return sentences;
 }

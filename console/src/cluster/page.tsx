@@ -61,7 +61,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
                 </li>
               )}
               {[...problems, ...notes].map((text) => (
-                <li key={text}>{text}</li>
+                <li key={text}>{formatCode(text)}</li>
               ))}
             </>
           ) : isProxied ? (
@@ -113,6 +113,13 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
         </section>
       )}
     </main>
+  );
+}
+
+/** Nodes put commands and settings between backticks. */
+function formatCode(text: string): ReactNode {
+  return [...text.matchAll(/`([^`]+)`|[^`]+/g)].map(({ 0: plain, 1: code, index }) =>
+    code === undefined ? plain : <code key={index}>{code}</code>,
   );
 }
 

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "react";
 
-import { fetchMap, type ClusterMap, type ShardEntry } from "../api.js";
+import { fetchMap, type ClusterMap, type NodeEntry, type ShardEntry } from "../api.js";
 import { isBehindProxy } from "../nodes.js";
 
 /** Nodes tell each other their load once a second. */
@@ -72,7 +72,7 @@ async function askAll(address: string, known: ClusterMap | undefined): Promise<C
   );
 }
 
-/** Of each shard what its owner says, if that is not older than what `here` knows. */
+/** Of each shard what its owner says, if that is not older than what `here` knows, and of each node its own warnings. */
 export function merge(here: ClusterMap, others: readonly ClusterMap[]): ClusterMap {
   const newest = (shard: ShardEntry, index: number): ShardEntry =>
     others.reduce((best, { node, shards }) => {
@@ -80,7 +80,9 @@ export function merge(here: ClusterMap, others: readonly ClusterMap[]): ClusterM
       const isOwners = entry !== undefined && entry.shard === shard.shard && entry.owner === node;
       return isOwners && entry.epoch >= best.epoch ? entry : best;
     }, shard);
-  return { ...here, shards: here.shards.map(newest) };
+  const warnings = new Map([here, ...others].map((map) => [map.node, map.warnings ?? []]));
+  const withWarnings = (entry: NodeEntry): NodeEntry => ({ ...entry, warnings: warnings.get(entry.node) ?? [] });
+  return { ...here, nodes: here.nodes.map(withWarnings), shards: here.shards.map(newest) };
 }
 
 function addRates(former: ClusterView["rates"] | undefined, map: ClusterMap): ClusterView["rates"] {
