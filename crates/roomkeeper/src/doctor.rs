@@ -77,6 +77,15 @@ fn blame_certificate(finding: &mut Finding, picture: &Picture) {
     }
 }
 
+/// The time that a node's certificate has left. Nodes report 0 once it has expired.
+fn certificate_text(left_s: Option<u64>) -> String {
+    match left_s {
+        None => "-".to_owned(),
+        Some(0) => "expired".to_owned(),
+        Some(seconds) => duration_text(seconds as f64 * 1_000.0),
+    }
+}
+
 fn show(examination: &Examination, picture: &Picture, findings: &[Finding]) {
     let mut table = print::table([
         "NODE",
@@ -100,7 +109,7 @@ fn show(examination: &Examination, picture: &Picture, findings: &[Finding]) {
         let count =
             node.report.as_ref().map_or_else(|| "-".to_owned(), |_| print::number(stages.publish.count));
         let means = [stages.publish, stages.queue, stages.commit, stages.sync, stages.apply].map(mean);
-        let certificate = text(report.certificate_left_s.map(|seconds| seconds as f64 * 1_000.0));
+        let certificate = certificate_text(report.certificate_left_s);
         let rest = [text(report.disk_test_ms), certificate, links.collect::<Vec<_>>().join(", ")];
         table.add_row([node.node.to_string(), count].into_iter().chain(means).chain(rest));
     }
@@ -120,5 +129,15 @@ fn show(examination: &Examination, picture: &Picture, findings: &[Finding]) {
         println!(
             "\nNo problem found with nodes, disks, links, clocks, certificates, settings or background jobs."
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expired_certificate_shows_no_time_left() {
+        assert_eq!([None, Some(0), Some(30)].map(certificate_text), ["-", "expired", "30 s"]);
     }
 }
