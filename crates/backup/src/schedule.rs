@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::choice::{Origin, seems_replaced};
 use crate::create::{Created, Sharing};
 use crate::error::{Error, blocking};
 use crate::node::Service;
@@ -211,12 +212,18 @@ impl Runner {
             Some(error) => self.job(JobKind::Verify).fail(error),
             None => self.job(JobKind::Verify).clear_error(),
         }
+        let origins: Vec<Origin> =
+            listed.iter().filter_map(|listed| listed.manifest.as_ref().ok()).map(Origin::of).collect();
         let mut manifests = listed.into_iter().rev().filter_map(|listed| listed.manifest.ok());
         let newest =
             manifests.find(|manifest| manifest.cluster == self.node.identity().cluster).map(|it| it.time);
         self.metrics.newest.set(newest.map_or(0, seconds));
         if let Err(error) = Box::pin(self.node.report_scheduled_backup(newest, self.schedule.every)).await {
             tracing::warn!(%error, "the cluster does not know of the newest backup yet");
+        }
+        // Until this cluster backs up again, a restore would choose the backup of a drill.
+        if seems_replaced(self.node.identity().cluster, &origins, self.node.clock().now()) {
+            return Ok(Duration::ZERO);
         }
         // A backup from the future, after a clock was wrong, must not hold up the next ones.
         let age = newest
