@@ -5,7 +5,7 @@ import { Fragment, useEffect, useLayoutEffect, useMemo, useRef, useState, type R
 import { SecondWindow } from "../second-window.js";
 import { Icon } from "../ui/icon.js";
 import { NodeTag } from "../ui/node-tag.js";
-import { clock, day } from "../ui/time.js";
+import { clock, day, iso } from "../ui/time.js";
 import { MessageRow, RedactedRow } from "./message-row.js";
 import type { Takeover } from "./takeovers.js";
 import { describe, senderOf, timeOf, toTimeline, type TimelineEntry } from "./timeline.js";
@@ -94,7 +94,7 @@ function Row({ entry, room, isFollowing }: { entry: TimelineEntry; room: Message
     <p className="access-change">
       <span className="message-place">{entry.offset}</span>
       <span>
-        {describe(entry)} <time dateTime={new Date(entry.time).toISOString()}>· {clock(entry.time)}</time>
+        {describe(entry)} <time dateTime={iso(entry.time)}>· {clock(entry.time)}</time>
       </span>
     </p>
   );

@@ -2,7 +2,7 @@ import type { Gap, Json, Message, UnsentMessage } from "@roomkeeper/client";
 import { useUnsent } from "@roomkeeper/react";
 import { memo, type ReactNode, useState } from "react";
 
-import { clock, exactly } from "../ui/time.js";
+import { clock, exactly, iso } from "../ui/time.js";
 import { MessageEditor } from "./message-editor.js";
 import { plainText } from "./text.js";
 import "./message-row.css";
@@ -84,7 +84,7 @@ function Head({ from, own, time }: Pick<Message, "from" | "own" | "time">): Reac
     <p className="message-head">
       <strong>{from}</strong>
       {own && <span className="hint">you</span>}
-      <time dateTime={new Date(time).toISOString()}>{clock(time)}</time>
+      <time dateTime={iso(time)}>{clock(time)}</time>
     </p>
   );
 }

@@ -3,7 +3,7 @@ import { useClient } from "@roomkeeper/react";
 import { useCallback, useEffect, useRef, useState, useSyncExternalStore, type ReactNode, type RefObject } from "react";
 
 import { toRoom } from "../route.js";
-import { clock } from "../ui/time.js";
+import { clock, iso } from "../ui/time.js";
 import { oneLine } from "./text.js";
 
 /** Rows that are only scrolled past are not followed. */
@@ -38,7 +38,7 @@ export function RoomRow({ name, isOpen, onHeard }: RoomRowProps): ReactNode {
         data-unread={unread > 0 || undefined}
       >
         <span className="room-link-name">{name}</span>
-        {last && <time dateTime={new Date(last.time).toISOString()}>{clock(last.time)}</time>}
+        {last && <time dateTime={iso(last.time)}>{clock(last.time)}</time>}
         <span className="room-link-last">{last ? `${last.from}: ${oneLine(last.data)}` : isEmpty && "No messages yet"}</span>
         {unread > 0 && (
           <span className="badge" aria-label={`${unread} unread`}>

@@ -19,17 +19,23 @@ const SECONDS = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2
 const EXACT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
+/** Imports and app timers may name times up to 2^53, but a `Date` ends earlier, and formatting a later time throws. */
+const TIME_MAX = 8_640_000_000_000_000;
+const date = (time: number): Date => new Date(Math.min(time, TIME_MAX));
+
+/** For the attribute `dateTime`. */
+export const iso = (time: number): string => date(time).toISOString();
 /** `14:05`. */
-export const clock = (time: number): string => CLOCK.format(time);
+export const clock = (time: number): string => CLOCK.format(date(time));
 /** `14:05:09`. */
-export const timeOfDay = (time: number): string => SECONDS.format(time);
+export const timeOfDay = (time: number): string => SECONDS.format(date(time));
 /** Date and time to the second. */
-export const exactly = (time: number): string => EXACT.format(time);
+export const exactly = (time: number): string => EXACT.format(date(time));
 
 /** `Today`, `Yesterday` or the date. */
 export function day(time: number): string {
   const days = Math.round((startOfDay(Date.now()) - startOfDay(time)) / 86_400_000);
-  return days === 0 ? "Today" : days === 1 ? "Yesterday" : DAY.format(time);
+  return days === 0 ? "Today" : days === 1 ? "Yesterday" : DAY.format(date(time));
 }
 
 function startOfDay(time: number): number {
