@@ -17,7 +17,8 @@ use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, Rules, SetO
 pub(crate) const TRIM_MAX: usize = 1_000;
 
 impl<R: Rows> Applier<'_, R> {
-    /// Changes a room's limits, and enforces them as the room's due would.
+    /// Changes a room's limits, and enforces them. From format 5 on, trimming by age is left to a sweep, because the owner proposes
+    /// none while its clock may be wrong.
     pub(crate) fn set_options(
         &mut self,
         now: Timestamp,
@@ -36,7 +37,14 @@ impl<R: Rows> Applier<'_, R> {
         options.retain_bytes = change.retain_bytes.unwrap_or(options.retain_bytes);
         options.max_members = change.max_members.unwrap_or(options.max_members);
         room.changed = true;
-        effects.extend(room.age(run, TRIM_MAX, now)?.1);
+        if run.rules >= Rules::Format5 {
+            let trimmed = room.trim(run, TRIM_MAX, now, false, Offset::FIRST)?;
+            effects.extend(room.trimmed(trimmed));
+            // Only sets the room's due.
+            room.age(run, 0, now)?;
+        } else {
+            effects.extend(room.age(run, TRIM_MAX, now)?.1);
+        }
         Ok(Outcome::OptionsSet(room.row.options))
     }
 

@@ -162,3 +162,18 @@ fn large_messages_are_trimmed_by_several_commands() {
     assert_eq!(shard.info().messages, 12);
     assert_eq!((shard.sweep(), shard.info().messages), (2, 1));
 }
+
+/// An owner whose clock has jumped proposes no sweep, but still accepts new options.
+#[test]
+fn new_options_leave_old_messages_to_a_sweep() {
+    for (rules, kept) in [(Rules::Format4, 0), (Rules::Format5, 1)] {
+        let mut shard = Shard { rules, ..Shard::with(RoomOptions::default()) };
+        shard.ok(publish("ann", 1, json("old")));
+        let mut change = OptionsChange::default();
+        change.retain_ms = Some(Some(1));
+        shard.ok(Command::SetOptions(SetOptions { room: room(), life: None, change }));
+        assert_eq!(shard.info().messages, kept);
+        shard.sweep();
+        assert_eq!(shard.info().messages, 0);
+    }
+}
