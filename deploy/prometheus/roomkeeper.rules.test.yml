@@ -49,7 +49,7 @@ tests:
           - exp_labels: {severity: page, instance: behind}
             exp_annotations:
               summary: "The clock of behind is off by 1m 30s"
-              description: It goes by the other nodes' clocks. If a second clock fails, nobody knows which one is right. Check NTP on its machine.
+              description: Check NTP on its machine. A node in a cluster uses the other nodes' time. A single node trusts a jump after ten minutes, and retention then deletes by that time.
 
   - name: a certificate that is about to expire raises an alert, as does one that cannot be used; none at all does not
     interval: 1m

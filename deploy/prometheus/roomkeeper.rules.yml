@@ -89,7 +89,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
-          description: It goes by the other nodes' clocks. If a second clock fails, nobody knows which one is right. Check NTP on its machine.
+          description: Check NTP on its machine. A node in a cluster uses the other nodes' time. A single node trusts a jump after ten minutes, and retention then deletes by that time.
 
       - alert: RoomkeeperCertificateExpires
         expr: roomkeeper_certificate_expires_timestamp_seconds - time() and roomkeeper_certificate_overdue == 1

@@ -143,7 +143,7 @@ impl Runner {
     /// Creates a backup and prunes, as far as they are due. Returns how long to wait, or the job that failed.
     async fn step(&mut self) -> Result<Duration, (JobKind, Error)> {
         // A clock that has jumped would make a backup due, and with it the prune of an older one.
-        if self.node.ready().is_err() || self.node.clock().unconfirmed_jump().is_some() {
+        if self.node.ready().is_err() || self.node.clock().unconfirmed_ms() != 0 {
             return Ok(READY_POLL);
         }
         let of_backup = |error| (JobKind::Backup, error);

@@ -286,7 +286,7 @@ impl Shared {
         let clock = self.pings.clock().clone();
         let confirmed_time = move || {
             let now = clock.now().millis();
-            (clock.is_known() && clock.unconfirmed_jump().is_none()).then_some(now)
+            (clock.is_known() && clock.unconfirmed_ms() == 0).then_some(now)
         };
         self.tasks.spawn_loop(last_run::keep_saved(self.dir.clone(), confirmed_time));
         self.tasks.spawn(report_positions(self.quarantine.clone()));

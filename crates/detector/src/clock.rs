@@ -37,6 +37,22 @@ struct Inner {
     /// Whether the system's wall clock is ignored.
     is_steady: bool,
     jump: Mutex<Option<Jump>>,
+    /// Locked before `jump`, and while `begun_ms` changes.
+    setback: Mutex<Option<Setback>>,
+}
+
+/// A jump back of a node that hears no other clock.
+#[derive(Debug, Clone, Copy)]
+struct Setback {
+    /// `begun_ms` before it.
+    former_ms: u64,
+    at: Instant,
+}
+
+impl Setback {
+    fn lasts_at(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.at) < JUMP_PAUSE
+    }
 }
 
 /// A jump ahead that no second clock has confirmed.
@@ -79,9 +95,8 @@ impl Clock {
 
     fn starting(own: Reading, is_steady: bool) -> Self {
         let (begun_ms, is_known) = (AtomicU64::new(own.time.millis()), AtomicBool::new(false));
-        Self {
-            inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady, jump: Mutex::new(None) }),
-        }
+        let (jump, setback) = (Mutex::new(None), Mutex::new(None));
+        Self { inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady, jump, setback }) }
     }
 
     fn own(&self) -> Reading {
@@ -96,6 +111,20 @@ impl Clock {
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.time(self.own())
+    }
+
+    /// The time for log entries. For ten minutes after an unconfirmed jump back, it keeps its former course: messages with too early a
+    /// time would expire as soon as the clock is corrected.
+    pub(crate) fn entry_time(&self) -> Timestamp {
+        self.entry_time_at(self.own())
+    }
+
+    fn entry_time_at(&self, own: Reading) -> Timestamp {
+        let setback = self.inner.setback.lock();
+        match setback.filter(|setback| setback.lasts_at(own.at)) {
+            Some(setback) => Timestamp(setback.former_ms.saturating_add(self.elapsed_ms(own.at))),
+            None => self.time(own),
+        }
     }
 
     /// By how many milliseconds this node's own clock is ahead of the majority's; negative if it is behind.
@@ -118,7 +147,26 @@ impl Clock {
         if begun_ms > plausible_ms {
             *self.inner.jump.lock() =
                 Some(Jump { plausible_ms, to: Timestamp(begun_ms), at: self.inner.begun });
+        } else if begun_ms.saturating_add(JUMP_MS) < last_run.millis() {
+            *self.inner.setback.lock() = Some(Setback { former_ms: last_run.millis(), at: self.inner.begun });
         }
+    }
+
+    /// Roughly how many milliseconds the clock has jumped in the last ten minutes, if no other node has confirmed it. Negative for a
+    /// jump back, and otherwise 0.
+    #[must_use]
+    pub fn unconfirmed_ms(&self) -> i64 {
+        self.unconfirmed_ms_at(Instant::now())
+    }
+
+    fn unconfirmed_ms_at(&self, now: Instant) -> i64 {
+        let setback = self.inner.setback.lock();
+        let former_ms = match setback.filter(|setback| setback.lasts_at(now)) {
+            Some(setback) => Some(setback.former_ms),
+            None => self.jump_at(now).map(|jump| jump.plausible_ms.saturating_sub(JUMP_MS)),
+        };
+        let begun_ms = self.inner.begun_ms.load(Ordering::Acquire);
+        former_ms.map_or(0, |former_ms| begun_ms.checked_signed_diff(former_ms).unwrap_or(i64::MAX))
     }
 
     /// The time to which the clock has jumped ahead in the last ten minutes, if no other node has confirmed it. Meanwhile, nothing
@@ -155,6 +203,11 @@ impl Clock {
 
     /// What an operator has to know of this node's clock.
     pub fn warning(&self) -> Option<String> {
+        if self.unconfirmed_ms() < 0 {
+            let text = "its clock has jumped back, and no other node confirms the time: check the clock. \
+                        For ten minutes, messages are stamped as if it had not jumped";
+            return Some(text.to_owned());
+        }
         if self.unconfirmed_jump().is_some() {
             let text = "its clock has jumped ahead, or it was off for over an hour, and no other node confirms the time: check the clock. \
                         For ten minutes, nothing expires and overdue timers wait";
@@ -188,8 +241,20 @@ impl Clock {
         clocks.sort_unstable_by(|a, b| b.cmp(a));
         let begun_ms = clocks[clocks.len() / 2];
         let agreeing = heard.iter().filter(|clock| clock.abs_diff(begun_ms) <= DIFFERENCE_MS_MAX).count();
+        let mut setback = self.inner.setback.lock();
+        let is_behind = |setback: &Setback| begun_ms.saturating_add(JUMP_MS) < setback.former_ms;
+        let candidate = setback.filter(|setback| setback.lasts_at(own.at)).or_else(|| self.course_at(own.at));
+        *setback = candidate.filter(|setback| others.is_empty() && is_behind(setback));
         self.set(begun_ms, agreeing > 1, own.at);
+        drop(setback);
         self.inner.is_known.store(is_known, Ordering::Release);
+    }
+
+    /// The course to keep if the clock jumps back now. `None`: it is under ten minutes old, so a jump back may be its correction.
+    fn course_at(&self, at: Instant) -> Option<Setback> {
+        let has_lasted =
+            at.saturating_duration_since(self.inner.begun) >= JUMP_PAUSE && self.jump_at(at).is_none();
+        has_lasted.then(|| Setback { former_ms: self.inner.begun_ms.load(Ordering::Acquire), at })
     }
 
     fn time(&self, own: Reading) -> Timestamp {
@@ -249,6 +314,14 @@ mod tests {
 
         fn time(&self, ms: u64, own: u64) -> u64 {
             self.clock.time(self.reading(ms, own)).millis()
+        }
+
+        fn entry_time(&self, ms: u64, own: u64) -> u64 {
+            self.clock.entry_time_at(self.reading(ms, own)).millis()
+        }
+
+        fn unconfirmed_ms(&self, ms: u64) -> i64 {
+            self.clock.unconfirmed_ms_at(self.begun + Duration::from_millis(ms))
         }
 
         fn jump(&self, ms: u64) -> Option<u64> {
@@ -351,6 +424,46 @@ mod tests {
             node.compare(0, START + WEEK, &others, 0);
             assert_eq!(node.jump(0), None);
         }
+    }
+
+    #[test]
+    fn start_before_the_last_run_stamps_no_earlier_until_it_is_corrected_confirmed_or_ten_minutes_old() {
+        let behind = START - WEEK;
+        let start = || {
+            let node = Machine::start(behind);
+            node.clock.resume(Timestamp(START));
+            node.compare(0, behind, &[], 0);
+            node
+        };
+        let waited = start();
+        assert_eq!(waited.entry_time(599_000, behind + 599_000), START + 599_000);
+        assert_eq!(waited.time(599_000, behind + 599_000), behind + 599_000);
+        assert_eq!(waited.unconfirmed_ms(599_000), -i64::try_from(WEEK).unwrap());
+        waited.compare(600_000, behind + 600_000, &[], 0);
+        assert_eq!(waited.entry_time(600_000, behind + 600_000), behind + 600_000);
+        assert_eq!(waited.unconfirmed_ms(600_000), 0);
+        let corrected = start();
+        corrected.compare(8_000, START + HOUR, &[], 0);
+        assert_eq!(corrected.entry_time(8_000, START + HOUR), START + HOUR);
+        let confirmed = start();
+        confirmed.compare(100, behind + 100, &[behind + 103], 0);
+        assert_eq!(confirmed.entry_time(100, behind + 100), behind + 100);
+    }
+
+    #[test]
+    fn jump_back_of_a_running_node_is_followed_at_once_only_if_it_may_be_a_correction() {
+        let alone = Machine::start(START);
+        alone.compare(HOUR, START - WEEK, &[], 0);
+        assert_eq!(alone.entry_time(HOUR, START - WEEK), START + HOUR);
+        let corrected = Machine::start(START);
+        corrected.compare(HOUR, START + HOUR + WEEK, &[], 0);
+        assert_eq!(corrected.unconfirmed_ms(HOUR), i64::try_from(WEEK).unwrap());
+        corrected.compare(HOUR + 100, START + HOUR + 100, &[], 0);
+        assert_eq!(corrected.entry_time(HOUR + 100, START + HOUR + 100), START + HOUR + 100);
+        assert_eq!(corrected.unconfirmed_ms(HOUR + 100), 0);
+        let just_started = Machine::start(START + WEEK);
+        just_started.compare(100, START, &[], 0);
+        assert_eq!(just_started.entry_time(100, START), START);
     }
 
     #[test]

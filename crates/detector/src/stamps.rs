@@ -38,7 +38,7 @@ impl Stamps {
 
     /// The stamp of the next entry.
     pub fn next(&self) -> Timestamp {
-        self.next_at(self.clock.now().millis())
+        self.next_at(self.clock.entry_time().millis())
     }
 
     fn next_at(&self, now: u64) -> Timestamp {
@@ -53,7 +53,7 @@ impl Stamps {
 
     /// Whether the shard's time was far ahead once. It would stand still until the cluster's has caught up.
     pub fn is_ahead(&self) -> bool {
-        self.is_ahead_at(self.clock.now().millis())
+        self.is_ahead_at(self.clock.entry_time().millis())
     }
 
     fn is_ahead_at(&self, now: u64) -> bool {
@@ -69,7 +69,7 @@ impl Stamps {
     /// Sets the shard's time back to the cluster's. Only between two ownerships, as an owner relies on time that does not run
     /// backwards.
     pub fn set_right(&self) {
-        self.last.store(self.clock.now().millis(), Ordering::Release);
+        self.last.store(self.clock.entry_time().millis(), Ordering::Release);
     }
 }
 

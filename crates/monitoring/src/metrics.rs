@@ -121,8 +121,8 @@ fn show_node(counts: &Counts, ready: bool, encoder: DescriptorEncoder<'_>) -> fm
     show.seconds("disk_stalled", help, counts.disk_stalled_seconds)?;
     let help = "The name of roomkeeper_disk_stalled_seconds in release 324a01a";
     show.seconds("log_sync_stalled", help, counts.disk_stalled_seconds)?;
-    let help = "Seconds by which this node's clock is ahead of the majority's; negative if behind";
-    show.seconds("clock_ahead", help, counts.clock_ahead_seconds)?;
+    let help = "Seconds by which this node's clock is ahead of the majority's, or has jumped unconfirmed; negative if behind";
+    show.seconds("clock_ahead", help, counts.clock_ahead_seconds + counts.clock_jump_seconds)?;
     let help = "Seconds of the last minute for which the process did not run, in pauses of 50 ms or more";
     show.seconds("paused", help, counts.pauses.total.as_secs_f64())?;
     let (help, unit) =
@@ -317,7 +317,8 @@ mod tests {
             }],
             pauses: Pauses { total: Duration::from_secs(2), ..Pauses::default() },
             disk_stalled_seconds: 0.5,
-            clock_ahead_seconds: -3.5,
+            clock_ahead_seconds: -1.5,
+            clock_jump_seconds: -2.0,
         }
     }
 

@@ -60,6 +60,8 @@ pub struct Counts {
     pub pauses: Pauses,
     /// By how many seconds this node's clock is ahead of the majority's; negative if it is behind.
     pub clock_ahead_seconds: f64,
+    /// How far its clock has jumped lately without another node confirming it, in seconds; negative for a jump back.
+    pub clock_jump_seconds: f64,
     /// How long the disk has not answered a read, write or sync that waits for it, in seconds; 0 without one.
     pub disk_stalled_seconds: f64,
 }
@@ -164,6 +166,7 @@ impl Shared {
             round_trips: self.pings.round_trips(),
             pauses: self.pings.pauses(),
             clock_ahead_seconds: self.pings.clock().ahead_ms() as f64 / 1_000.0,
+            clock_jump_seconds: self.pings.clock().unconfirmed_ms() as f64 / 1_000.0,
             disk_stalled_seconds: self.consensus.disk_stalled_for().as_secs_f64(),
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_consensus::next_shared_tick;
-use roomkeeper_room::{Command, Due, Rows, RowsError, read};
+use roomkeeper_room::{Command, Due, DueKind, Rows, RowsError, read};
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -38,13 +38,17 @@ const FOREVER: Timestamp = Timestamp(u64::MAX);
 /// Sweeps until the ownership ends.
 pub(crate) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
     let mut scan = Scan::default();
+    let mut new_holds = NewHolds::default();
     let mut course = Course::new(Instant::now(), stamps.next());
     loop {
         // Taken before the rows are read: what is applied meanwhile is checked the next time.
         let (runs, now) = (stamps.runs(), stamps.next());
-        let checked = match course.is_steady(Instant::now(), now) && stamps.unconfirmed_until().is_none() {
-            true => scan_again(&ownership, runs, now, &mut scan).await,
-            false => Ok(Vec::new()),
+        let checked = match (course.is_steady(Instant::now(), now), stamps.unconfirmed_until()) {
+            (true, None) => scan_again(&ownership, runs, now, &mut scan).await,
+            (true, Some(until)) if until < now => {
+                scan_new_holds(&ownership, until, now, &mut new_holds).await
+            }
+            (true, Some(_)) | (false, _) => Ok(Vec::new()),
         };
         let pause = match checked {
             Ok(dues) => sweep(&ownership, dues).await,
@@ -75,6 +79,21 @@ async fn scan_again(
     let (store, mut here) = (ownership.store().clone(), Scan { runs: Some(runs), ..*scan });
     let checked = tokio::task::spawn_blocking(move || here.find(&store, now).map(|dues| (here, dues)));
     // Waited for in any case: a read that outlives its task would keep the store open.
+    let (here, dues) = checked.await.map_err(|stopped| RowsError::Io(stopped.into()))??;
+    *scan = here;
+    Ok(dues)
+}
+
+/// Finds the holds that have run out after the unconfirmed time `until`.
+async fn scan_new_holds(
+    ownership: &Ownership,
+    until: Timestamp,
+    now: Timestamp,
+    scan: &mut NewHolds,
+) -> Result<Vec<Due>, RowsError> {
+    let store = ownership.store().clone();
+    let mut here = NewHolds { after: scan.after.max(until) };
+    let checked = tokio::task::spawn_blocking(move || here.find(&store, now).map(|dues| (here, dues)));
     let (here, dues) = checked.await.map_err(|stopped| RowsError::Io(stopped.into()))??;
     *scan = here;
     Ok(dues)
@@ -156,10 +175,33 @@ impl Scan {
     }
 }
 
+/// The poll while the time is unconfirmed, as after a long downtime: new holds must still run out.
+#[derive(Clone, Copy, Default)]
+struct NewHolds {
+    /// What is due at this time or before waits for a [`Scan`].
+    after: Timestamp,
+}
+
+impl NewHolds {
+    /// The holds that are due until `now`, at most [`SWEEP_MAX`]. Blocks.
+    fn find<R: Rows>(&mut self, rows: &R, now: Timestamp) -> Result<Vec<Due>, RowsError> {
+        if now <= self.after {
+            return Ok(Vec::new());
+        }
+        let mut dues = read::due(rows, Timestamp(self.after.millis() + 1)..=now, SWEEP_MAX)?;
+        let page_end = dues.get(SWEEP_MAX - 1).map(|due| due.time);
+        dues.retain(|due| matches!(due.what, DueKind::Hold(_)));
+        if dues.is_empty() {
+            self.after = page_end.unwrap_or(self.after);
+        }
+        Ok(dues)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use roomkeeper_room::{DueKind, MemRows, Write, keys};
+    use roomkeeper_room::{HoldId, MemRows, Write, keys};
     use roomkeeper_types::{LifeId, ShardId};
 
     use super::*;
@@ -218,6 +260,20 @@ mod tests {
         rows.apply_writes(&[Write::Delete(keys::due(&due(12)).into()), put_stamp(Timestamp(40))]);
         assert_eq!(scan.find(&rows, Timestamp(30)).unwrap(), []);
         assert_eq!((scan.from, scan.next), (Timestamp(30), FOREVER));
+    }
+
+    #[test]
+    fn unconfirmed_time_lets_only_new_holds_run_out_even_behind_a_full_page() {
+        let hold = |time: u64| Due { what: DueKind::Hold(HoldId { index: time, ordinal: 0 }), ..due(time) };
+        let put_hold = |time: u64| Write::Put(keys::due(&hold(time)).into(), Bytes::from_static(b"\x01"));
+        let ages: Vec<Write> = (11..).take(SWEEP_MAX).map(put_due).collect();
+        let mut rows = MemRows::default();
+        rows.apply_writes(&ages);
+        rows.apply_writes(&[put_hold(10), put_due(800), put_hold(900), put_hold(2_000)]);
+        let mut scan = NewHolds { after: Timestamp(10) };
+        assert_eq!(scan.find(&rows, Timestamp(10)).unwrap(), []);
+        assert_eq!(scan.find(&rows, Timestamp(1_000)).unwrap(), []);
+        assert_eq!(scan.find(&rows, Timestamp(1_000)).unwrap(), [hold(900)]);
     }
 
     /// The rows of a replica that was removed cannot be read.
