@@ -154,12 +154,14 @@ async fn assemble(
         credentials.clone(),
         config.tuning.ping_timing(),
     );
-    if let Some(time) = last_run::load(&dir) {
+    let events = Arc::new(event_file::load(&dir));
+    let now_ms = pings.clock().now().millis();
+    if let Some(time) = last_run::load(&dir).or_else(|| last_run::estimate(&dir, &events, now_ms)) {
         pings.clock().resume(Timestamp(time));
     }
     let (spec, tuning, dir) = (config.spec(), Arc::new(config.tuning), Arc::new(dir));
     let (shards, table) = (Arc::new(Shards::new(identity.shards)), Arc::new(Table::new(identity.shards)));
-    let (space, events) = (Arc::<Space>::default(), Arc::new(event_file::load(&dir)));
+    let space = Arc::<Space>::default();
     let (tasks, failure) = (Arc::<Tasks>::default(), Arc::<Failure>::default());
     let contacts = Arc::new(Contacts {
         cluster,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use roomkeeper_meta::Format;
 use roomkeeper_storage::{read_checked, write_checked};
+use roomkeeper_telemetry::Events;
 use tokio::time::sleep;
 
 use crate::directory::{DataDir, LAST_RUN};
@@ -17,6 +18,9 @@ const SINCE: Format = Format(5);
 const SAVE_EVERY: Duration = Duration::from_secs(5 * 60);
 /// The pause while there is nothing to save.
 const WAIT: Duration = Duration::from_secs(1);
+
+/// A node that was killed may have run for long without an event.
+const EVENT_AGE_MS_MIN: u64 = 24 * 3_600_000;
 
 /// The time that was saved last. Blocks.
 pub fn load(dir: &DataDir) -> Option<u64> {
@@ -28,6 +32,15 @@ pub fn load(dir: &DataDir) -> Option<u64> {
         .inspect_err(|error| tracing::warn!(%error, "the time of the last run is unreadable"))
         .ok()
         .flatten()
+}
+
+/// For a directory whose format has no such file: the time of the last event of earlier runs, if that is over a day before `now_ms`.
+pub fn estimate(dir: &DataDir, events: &Events, now_ms: u64) -> Option<u64> {
+    if dir.format() >= SINCE {
+        return None;
+    }
+    let last_ms = events.after(0).last()?.at_ms;
+    (now_ms.saturating_sub(last_ms) > EVENT_AGE_MS_MIN).then_some(last_ms)
 }
 
 /// Saves the time regularly. `now` returns `None` while it may be wrong. Never returns.
@@ -45,5 +58,28 @@ pub async fn keep_saved(dir: Arc<DataDir>, now: impl Fn() -> Option<u64>) {
             tracing::warn!(%error, "cannot save the time of this run");
         }
         sleep(SAVE_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_net::FileBudget;
+    use roomkeeper_telemetry::{Event, EventKind};
+
+    use super::*;
+
+    #[test]
+    fn last_event_stands_in_for_the_file_until_the_upgrade_is_finished() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(folder.path(), &FileBudget::default()).unwrap();
+        dir.mark(Format(4)).unwrap();
+        let events = Events::default();
+        assert_eq!(estimate(&dir, &events, u64::MAX), None);
+        events.record(Event::new(EventKind::StepDown, "the node stops"));
+        let at_ms = events.after(0)[0].at_ms;
+        assert_eq!(estimate(&dir, &events, at_ms + EVENT_AGE_MS_MIN), None);
+        assert_eq!(estimate(&dir, &events, at_ms + EVENT_AGE_MS_MIN + 1), Some(at_ms));
+        dir.mark(SINCE).unwrap();
+        assert_eq!(estimate(&dir, &events, u64::MAX), None);
     }
 }
