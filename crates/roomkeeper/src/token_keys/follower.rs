@@ -1,11 +1,10 @@
 //! Applies the cluster's ring to this node's configured keys.
 //!
-//! Meta's log brings each change. A node that has just started, or was cut off, may have an old copy of meta. So it asks the other
+//! Meta's log brings each change. A node that has just started, or was cut off or frozen, may have an old copy of meta. So it asks the other
 //! nodes for their rings before it checks a token, until a majority has answered.
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::freshness::Freshness;
 use super::write_copy;
 use crate::config::{Config, Origins};
 use crate::settings;
@@ -52,30 +52,31 @@ pub(crate) struct Follower {
     pub(super) node: Node,
     access: Access,
     pub(super) state: watch::Sender<State>,
-    /// Whether a majority has sent its rings since this node was last away.
-    is_current: AtomicBool,
+    freshness: Freshness,
     /// When the other nodes were last asked. Locked while they are.
     asked: Mutex<Option<Instant>>,
 }
 
 impl fmt::Debug for Follower {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Follower").field("is_current", &self.is_current).finish_non_exhaustive()
+        f.debug_struct("Follower").field("freshness", &self.freshness).finish_non_exhaustive()
     }
 }
 
 impl KeyFollower for Follower {
     fn catch_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if self.is_current.load(Ordering::Acquire) || !self.node.has_format_5() {
+            let arrived = Instant::now();
+            if self.freshness.check(arrived) || !self.node.has_format_5() {
                 return;
             }
-            let arrived = Instant::now();
             let mut asked = self.asked.lock().await;
             // Requests that wait together share one round of questions.
-            if !self.is_current.load(Ordering::Acquire) && asked.is_none_or(|asked| asked < arrived) {
+            if !self.freshness.check(Instant::now()) && asked.is_none_or(|asked| asked < arrived) {
                 let begun = Instant::now();
-                self.ask_others(|node| self.node.hears(node)).await;
+                // Just after a pause, all nodes seem silent.
+                let has_paused = self.freshness.has_paused();
+                self.ask_others(|node| has_paused || self.node.hears(node)).await;
                 *asked = Some(begun);
             }
         })
@@ -94,7 +95,7 @@ impl Follower {
             node,
             access,
             state: watch::Sender::new(State { configured, ring: KeyRing::default() }),
-            is_current: AtomicBool::new(false),
+            freshness: Freshness::new(Instant::now()),
             asked: Mutex::new(None),
         });
         follower.learn_from_meta();
@@ -173,9 +174,7 @@ impl Follower {
         let rings: Vec<KeyRing> = answers.into_iter().flatten().collect();
         self.learn_from_meta();
         rings.iter().for_each(|ring| self.learn(ring));
-        if (rings.len() + 1) * 2 > nodes.len() {
-            self.is_current.store(true, Ordering::Release);
-        }
+        self.freshness.note_answers((rings.len() + 1) * 2 > nodes.len());
     }
 
     async fn follow(self: Arc<Self>) {
@@ -189,8 +188,8 @@ impl Follower {
                 },
                 () = sleep(CHECK_EVERY), if self.access.looks_at_tokens() => {}
             }
-            if self.node.routable().is_err() {
-                self.is_current.store(false, Ordering::Release);
+            if self.freshness.check(Instant::now()) && self.node.routable().is_err() {
+                self.freshness.note_absence();
             }
         }
     }

@@ -3,6 +3,7 @@
 //! Nodes follow the ring and serve its admin routes. The commands that change it are in `setup/rotate.rs`.
 
 mod follower;
+mod freshness;
 mod generation;
 mod routes;
 
