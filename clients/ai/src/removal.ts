@@ -60,13 +60,14 @@ function isRemoved({ status, messages }: WindowSnapshot, id: string): boolean {
   return status === "live" && !messages.some((message) => message.id === id);
 }
 
-/** The worker's side: redacts its answers to a request, if `user` has made that request. */
+/** The worker's side: redacts its answers to a request, if `user` has made that request. Resolves when they are removed. */
 export function deleteAnswers(room: Room, { request }: Deletion, user: string): Promise<void> {
   return whileOpen(room.window({ ref: request }), async (window) => {
     await untilAtEnd(window);
     const { root, messages } = await loadOlderUntil(window, () => false);
     if (!root || authorOf(root) !== user) return;
-    for (const { id, own, stream } of messages) if (own && stream === "open") room.redact(id);
+    const answers = messages.filter(({ own, stream }) => own && stream === "open");
+    await Promise.all(answers.map(({ id }) => redact(room, window, id)));
   });
 }
 

@@ -7,6 +7,11 @@ export function toolPartsOf(messages: readonly UIMessage[]) {
   return messages.flatMap(({ parts }) => parts.filter(isToolUIPart));
 }
 
+/** The ids of the calls that have an output or have failed. */
+export function endedCalls(parts: readonly { readonly toolCallId: string; readonly state: string }[]): string[] {
+  return parts.filter(({ state }) => state === "output-available" || state === "output-error").map(({ toolCallId }) => toolCallId);
+}
+
 /** Users can answer an open question of a tool, but cannot change its input or an earlier output. */
 function accepts(state: string | undefined, update: ToolUpdate): boolean {
   if (update.state === "approval-responded") return state === "approval-requested";
@@ -46,6 +51,16 @@ export function* outputChunks(updates: readonly ToolUpdate[], calls: ReadonlySet
   }
 }
 
+/** Chunks that show the same as `chunk`, but never make `useChat` call `onToolCall`. */
+export function withoutToolRun(chunk: UIMessageChunk): UIMessageChunk[] {
+  if (chunk.type !== "tool-input-available") return [chunk];
+  const { input, ...call } = chunk;
+  return [
+    { ...call, type: "tool-input-start" },
+    { type: "tool-input-delta", toolCallId: call.toolCallId, inputTextDelta: JSON.stringify(input) },
+  ];
+}
+
 /** Rebuilds a message up to the answer of its last turn, since `useChat` resumes from an empty message. */
 export function* replayEarlier(turns: readonly Turn[]): Generator<UIMessageChunk> {
   const calls = new Set<string>();
@@ -54,11 +69,8 @@ export function* replayEarlier(turns: readonly Turn[]): Generator<UIMessageChunk
     if (turn === turns.at(-1)) return;
     for (const chunk of new ChunkReader().read(turn)) {
       if (chunk.type === "tool-input-available") {
-        // As it is, this chunk would run `onToolCall` a second time.
-        const { input, ...call } = chunk;
-        calls.add(call.toolCallId);
-        yield { ...call, type: "tool-input-start" };
-        yield { type: "tool-input-delta", toolCallId: call.toolCallId, inputTextDelta: JSON.stringify(input) };
+        calls.add(chunk.toolCallId);
+        yield* withoutToolRun(chunk);
       } else if (!["tool-input-start", "tool-input-delta", "error", "abort"].includes(chunk.type)) {
         yield chunk;
       }

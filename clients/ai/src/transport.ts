@@ -7,9 +7,9 @@ import { DEFAULT_LIMIT, lastTurnIn, loadHistory, messagesOf } from "./history.js
 import { idAfter, newAttempt } from "./ids.js";
 import { withoutHalves } from "./json.js";
 import { deleteMessage } from "./removal.js";
-import { outputChunks, replayEarlier, toolPartsOf, updatesOf } from "./tools.js";
+import { endedCalls, outputChunks, replayEarlier, toolPartsOf, updatesOf, withoutToolRun } from "./tools.js";
 import { type IsAssistant, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
-import { whileOpen } from "./watch.js";
+import { untilAtEnd, whileOpen } from "./watch.js";
 
 export interface RoomTransportOptions {
   /** The user who answers with `respond`. Without it, only the room's app can answer. */
@@ -30,7 +30,7 @@ export interface RoomTransport<M extends UIMessage = UIMessage> extends ChatTran
    * with it. Resolves when that is done, and rejects if the room refuses it.
    */
   readonly deleteMessage: (id: string) => Promise<void>;
-  /** For `onToolCall`: resolves with true in only one of the browsers that follow the answer, and only once. */
+  /** For `onToolCall`: resolves with true in only one of the browsers that follow the answer, and only once. After a stop, in none. */
   readonly claimToolCall: (toolCallId: string) => Promise<boolean>;
 }
 
@@ -49,10 +49,10 @@ interface Reading {
 export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { worker }: RoomTransportOptions = {}): RoomTransport<M> {
   /** The request whose answer `loadMessages` left out. It is resumed even if it has ended meanwhile. */
   let omitted: string | undefined;
-  /** The request whose answer was read last. */
-  let current: string | undefined;
-  /** The stopped request that the page knows of, and how many outputs of tools it had not sent then. */
-  let knownStop: { readonly request: string; readonly outputs: number } | undefined;
+  /** The answer that was read last. */
+  let current: Reading | undefined;
+  /** The stopped request that the page knows of, and the calls of tools that had ended then. */
+  let knownStop: { readonly request: string; readonly calls: readonly string[] } | undefined;
   let attached: { messages: M[] } | undefined;
   let resumes = 0;
 
@@ -60,9 +60,13 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
   const select = ({ items }: WindowSnapshot) => turnsOf(items, isAssistant);
   const load = (limit: number, signal?: AbortSignal) => whileOpen(room.window(), (window) => loadHistory(window, select, limit, signal));
 
+  function noteStop(request: string): void {
+    knownStop = { request, calls: endedCalls(toolPartsOf(attached?.messages ?? [])) };
+  }
+
   function stop(reading: Reading): void {
     const { request, message, claim } = reading;
-    knownStop = { request, outputs: 0 };
+    noteStop(request);
     const send = () => sendStop(room, reading);
     // A stop must not overtake its request, and a refused request needs none.
     if (claim) claim.then(send, () => {});
@@ -75,7 +79,8 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     const { request, message, claim } = reading;
     let { prelude } = reading;
     const show = (turn: Turn, chunks: UIMessageChunk[]) => {
-      for (const chunk of [...(prelude?.(turn) ?? []), ...chunks]) emit(chunk);
+      const own = turn.isStopped ? chunks.flatMap(withoutToolRun) : chunks;
+      for (const chunk of [...(prelude?.(turn) ?? []), ...own]) emit(chunk);
       prelude = undefined;
     };
     emit({ type: "start", messageId: message });
@@ -86,7 +91,7 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     if (!turn.isStopped) return;
     // An app may know only the stops that name a running request.
     if (claim && turn.followsStop) sendStop(room, reading);
-    knownStop = { request, outputs: 0 };
+    noteStop(request);
     throw stopped();
   }
 
@@ -101,16 +106,20 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
         if (resumes === resumesAtAbort) stop(reading);
       });
     };
-    const end = () => {
-      signal?.removeEventListener("abort", abort);
-      if (omitted === reading.request) omitted = undefined;
+    const produce = async (emit: (chunk: UIMessageChunk) => void) => {
+      try {
+        await read(reading, emit, cancelled.signal);
+      } catch (error) {
+        signal?.removeEventListener("abort", abort);
+        throw error;
+      } finally {
+        if (omitted === reading.request) omitted = undefined;
+      }
     };
-    current = reading.request;
+    current = reading;
+    // The listener outlives the answer, because the user can still stop while `onToolCall` runs.
     signal?.addEventListener("abort", abort);
-    return streamOf(
-      (emit) => read(reading, emit, cancelled.signal).finally(end),
-      () => cancelled.abort(),
-    );
+    return streamOf(produce, () => cancelled.abort());
   }
 
   /** Each turn has one continuation. A page that comes too late reads the one that the room has. */
@@ -118,7 +127,7 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     const history = await load(messages.length, signal);
     const turns = history.entries.findLast(({ id }) => id === message.id)?.turns ?? [];
     const previous = await lastTurnIn(message, turns);
-    if (!previous) throw new Error(`the room has no answer ${message.id} to continue`);
+    if (!previous || (previous.isRedacted && !previous.answer)) throw new Error(`the room has no answer ${message.id} to continue`);
     const tools = updatesOf(messages, await messagesOf(history));
     signal?.throwIfAborted();
 
@@ -128,15 +137,23 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     if (next) return { request: next.request.id, message: message.id, prelude };
 
     const last = previous.request.id;
-    const outputs = tools.filter(({ state }) => state !== "approval-responded").length;
+    const ended = endedCalls(tools);
+    const known = knownStop?.request === last ? knownStop.calls : undefined;
     // The page sends by itself when an answer ends, and when a tool does. Only the user can continue a stopped answer.
-    if (previous.isStopped && (knownStop?.request !== last || knownStop.outputs !== outputs)) {
-      knownStop = { request: last, outputs };
+    if (previous.isStopped && (!known || ended.some((call) => !known.includes(call)))) {
+      knownStop = { request: last, calls: ended };
       throw stopped();
     }
     const request = idAfter(last, "continuation");
     const ask = { type: "ask", continues: message.id, follows: previous.isStopped ? undefined : last, tools, body };
     return { request, message: message.id, prelude, claim: room.claim(request, withoutHalves(ask) as Json) };
+  }
+
+  /** The user has stopped a continuation before the room knew of it. Another page may still ask for it. */
+  function stopAfter(message: string): void {
+    const reading = current?.message === message ? current : { request: message, message };
+    noteStop(reading.request);
+    sendStop(room, reading);
   }
 
   return {
@@ -150,21 +167,24 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
 
     async claimToolCall(toolCallId) {
       if (current === undefined) throw new Error("claimToolCall works only for an answer that this transport reads");
-      return room.claim(idAfter(current, `tool ${toolCallId}`), { type: "claim", attempt: newAttempt() }, { ref: current, unread: false });
+      return claimCall(room, select, current.request, toolCallId);
     },
 
     async loadMessages(limit = DEFAULT_LIMIT) {
       const history = await load(limit);
       const last = history.turns.at(-1);
       omitted = last && isRunning(last) ? last.request.id : undefined;
-      if (last?.isStopped) knownStop = { request: last.request.id, outputs: 0 };
+      if (last?.isStopped) knownStop = { request: last.request.id, calls: [] };
       return (await messagesOf(history)) as M[];
     },
 
     async sendMessages({ messages, trigger, messageId, body, abortSignal }) {
       const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
       if (message?.role === "assistant" && messageId === message.id) {
-        const reading = await proceed(message, messages, body, abortSignal);
+        const reading = await proceed(message, messages, body, abortSignal).catch((error) => {
+          if (abortSignal?.aborted) stopAfter(message.id);
+          throw error;
+        });
         omitted = undefined;
         return follow(reading, abortSignal);
       }
@@ -190,6 +210,20 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
       return follow({ request: turn.request.id, message: entry.id, prelude }, abortSignal);
     },
   };
+}
+
+/** Whether this page is the first to claim a tool's call, and no stop precedes its claim. */
+async function claimCall(room: Room, select: (snapshot: WindowSnapshot) => Turn[], request: string, call: string): Promise<boolean> {
+  const id = idAfter(request, `tool ${call}`);
+  if (!(await room.claim(id, { type: "claim", attempt: newAttempt() }, { ref: request, unread: false }))) return false;
+  const turnIn = (snapshot: WindowSnapshot) => select(snapshot).find((turn) => turn.request.id === request);
+  const hasReachedClaim = (snapshot: WindowSnapshot) => {
+    const asked = turnIn(snapshot)?.request;
+    // A window lists only the newest reactions.
+    return !asked || asked.reactions > asked.latestReactions.length || asked.latestReactions.some((reaction) => reaction.id === id);
+  };
+  const snapshot = await whileOpen(room.window({ around: request }), (window) => untilAtEnd(window, hasReachedClaim));
+  return turnIn(snapshot)?.isStopped === false;
 }
 
 function sendStop(room: Room, { request, message }: Reading): void {

@@ -52,6 +52,72 @@ test("one of the browsers gets a tool's call", async () => {
   expect(claims.sort()).toEqual([false, true]);
 });
 
+test("a page that learns of a tool's call and of a stop at once does not run the tool", async () => {
+  const { open, bot } = newChat("plain");
+  const { room, client } = await open();
+  const id = room.send(question);
+  await client.outbox.drained();
+  const onToolCall = vi.fn();
+  const late = await open({ onToolCall });
+  await respond(bot, id, () => streamOf([{ type: "tool-input-available", toolCallId: "c", toolName: "locate", input: { city: "Oslo" } }]));
+  await room.ask({ type: "stop" }, { ref: id, unread: false });
+  const window = late.room.window();
+  window.subscribe(() => {});
+  await expect.poll(() => window.getSnapshot().messages[0]?.reactions).toBe(1);
+  await late.chat.resumeStream();
+  expect(lines(late.chat)[1]).toContain("Oslo");
+  expect(onToolCall).not.toHaveBeenCalled();
+});
+
+test("no browser gets a tool's call after a stop", async () => {
+  const { first, second, request } = await twoTabs("assistant");
+  await second.room.ask({ type: "stop" }, { ref: request, unread: false });
+  expect(await first.transport.claimToolCall("locate")).toBe(false);
+});
+
+test("a stop reaches the room while the page runs a tool of an answer that has ended", async () => {
+  const { open, nextCall, log } = newChat("assistant");
+  let endTool = () => {};
+  const onToolCall = vi.fn(() => new Promise<void>((resolve) => (endTool = resolve)));
+  const { chat, transport } = await open({ onToolCall });
+  void chat.sendMessage({ text: "Where?" });
+  (await nextCall()).callTool("locate");
+  await expect.poll(() => onToolCall).toHaveBeenCalled();
+  await expect.poll(() => transport.loadMessages()).toHaveLength(2);
+  const stopped = chat.stop();
+  endTool();
+  await stopped;
+  await expect.poll(log).toContain('"type":"stop"');
+});
+
+test("a stop reaches the room while a continuation waits for a connection", async () => {
+  const { first, log } = await twoTabs("assistant");
+  first.client.disconnect();
+  await first.chat.addToolOutput(located("harbour"));
+  await expect.poll(() => first.chat.status).toBe("submitted");
+  await first.chat.stop();
+  first.client.connect();
+  await expect.poll(log).toContain('"type":"stop"');
+});
+
+test("the user continues an answer that was stopped after a browser's tool", async () => {
+  const { open, bot, connect } = newChat("plain");
+  const { chat } = await open({ onToolCall: (): void => void chat.addToolOutput(located("harbour")) });
+  void chat.sendMessage({ text: "Where?" });
+  await expect.poll(() => chat.messages).toHaveLength(2);
+  const { id } = chat.lastMessage!;
+  const { room } = connect("bot");
+  room.subscribe(() => {});
+  const ids = () => room.getSnapshot().messages.map((message) => message.id);
+  await expect.poll(ids).toContain(id);
+  const call = { type: "tool-input-available", toolCallId: "locate", toolName: "locate", input: {} };
+  bot.stream({}, { ref: id }).append({ type: "delta", events: [call] });
+  await expect.poll(() => lines(chat)[1]).toContain("harbour");
+  await chat.stop();
+  void chat.sendMessage();
+  await expect.poll(ids).toContain(idAfter(id, "continuation"));
+});
+
 describe.each(["assistant", "worker"] as const)("%s", (kind) => {
   test.each(["at once", "after the end"])("a second tab that continues %s reads the first continuation", async (when) => {
     const { first, second, nextCall, open, log } = await twoTabs(kind);

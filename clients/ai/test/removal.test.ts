@@ -1,6 +1,7 @@
 /** A chat can be removed: one message, the whole chat, or by erasing its user. */
 import { describe, expect, test } from "vitest";
-import { admin, lines, newChat } from "./support.js";
+import { respond } from "../src/index.js";
+import { admin, lines, newChat, streamOf } from "./support.js";
 
 async function begin(kind: "assistant" | "worker", user?: string) {
   const made = newChat(kind);
@@ -66,6 +67,31 @@ describe.each(["assistant", "worker"] as const)("%s", (kind) => {
     });
     expect(await stored()).toContain("question1");
   });
+});
+
+test("a page that still shows a deleted answer cannot continue it", async () => {
+  const { chat, transport, nextCall, log } = await begin("assistant");
+  const sent = chat.sendMessage({ text: "question1" });
+  (await nextCall()).callTool("locate");
+  await sent;
+  await transport.deleteMessage(chat.lastMessage!.id);
+  void chat.sendMessage();
+  await expect.poll(() => chat.error?.message).toContain("has no answer");
+  expect(await log()).not.toContain('"continues"');
+});
+
+test("respond resolves only when the room has removed the answer", async () => {
+  const { connect, bot, log } = newChat("plain");
+  const { client, room } = connect("ann");
+  const request = room.send({ type: "ask", message: { id: "q", role: "user", parts: [] } });
+  const deletion = room.send({ type: "delete", request });
+  await client.outbox.drained();
+  const generate = () => streamOf([{ type: "data-secret", data: 1 }, { type: "finish" }]);
+  await respond(bot, request, generate);
+  const webhook = connect("bot");
+  await respond(webhook.room, deletion, generate);
+  await webhook.client.close();
+  expect(await log()).not.toContain("secret");
 });
 
 test("a route's client answers in a chat that was deleted and begun again", async () => {
