@@ -5,7 +5,7 @@ const OFFSET_BASIS = 0x6c62272e07bb014262b821756295c58dn;
 const PRIME = (1n << 88n) + 0x13bn;
 
 /** The UUID, of version 8, of what follows the request `request`. Later releases must derive the same. */
-export function idAfter(request: string, what: "answer" | "continuation" | `tool ${string}`): string {
+export function idAfter(request: string, what: "answer" | "continuation" | "tools"): string {
   let hash = OFFSET_BASIS;
   for (const byte of new TextEncoder().encode(`${what} ${request}`)) hash = BigInt.asUintN(128, (hash ^ BigInt(byte)) * PRIME);
   const hex = hash.toString(16).padStart(32, "0");

@@ -2,14 +2,15 @@
 import { type Json, type Room, RoomkeeperError, type WindowSnapshot } from "@roomkeeper/client";
 import type { ChatTransport, UIMessage, UIMessageChunk } from "ai";
 import { incomplete } from "./chunks.js";
+import { ToolClaim } from "./claims.js";
 import { stopped, streamOf, watchTurn } from "./follow.js";
 import { DEFAULT_LIMIT, lastTurnIn, loadHistory, messagesOf } from "./history.js";
-import { idAfter, newAttempt } from "./ids.js";
+import { idAfter } from "./ids.js";
 import { withoutHalves } from "./json.js";
 import { deleteMessage } from "./removal.js";
 import { endedCalls, outputChunks, replayEarlier, toolPartsOf, updatesOf, withoutToolRun } from "./tools.js";
 import { type IsAssistant, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
-import { untilAtEnd, whileOpen } from "./watch.js";
+import { whileOpen } from "./watch.js";
 
 export interface RoomTransportOptions {
   /** The user who answers with `respond`. Without it, only the room's app can answer. */
@@ -53,6 +54,7 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
   let current: Reading | undefined;
   /** The stopped request that the page knows of, and the calls of tools that had ended then. */
   let knownStop: { readonly request: string; readonly calls: readonly string[] } | undefined;
+  let toolClaim: ToolClaim | undefined;
   let attached: { messages: M[] } | undefined;
   let resumes = 0;
 
@@ -167,7 +169,8 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
 
     async claimToolCall(toolCallId) {
       if (current === undefined) throw new Error("claimToolCall works only for an answer that this transport reads");
-      return claimCall(room, select, current.request, toolCallId);
+      if (toolClaim?.request !== current.request) toolClaim = new ToolClaim(room, select, current.request);
+      return toolClaim.take(toolCallId);
     },
 
     async loadMessages(limit = DEFAULT_LIMIT) {
@@ -210,20 +213,6 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
       return follow({ request: turn.request.id, message: entry.id, prelude }, abortSignal);
     },
   };
-}
-
-/** Whether this page is the first to claim a tool's call, and no stop precedes its claim. */
-async function claimCall(room: Room, select: (snapshot: WindowSnapshot) => Turn[], request: string, call: string): Promise<boolean> {
-  const id = idAfter(request, `tool ${call}`);
-  if (!(await room.claim(id, { type: "claim", attempt: newAttempt() }, { ref: request, unread: false }))) return false;
-  const turnIn = (snapshot: WindowSnapshot) => select(snapshot).find((turn) => turn.request.id === request);
-  const hasReachedClaim = (snapshot: WindowSnapshot) => {
-    const asked = turnIn(snapshot)?.request;
-    // A window lists only the newest reactions.
-    return !asked || asked.reactions > asked.latestReactions.length || asked.latestReactions.some((reaction) => reaction.id === id);
-  };
-  const snapshot = await whileOpen(room.window({ around: request }), (window) => untilAtEnd(window, hasReachedClaim));
-  return turnIn(snapshot)?.isStopped === false;
 }
 
 function sendStop(room: Room, { request, message }: Reading): void {

@@ -69,6 +69,20 @@ test("a page that learns of a tool's call and of a stop at once does not run the
   expect(onToolCall).not.toHaveBeenCalled();
 });
 
+test("the browser that gets one call of a turn gets its other calls, each once", async () => {
+  const { open, nextCall } = newChat("assistant");
+  const first = await open();
+  const sent = first.chat.sendMessage({ text: "Where?" });
+  const call = await nextCall();
+  const second = await open();
+  call.callTool("locate");
+  await Promise.all([sent, second.chat.resumeStream()]);
+  expect(await first.transport.claimToolCall("a")).toBe(true);
+  expect(await second.transport.claimToolCall("b")).toBe(false);
+  expect(await first.transport.claimToolCall("b")).toBe(true);
+  expect(await first.transport.claimToolCall("b")).toBe(false);
+});
+
 test("no browser gets a tool's call after a stop", async () => {
   const { first, second, request } = await twoTabs("assistant");
   await second.room.ask({ type: "stop" }, { ref: request, unread: false });
