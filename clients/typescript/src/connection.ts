@@ -124,6 +124,8 @@ export class Connection {
   constructor(
     private readonly options: ClientOptions,
     private readonly host: Host,
+    /** For a consumer's connection: the client's own, which finds out what the network allows. */
+    private readonly main?: Connection,
   ) {
     const urls = options.url ?? globalThis.location?.origin;
     if (urls === undefined) throw new TypeError("url: expected the address of a node, such as http://127.0.0.1:7700");
@@ -321,7 +323,7 @@ export class Connection {
     const { user } = this.options;
     const id = this.#nextId++;
     const hello = JSON.stringify({ id, hello: { client: CLIENT, device, ...(token && { token }), ...(user && { user }) } });
-    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: this.transports.pollLimit };
+    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: (this.main ?? this).transports.pollLimit };
     const transports = this.transports.candidates(endpoint);
     if (transports.length === 0) {
       const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
@@ -507,7 +509,7 @@ export class Connection {
       const link = this.#link;
       // A reconnect would reject the pending commands.
       if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
-      if (link) this.transports.probeIfDue(link.endpoint);
+      if (link && link.socket.transport !== this.main?.state.getSnapshot().transport) this.transports.probeIfDue(link.endpoint);
       this.#beat(this.#silenceMs);
       this.#scheduleBeat([min, max]);
     }, wait);

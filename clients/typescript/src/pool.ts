@@ -2,7 +2,7 @@
  * The consumers' sockets. A socket has one subscription per room, and a consumer's credit must not delay the room's other readers, so
  * consumers do not use the client's main socket. Consumers of different rooms share one.
  */
-import { Connection } from "./connection.js";
+import { Connection, type Host } from "./connection.js";
 import type { ClientOptions, Unsubscribe } from "./types.js";
 import type { Push } from "./wire.js";
 
@@ -64,7 +64,7 @@ export class SocketPool {
   #open(): Socket {
     const subscribers = new Map<string, Subscriber>();
     const ignore = () => {};
-    const connection = new Connection(this.options, {
+    const host: Host = {
       device: this.device,
       token: ignore,
       noToken: ignore,
@@ -76,7 +76,8 @@ export class SocketPool {
       offline: ignore,
       push: (push) => subscribers.get((push.messages ?? push.moved ?? push.deleted)?.room ?? "")?.push(push),
       beat: () => ({}),
-    });
+    };
+    const connection = new Connection(this.options, host, this.main);
     connection.state.subscribe(() => {
       for (const subscriber of [...subscribers.values()]) subscriber.changed();
     });

@@ -228,6 +228,26 @@ describe("polls", () => {
     expect(requests("POST /poll").at(-1)?.line).not.toContain("wait_ms");
   });
 
+  it("of a consumer follow the client's, and it probes for no other transport", async () => {
+    proxy.treats = { websocket: "refused", sse: "refused" };
+    proxy.intercept = (line) => {
+      if (!line.includes("/poll?") || proxy.sessions.length > 2) return undefined;
+      return new Promise((_, reject) => setTimeout(reject, 3_000, new Error("reset")));
+    };
+    const client = await start();
+    // The client's own next probe is then more than a minute away.
+    await pass(200_000);
+    const attempts = proxy.attempts.length;
+    const polls = requests("POST /poll").length;
+    const consumer = client.room("a").consume("worker");
+    const next = consumer[Symbol.asyncIterator]().next();
+    await pass(30_000);
+    consumer.close();
+    await next;
+    expect(proxy.attempts.slice(attempts)).toEqual(["poll"]);
+    expect(requests("POST /poll").filter(({ line }, at) => at >= polls && !line.includes("wait_ms"))).toEqual([]);
+  });
+
   it("stay long after a single failure", async () => {
     proxy.intercept = (line) =>
       line.includes("/poll?") && proxy.sessions.length === 1
