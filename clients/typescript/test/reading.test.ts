@@ -67,6 +67,27 @@ it.each([
   expect(window.getSnapshot()).toMatchObject({ status: "live", hasOlder, hasNewer: offset < 7 });
 });
 
+it("a window at the read position marks nothing while it shows the newest messages in place of its page", async () => {
+  servePages(() => {
+    throw new Refusal("unavailable", "no owner", true);
+  });
+  filler(200);
+  const window = await open((await page()).room, { unread: true });
+  window.markRead();
+  expect([texts(window), window.getSnapshot().read]).toEqual([[197, 198, 199], 0]);
+});
+
+it("a thread marks its replies as read, also those before the room's loaded items", async () => {
+  const [root] = server.say("root");
+  for (let data = 0; data < 8; data++) server.add({ data, ref: root! });
+  server.say("elsewhere");
+  const pages = [server.items.slice(1, 9), server.items.slice(0, 1)];
+  servePages(() => ({ items: pages.shift(), next: 11, head: 11 }));
+  const window = await open((await page()).room, { ref: root!, page: 8 });
+  window.markRead();
+  expect([texts(window).length, window.getSnapshot().read]).toEqual([8, 9]);
+});
+
 it.each([
   ["subscribes", (room: Room) => room.subscribe(() => {})],
   ["polls", (room: Room) => room.getSnapshot()],

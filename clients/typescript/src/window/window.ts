@@ -113,14 +113,16 @@ export class LiveWindow<T> {
     const { log, meta, reader } = this.room.copy;
     const range = this.#range;
     if (!range) return 0;
-    if (this.options.ref === undefined) return Math.max(range.next - 1, (range.isAtEnd && log.last) || 0);
-    // The room has one position, which a thread must not move past unread messages elsewhere.
-    let offset = Math.max(meta.read, log.first - 1);
-    for (const row of log.rows(offset + 1)) {
-      if (row.offset !== offset + 1 || (isCounted(row) && !reader.isOwn(row.from) && !range.get(row.id))) break;
-      offset++;
+    const { ref, unread } = this.options;
+    // Until its page arrives, a window at the read position shows the newest messages, which may be far from it.
+    const isElsewhere = unread && !this.#isPaged && this.#hasPages;
+    if (ref === undefined && !isElsewhere) return Math.max(range.next - 1, (range.isAtEnd && log.last) || 0);
+    // The room has one position, which must not move past unread messages outside the window.
+    const shown = new Set([range.get(ref), ...range.items].map((item) => (item?.kind === "gap" ? item.last : item?.offset)));
+    for (let offset = Math.max(meta.read, log.first - 1); ; offset++) {
+      const row = log.at(offset + 1);
+      if (!shown.has(offset + 1) && (!row || (isCounted(row) && !reader.isOwn(row.from)))) return offset;
     }
-    return offset;
   }
 
   get #page(): number {
