@@ -130,7 +130,10 @@ export const OPERATIONS: Record<string, Operation> = {
     when: canChange,
     run({ model, system }, user, age) {
       const message = pickMessage(model, age, user)!;
-      model.devices[user].outbox.push({ kind: "redaction", message });
+      const device = model.devices[user];
+      // The SDK takes back the untried edits and parts.
+      device.outbox = device.outbox.filter((write) => write.message !== message || (write.kind !== "edit" && write.kind !== "part"));
+      device.outbox.push({ kind: "redaction", message });
       system.devices[user].room.redact(system.ids.get(message)!);
     },
   }),

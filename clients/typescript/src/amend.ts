@@ -24,11 +24,24 @@ export async function amend(queue: Queue, room: string, isExclusive: boolean): P
     const result = target && apply(queue, change, target);
     if (!result) continue;
     groupOf.delete(ref);
+    // An attempt before a refusal may have stored the message, so a further redaction has to reach the server.
+    if (!target.ended && !result.successor?.messages.some(({ id }) => id === ref)) queue.withdraw(ref!);
     if (result.successor) index(result.successor);
     writes.push(queue.replace([target, ...result.obsolete], result.successor));
     if (!result.successor && isPart(target)) writes.push(queue.closeGaps([target]));
   }
+  const obsolete = isExclusive ? obsoleteIn(queue, room) : [];
+  if (obsolete.length > 0) writes.push(queue.replace(obsolete, undefined));
   await Promise.all(writes);
+}
+
+/** Returns the untried edits and parts of messages whose redaction waits, and the changes of messages that were taken back. */
+function obsoleteIn(queue: Queue, room: string): Group[] {
+  const refOf = ({ messages }: Group) => messages[0]!.ref!;
+  const waiting = queue.waiting(room);
+  const redacted = new Set(waiting.filter(({ action }) => action === "redact").map(refOf));
+  const isObsolete = (group: Group) => queue.withdrawn.has(refOf(group)) || (group.action !== "redact" && redacted.has(refOf(group)));
+  return waiting.filter((group) => (group.action || isPart(group)) && group.tried === undefined && isObsolete(group));
 }
 
 /** Returns what becomes of `target`, and the changes and parts that need no sending; `undefined` if everything stays as it is. */

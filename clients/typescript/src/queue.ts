@@ -14,6 +14,7 @@ import type { Life, NewMessage } from "./wire.js";
 
 /** The discarded parts of at most this many streams are counted. */
 const STREAMS_MAX = 10_000;
+const WITHDRAWN_MAX = 1_000;
 
 /** What the caller decides about a new group. */
 export interface Draft {
@@ -64,6 +65,8 @@ export class Queue {
   readonly #early = new Set<string>();
   /** By stream: the number of discarded parts that its writer has yet to subtract. */
   readonly #discarded = new Map<string, number>();
+  /** The ids of the last messages that were redacted before the server had them. */
+  readonly withdrawn = new Set<string>();
   #isRead = false;
   /** Whether the disk has waiting groups that were not admitted. */
   #hasHidden = false;
@@ -245,6 +248,10 @@ export class Queue {
     if (successor) this.#put(successor);
     await Promise.all([successor && this.save([successor]), this.remove(groups.filter(({ id }) => id !== successor?.id))]);
     this.vault.compact();
+  }
+
+  withdraw(id: string): void {
+    if (this.withdrawn.add(id).size > WITHDRAWN_MAX) this.withdrawn.delete(this.withdrawn.keys().next().value!);
   }
 
   /** Lowers the indexes of the parts that follow these discarded groups, because their streams are meant to go on without them. */

@@ -15,6 +15,11 @@ function listen(): () => string {
   return () => JSON.stringify(received);
 }
 
+function serveStreams(): void {
+  server.features.push("pages");
+  server.respond = (command) => (command === "watch" ? { value: {} } : undefined);
+}
+
 it.each([
   ["offline", false],
   ["online", true],
@@ -58,6 +63,53 @@ it("a redacted part keeps its place in the stream, without its content", async (
   room.redact(client.outbox.getSnapshot().messages[1]!.id);
   await pass();
   expect(unsent(client).map(([action, data]) => action ?? data)).toEqual(["open", null, "redact"]);
+});
+
+it("redacting a stored message takes back its untried edits and parts", async () => {
+  serveStreams();
+  const received = listen();
+  const { client, room } = await page();
+  const [redacted, kept] = ["one", "two"].map(room.send);
+  const stream = room.stream("three");
+  await pass();
+  client.disconnect();
+  room.edit(redacted!, "secret 1");
+  room.edit(kept!, "zwei");
+  stream.append("secret 2");
+  await pass();
+  for (const id of [redacted!, stream.id]) room.redact(id);
+  await pass();
+  expect(await disk()).not.toContain("secret");
+  client.connect();
+  await pass();
+  expect([shown(room), unsent(client)]).toEqual([["(ann)", "zwei", "(ann)"], []]);
+  expect(received()).not.toContain("secret");
+});
+
+it("nothing more is sent for a message that was taken back", async () => {
+  serveStreams();
+  const { client, room } = await page();
+  const id = room.send("one");
+  const stream = room.stream("two");
+  for (const target of [id, stream.id]) room.redact(target);
+  await pass();
+  room.redact(id);
+  room.edit(id, "three");
+  expect(() => stream.append("four")).toThrow(expect.objectContaining({ code: "gone" }));
+  stream.end("five");
+  await pass();
+  expect([log(), unsent(client)]).toEqual([[], []]);
+});
+
+it("a message that was taken back and arrives after all can be redacted", async () => {
+  const { room } = await page();
+  const id = room.send("text");
+  room.redact(id);
+  server.add({ id, from: "ann", data: "text" });
+  await pass();
+  room.redact(id);
+  await pass();
+  expect(server.items).toMatchObject([{ id, redacted: true }, { kind: "redaction" }]);
 });
 
 it("a refused message is corrected for its retry, or deleted", async () => {

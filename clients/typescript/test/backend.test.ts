@@ -105,6 +105,20 @@ describe("an unused room", () => {
   });
 });
 
+it("a room forgets its unused views after 1,000 others", async () => {
+  server.respond = (command) => (command === "watch" ? { value: "text" } : undefined);
+  const room = connect().room("a");
+  const unused = new WeakRef(room.watch("profile", "unused"));
+  const referenced = room.watch("profile", "referenced");
+  const subscribed = new WeakRef(room.watch("profile", "subscribed"));
+  subscribed.deref()!.subscribe(() => {});
+  for (let n = 0; n < 1_000; n++) room.watch("profile", n);
+  await collect();
+  expect(unused.deref()).toBeUndefined();
+  expect(room.watch("profile", "referenced")).toBe(referenced);
+  expect(room.watch("profile", "subscribed")).toBe(subscribed.deref());
+});
+
 describe.each([
   ["failed", "forbidden", 4501],
   ["signed-out", "unauthorized", 4500],

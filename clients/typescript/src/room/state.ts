@@ -21,6 +21,7 @@ import type { RoomHost } from "./host.js";
 import { OlderPages } from "./older.js";
 import { streamWriter, toOpening } from "./stream.js";
 import { Subscription } from "./subscription.js";
+import { Views } from "./views.js";
 
 export class RoomState<T> {
   readonly api: Room<T>;
@@ -30,8 +31,7 @@ export class RoomState<T> {
   readonly #older: OlderPages<T>;
   readonly #store: Store<RoomSnapshot<T>>;
   readonly #people: People;
-  /** By name and arguments. */
-  readonly #views = new Map<string, View>();
+  readonly #views = new Views();
   readonly #signalListeners = new Set<(signal: Signal) => void>();
   readonly #windows: Windows<T>;
   /** Number of subscribed stores that show messages: the room's own, and its windows. */
@@ -244,6 +244,8 @@ export class RoomState<T> {
     if (fresh.length === 0) return;
     const own = [];
     for (const { id, offset } of fresh) {
+      // A tab that froze while it was sending may have published it after all.
+      host.queue.withdrawn.delete(id);
       const group = host.queue.get(id);
       // Proof that it was stored, even if no publish was answered.
       if (group) own.push([group, offset] as const);
@@ -307,13 +309,16 @@ export class RoomState<T> {
     }
   }
 
-  #view(view: string, args: Json | undefined): View {
-    const key = keyOf(view, args);
-    const ref = { room: this.name, view, ...(args !== undefined && { args }) };
-    const { connection, known } = this.host;
-    // The callback's `this` also keeps the room alive for a program that has only the view.
-    if (!this.#views.has(key)) this.#views.set(key, new View(ref, connection, known, (used) => this.host.hold(used)));
-    return this.#views.get(key)!;
+  #view(name: string, args: Json | undefined): View {
+    const ref = { room: this.name, view: name, ...(args !== undefined && { args }) };
+    // Its `this` also keeps the room alive for a program that has only the view.
+    const use = (used: boolean) => {
+      this.host.hold(used);
+      if (used) this.#views.used.add(view);
+      else this.#views.used.delete(view);
+    };
+    const view = this.#views.open(keyOf(name, args), () => new View(ref, this.host.connection, this.host.known, use));
+    return view;
   }
 
   #watchAgain(): void {

@@ -37,8 +37,11 @@ export function streamWriter(
       // Further parts would follow a hole, or pile up in the outbox.
       const refusal = unsent.map((item) => queue.get(item)?.ended).find(Boolean);
       if (refusal) throw errorOf(refusal);
+      if (queue.withdrawn.has(id)) throw new RoomkeeperError("gone", "the message was redacted", false);
       write(data, "part");
     },
-    end: (data) => write(data, "end"),
+    end: (data) => {
+      if (!queue.withdrawn.has(id)) write(data, "end");
+    },
   };
 }
