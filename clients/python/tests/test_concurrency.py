@@ -4,15 +4,20 @@ import asyncio
 import gc
 import json
 import multiprocessing
+import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 
 import pytest
+import roomkeeper
 from conftest import Node
+from fake_node import Answer, FakeNodes
 from roomkeeper import AsyncClient, Client
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
@@ -90,6 +95,26 @@ def test_forked_process_has_its_own_async_connection(echo: Echo) -> None:
         assert runner.run(client.room("room"))["path"] == "/v1/rooms/room"
 
 
+FIRST_CALLS = """
+import asyncio, sys
+from roomkeeper import AsyncClient, Client, SigningKey
+
+url, ca, key_file = sys.argv[1:]
+known = set(sys.modules)
+key = SigningKey.from_file(key_file)
+Client(url, token=lambda: key.sign("ann"), ca=ca).rooms()
+asyncio.run(AsyncClient(url, token=lambda: key.sign("ann"), ca=ca).rooms())
+Client(url).close()
+print(*sorted(sys.modules.keys() - known))
+"""
+
+
+def test_first_calls_import_nothing_whose_lock_a_fork_could_inherit(node: Node) -> None:
+    command = [sys.executable, "-c", FIRST_CALLS, node.url, node.ca, node.key_file]
+    late = subprocess.check_output(command, cwd=Path(roomkeeper.__file__).parent.parent, text=True)
+    assert late.split() == []
+
+
 def test_inherited_follower_takes_no_items_from_its_parent(admin: Client) -> None:
     with admin.follow("forked") as items:
         admin.publish("forked", "first")
@@ -152,3 +177,24 @@ def test_follower_continues_in_another_loop(node: Node, admin: Client, caplog: p
     assert [asyncio.run(anext(items))["data"] for _ in range(3)] == [0, 1, 2]
     asyncio.run(items.close())
     assert not caplog.records
+
+
+@pytest.mark.parametrize("closes_client", [True, False])
+def test_close_wakes_a_follower_that_waits_in_another_thread(fake: FakeNodes, client: Client, closes_client: bool) -> None:
+    fake.answers = [Answer(200, 'event: ready\ndata: {"life": "1-1-1", "from": 1}\n\n', "text/event-stream", stays_open=True)]
+    ends: list[object] = []
+
+    def wait() -> None:
+        try:
+            ends.append(list(items))
+        except RuntimeError as error:
+            ends.append(str(error))
+
+    with client.follow("room", silence=3600) as items:
+        thread = threading.Thread(target=wait, daemon=True)
+        thread.start()
+        while not sys._current_frames()[thread.ident].f_code.co_filename.endswith("_backends/sync.py"):
+            time.sleep(0.001)
+        (client if closes_client else items).close()
+        thread.join()
+    assert ends == ["the client is closed: create a new one" if closes_client else []]

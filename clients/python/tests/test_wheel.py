@@ -16,6 +16,7 @@ def test_installed_wheel_loses_and_doubles_nothing_across_a_killed_owner(tmp_pat
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)
     subprocess.run([sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--no-compile", wheel], check=True)
     assert list(tmp_path.glob("venv/lib/*/site-packages/roomkeeper/py.typed"))
+    subprocess.run([python, "-I", "-c", "import roomkeeper, sys; assert 'sniffio' in sys.modules"], check=True)
     program = shutil.copy(Path(__file__).with_name("failover.py"), tmp_path)
 
     with dev_cluster(3, {}) as cluster, Client(cluster.urls, timeout=120) as client:

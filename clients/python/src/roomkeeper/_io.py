@@ -6,9 +6,11 @@ suspending, so `run_blocking` completes any call in one step, without an event l
 
 import asyncio
 import inspect
+import socket
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import IO, Any, Protocol, TypeVar, cast
@@ -16,6 +18,9 @@ from typing import IO, Any, Protocol, TypeVar, cast
 import httpx
 
 from ._pool import Pool, Scope
+from ._preload import preload
+
+preload()
 
 T = TypeVar("T")
 CHUNK_BYTES = 1 << 16
@@ -131,6 +136,8 @@ class BlockingIo:
         self._create = partial(httpx.Client, verify=verify)
         # Inherited pools stay untouched: another thread may have held their locks during the fork.
         self._pools: dict[Scope, Pool[httpx.Client]] = {}
+        # The responses on which a thread is blocked.
+        self._reading: dict[httpx.Response, Scope] = {}
 
     def scope(self) -> Scope:
         return Scope()
@@ -146,9 +153,15 @@ class BlockingIo:
         chunks = response.iter_bytes()
 
         async def read() -> bytes:
-            return next(chunks, b"")
+            self._reading[response] = self.scope()
+            try:
+                return next(chunks, b"")
+            finally:
+                del self._reading[response]
 
         async def close() -> None:
+            if response in self._reading:
+                _interrupt(response)
             response.close()
             if not pool.give_back(http):
                 http.close()
@@ -175,8 +188,19 @@ class BlockingIo:
         time.sleep(seconds)  # noqa: ASYNC251 (no event loop runs this)
 
     async def close(self) -> None:
+        for response, scope in self._reading.copy().items():
+            if not scope.is_inherited:
+                _interrupt(response)
         for http in self._find_pool().drain():
             http.close()
+
+
+def _interrupt(response: httpx.Response) -> None:
+    """Wakes the thread that reads a response. Closing its socket would not, and that thread could then read a reused descriptor."""
+    connection = response.extensions["network_stream"].get_extra_info("socket")
+    # The connection may have ended already. The method of `SSLSocket` would also remove the TLS state that the reader is using.
+    with suppress(OSError):
+        socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
 
 def run_blocking(call: Coroutine[Any, Any, T]) -> T:
