@@ -8,6 +8,8 @@ const STORIES = {
     "plain, publish ann, publish bob, edit ann newest, trim rest, fill reactions, backUp, redact ann oldest, delete, restoreRoom newest",
   "a long stream is trimmed as a whole": "plain, fill parts, publish ann, trim 1",
   "a trimmed stream's later parts go too": "plain, stream ann part, publish bob, stream ann part, trim 1, outlastParts",
+  "a redaction takes back untried edits and parts":
+    "plain, publish ann, stream ann part, offline ann, edit ann oldest, redact ann oldest, stream ann part, redact ann newest, online ann",
   "a new reader does not get a redacted part": "plain open, stream ann part, stream ann part, redactPart ann newest",
   "restores keep the redaction of a part to that part":
     "plain, stream ann part, stream ann part, stream ann end, backUp, restart, redactPart ann oldest, restoreRoom newest, restoreRoom newest",
