@@ -8,6 +8,9 @@ pub trait Runner: Sync {
     /// Runs a command. A successful reply is of the command's kind.
     fn run(&self, command: Command) -> impl Future<Output = Result<Reply, Error>> + Send;
 
+    /// Runs commands side by side. The replies are in their order.
+    fn run_all(&self, commands: Vec<Command>) -> impl Future<Output = Result<Vec<Reply>, Error>> + Send;
+
     /// The epoch of the positions that have this history.
     fn epoch(&self, lineage: &Lineage) -> String;
 }

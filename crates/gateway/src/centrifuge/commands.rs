@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::channel::{mpsc, oneshot};
+use futures::future::try_join_all;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_centrifuge::Runner;
@@ -100,6 +101,10 @@ impl Runner for Commands {
         let (caller, reply) = oneshot::channel();
         self.send(command, Waiter::Caller(caller));
         reply.await.unwrap_or_else(|_| Err(errors::no_owner()))
+    }
+
+    async fn run_all(&self, commands: Vec<Command>) -> Result<Vec<Reply>, Error> {
+        try_join_all(commands.into_iter().map(|command| self.run(command))).await
     }
 
     fn epoch(&self, lineage: &Lineage) -> String {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use roomkeeper_auth::Identity;
 use roomkeeper_centrifuge::backlog;
 use roomkeeper_protocol::{Error, ErrorCode, Item, RoomRef};
@@ -29,7 +30,8 @@ impl Session {
         let messages = self.subscriptions[&room].unchecked.clone();
         let rooms = self.shared.edge.rooms.clone();
         let identity = self.rights.reader_of(&room);
-        let current = look_up(rooms, identity, named, messages).await;
+        // Boxed, or the type of the socket's task is too deep for the compiler.
+        let current = look_up(rooms, identity, named, messages).boxed().await;
         // An order may have ended the subscription meanwhile.
         self.take_tasks();
         if !self.unchecked.remove(&room) || self.closing.is_some() {
