@@ -66,8 +66,11 @@ export class Pages {
   }
 
   /** A person's browser: its tabs share what is stored. */
-  person(): Promise<BrowserContext> {
-    return this.browser.newContext();
+  async person(): Promise<BrowserContext> {
+    const person = await this.browser.newContext();
+    // The test's own limit ends a wait that hangs.
+    person.setDefaultTimeout(0);
+    return person;
   }
 
   /** `sdk` is the path of a release's bundle, to use in place of today's SDK. */
