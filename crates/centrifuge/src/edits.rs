@@ -46,13 +46,20 @@ pub(crate) struct Edits<'r, R> {
     wanted: BTreeMap<Offset, Source>,
     /// The latest data of the others. `None`: the page that begins at the message lacks it.
     found: BTreeMap<Offset, Option<Data>>,
+    /// The pages read so far.
+    reads: usize,
 }
 
 impl<'r, R: Runner> Edits<'r, R> {
     /// For at most 1,000 messages.
     pub(crate) fn new(runner: &'r R, room: RoomRef, direction: Direction, messages: &[Item]) -> Self {
         let wanted = messages.iter().filter_map(|message| Some((message.offset, Source::of(message)?)));
-        Self { runner, room, direction, wanted: wanted.collect(), found: BTreeMap::new() }
+        Self { runner, room, direction, wanted: wanted.collect(), found: BTreeMap::new(), reads: 0 }
+    }
+
+    /// Whether the next message needs another page, after so many were read.
+    pub(crate) fn would_exceed(&self, reads: usize, message: &Item) -> bool {
+        self.reads >= reads && self.wanted.contains_key(&message.offset)
     }
 
     /// The data of the next message after its edits. `None`: no page has the message any more.
@@ -69,6 +76,7 @@ impl<'r, R: Runner> Edits<'r, R> {
             Direction::Backward => next_lookups(self.wanted.iter().rev()),
             Direction::Forward | Direction::Around => next_lookups(self.wanted.iter()),
         };
+        self.reads += lookups.len();
         let commands = lookups.iter().map(|lookup| Command::Page(self.page(lookup))).collect();
         for reply in self.runner.run_all(commands).await? {
             let Reply::Page(page) = reply else { unreachable!("page is answered by {:?}", reply.kind()) };

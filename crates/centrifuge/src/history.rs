@@ -18,6 +18,8 @@ const LIMIT_MAX: usize = 1_000;
 const BYTES_MAX: usize = 928 << 10;
 /// A page ends after this many skipped items.
 const SKIPPED_MAX: usize = 10_000;
+/// A page ends after this many reads for edits, so that it is answered in time.
+const LOOKUPS_MAX: usize = 64;
 
 /// Answers a request.
 ///
@@ -104,7 +106,7 @@ impl Page {
         }
     }
 
-    /// Edits and base64 make messages longer, so this may end before the last one.
+    /// Edits and base64 make messages longer, and edits take reads, so this may end before the last one.
     async fn into_publications<R: Runner>(
         self,
         mut edits: Option<Edits<'_, R>>,
@@ -113,7 +115,9 @@ impl Page {
         let mut publications = Vec::new();
         let mut bytes = 0;
         for mut message in self.messages {
-            if bytes >= BYTES_MAX {
+            let is_costly = edits.as_ref().is_some_and(|edits| edits.would_exceed(LOOKUPS_MAX, &message));
+            // An empty page would say that the history has ended.
+            if bytes >= BYTES_MAX || (is_costly && !publications.is_empty()) {
                 break;
             }
             if let Some(edits) = &mut edits {

@@ -249,6 +249,24 @@ async fn history_and_recovery_have_the_data_of_the_latest_edit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn history_ends_a_page_whose_edits_take_many_reads() {
+    let (_cluster, node) = one_node().await;
+    let mut writer = node.room("a").await;
+    let reactions: Vec<Value> =
+        (0..100).map(|n| json!({ "id": uuid(), "ref": uuid(), "unread": false, "data": n })).collect();
+    writer.ok("publish", json!({ "messages": reactions })).await;
+    writer
+        .ok("edit", json!({ "messages": [{ "id": uuid(), "ref": reactions[99]["id"], "data": "new" }] }))
+        .await;
+    let mut reader = Centrifuge::connect(&node, "ann").await;
+    let first = reader.ok("history", json!({ "channel": "a", "limit": -1 })).await;
+    assert_eq!(each(&first, "offset"), (1..=64).collect::<Vec<u64>>());
+    let rest = reader.ok("history", json!({ "channel": "a", "limit": -1, "since": { "offset": 64 } })).await;
+    assert_eq!(each(&rest, "offset"), (65..=100).collect::<Vec<u64>>());
+    assert_eq!(each(&rest, "data")[35], "new");
+}
+
+#[tokio::test(start_paused = true)]
 async fn backlog_beyond_the_bound_of_a_reply_follows_it_in_order() {
     let (cluster, owner, other) = two_nodes().await;
     (0..100).for_each(|_| cluster.append(cluster.shard_of("a"), "a", json!("x".repeat(10_000))));
