@@ -140,7 +140,7 @@ async fn start_refused(field: &mut Field, k: usize, release: Option<PathBuf>) ->
     let status = field.cluster.wait_ended(k, READY_LIMIT).await?;
     let said = log_tail(field.cluster.log(k), 1);
     // It names whichever file of the new format it lists first.
-    let is_refusal = said.contains("format") || said.contains("is not empty either (it has 'events')");
+    let is_refusal = said.contains("format") || said.contains("holds no node, but is not empty either");
     ensure!(!status.success() && is_refusal, "the release ended with {status}: {said}");
     Ok(said)
 }
