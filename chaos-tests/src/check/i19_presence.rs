@@ -18,6 +18,8 @@ const AWAY: Duration = Duration::from_secs(7);
 const LEFT_WITHIN: Duration = Duration::from_secs(1);
 /// Others who stayed know by then. They are told in batches, and ask again after some seconds what they missed.
 const TOLD_WITHIN: Duration = Duration::from_secs(3);
+/// A client has read by then what its node sent before it died.
+const LAST_FRAMES_WITHIN: Duration = Duration::from_millis(500);
 
 pub(super) fn check(history: &History) -> Findings {
     let mut findings = Findings::default();
@@ -77,10 +79,13 @@ fn is_flap(told: &Sub, member: &Sub, at: At) -> bool {
         // Its own socket may have ended. Then it hears nothing of the room before it is back, which may take as long as the
         // room has no owner.
         Ordering::Equal => {
-            let mut next = member.events.iter().filter(|(event, _)| *event >= at).map(|(_, event)| event);
-            let comes_back = next.find(|event| !matches!(event, SubEvent::Redirect { .. }));
+            let next = member.events[before..].iter().find(|(time, event)| match event {
+                SubEvent::Resumed(_) => true,
+                SubEvent::Redirect { .. } => false,
+                _ => time.since(at) > LAST_FRAMES_WITHIN,
+            });
             at.since(heard) < AWAY
-                && !matches!(comes_back, Some(SubEvent::Resumed(_)))
+                && !matches!(next, Some((_, SubEvent::Resumed(_))))
                 && !is_just_back(member, at)
         }
         // Somebody who has not heard of the new owner yet.
@@ -201,7 +206,12 @@ mod tests {
         story.company(other, "", "ann/a", "");
         let mut back = story.clone();
         assert_found(&check(&story.load()), "was told that ann/a left");
+        let mut read_late = back.clone();
+        read_late.deliver(sub, &[(2, 1)]);
+        read_late.resume(sub, 1, 5);
+        assert_eq!(check(&read_late.load()).violations(), []);
         let mut connected = back.clone();
+        connected.wait(Duration::from_secs(1));
         connected.deliver(sub, &[(2, 1)]);
         connected.resume(sub, 1, 5);
         assert_found(&check(&connected.load()), "was told that ann/a left");
