@@ -2,7 +2,7 @@
 import type { RoomWindow, WindowSnapshot } from "@roomkeeper/client";
 import { isToolUIPart, readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai";
 import { ChunkReader, incomplete } from "./chunks.js";
-import { applyUpdates } from "./tools.js";
+import { applyUpdates, outputsAfter } from "./tools.js";
 import { isRefused, isRunning, type Turn } from "./turns.js";
 import { until } from "./watch.js";
 
@@ -83,7 +83,10 @@ export async function messagesOf({ entries, turns }: History): Promise<UIMessage
     for (const turn of entry.turns.filter(hasEnded)) {
       message = await extend(message, new ChunkReader().read(turn));
       if (!message.parts.some(isToolUIPart)) continue;
-      for (const later of turns.slice(turns.indexOf(turn) + 1)) applyUpdates(message, later.ask.tools ?? []);
+      applyUpdates(message, outputsAfter(turn, entry.id));
+      for (const later of turns.slice(turns.indexOf(turn) + 1)) {
+        applyUpdates(message, [...(later.ask.tools ?? []), ...outputsAfter(later, entry.id)]);
+      }
     }
     if (message.parts.length > 0) messages.push(message);
   }

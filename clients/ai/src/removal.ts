@@ -1,7 +1,7 @@
 /** Removes a message of `useChat` from the room, where it has other ids and may be several items. */
 import type { Room, RoomWindow, WindowItem, WindowMessage, WindowSnapshot } from "@roomkeeper/client";
 import { entriesOf, loadOlderUntil } from "./history.js";
-import { type Deletion, type IsAssistant, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
+import { type Deletion, type IsAssistant, isOutputs, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
 import { until, untilAtEnd, whileOpen } from "./watch.js";
 
 /** Resolves when the room has removed the content. */
@@ -22,11 +22,17 @@ export function deleteMessage(room: Room, id: string, isAssistant: IsAssistant):
       const answers = window.getSnapshot().messages.filter(isAnswer);
       return Promise.all(answers.map((answer) => removeAnswer(room, window, answer, requests.get(answer.ref!)!)));
     };
-    // Without its request, an answer could not be found again.
+    const findOutputs = () => {
+      const { messages } = window.getSnapshot();
+      return messages.filter(({ data }) => isOutputs(data) && requests.has(data.message)).map((outputs) => outputs.id);
+    };
+    const redactAll = (ids: readonly string[]) => Promise.all(ids.map((each) => redact(room, window, each)));
+    // Without their request, an answer and its outputs could not be found again.
     await removeAnswers();
-    await Promise.all([...requests.keys()].filter((request) => request !== id).map((request) => redact(room, window, request)));
-    // One may have begun just before its stop.
+    await redactAll([...findOutputs(), ...[...requests.keys()].filter((request) => request !== id)]);
+    // An answer may have begun just before its stop, and another page may have stored outputs meanwhile.
     await removeAnswers();
+    await redactAll(findOutputs());
   });
 }
 

@@ -22,14 +22,20 @@ function updateOf({ toolCallId, state, output, errorText, approval }: ToolUpdate
   return { toolCallId, state, output, ...(errorText !== undefined && { errorText }), ...(approval && { approval }) };
 }
 
-/** What the browser's messages have that the room's lack. */
-export function updatesOf(local: readonly UIMessage[], stored: readonly UIMessage[]): ToolUpdate[] {
-  const states = new Map(toolPartsOf(stored).map(({ toolCallId, state }) => [toolCallId, state]));
-  const parts: unknown[] = toolPartsOf(local);
+/** What the browser's copy of a message has that the room's lacks. */
+export function updatesOf(local: UIMessage, stored: readonly UIMessage[]): ToolUpdate[] {
+  const known = toolPartsOf(stored.filter(({ id }) => id === local.id));
+  const states = new Map(known.map(({ toolCallId, state }) => [toolCallId, state]));
+  const parts: unknown[] = toolPartsOf([local]);
   return parts
     .filter(isToolUpdate)
     .filter((part) => accepts(states.get(part.toolCallId), part))
     .map(updateOf);
+}
+
+/** The updates of the assistant's message `id` that were stored separately after this turn's request. */
+export function outputsAfter({ outputs }: Turn, id: string): ToolUpdate[] {
+  return outputs.filter(({ message }) => message === id).flatMap(({ tools }) => tools);
 }
 
 export function applyUpdates(message: UIMessage, updates: readonly ToolUpdate[]): void {
@@ -62,11 +68,11 @@ export function withoutToolRun(chunk: UIMessageChunk): UIMessageChunk[] {
 }
 
 /** Rebuilds a message up to the answer of its last turn, since `useChat` resumes from an empty message. */
-export function* replayEarlier(turns: readonly Turn[]): Generator<UIMessageChunk> {
+export function* replayEarlier(turns: readonly Turn[], outputs: readonly ToolUpdate[]): Generator<UIMessageChunk> {
   const calls = new Set<string>();
   for (const turn of turns) {
     yield* outputChunks(turn.ask.tools ?? [], calls);
-    if (turn === turns.at(-1)) return;
+    if (turn === turns.at(-1)) return yield* outputChunks(outputs, calls);
     for (const chunk of new ChunkReader().read(turn)) {
       if (chunk.type === "tool-input-available") {
         calls.add(chunk.toolCallId);

@@ -7,9 +7,10 @@ import { stopped, streamOf, watchTurn } from "./follow.js";
 import { DEFAULT_LIMIT, lastTurnIn, loadHistory, messagesOf } from "./history.js";
 import { idAfter } from "./ids.js";
 import { withoutHalves } from "./json.js";
+import { storeOutputs } from "./outputs.js";
 import { deleteMessage } from "./removal.js";
-import { endedCalls, outputChunks, replayEarlier, toolPartsOf, updatesOf, withoutToolRun } from "./tools.js";
-import { type IsAssistant, isRunning, type Stop, type Turn, turnsOf } from "./turns.js";
+import { endedCalls, outputChunks, outputsAfter, replayEarlier, toolPartsOf, updatesOf, withoutToolRun } from "./tools.js";
+import { type IsAssistant, isRunning, type Stop, type ToolUpdate, type Turn, turnsOf } from "./turns.js";
 import { whileOpen } from "./watch.js";
 
 export interface RoomTransportOptions {
@@ -27,8 +28,8 @@ export interface RoomTransport<M extends UIMessage = UIMessage> extends ChatTran
   /** Lets the transport mark an answer in the chat that stops it. That chat reads no further chunk. */
   readonly attach: (chat: { messages: M[] }) => void;
   /**
-   * Removes the content of the message with this id of `useChat` from the room. A user's message takes its answers and its earlier versions
-   * with it. Resolves when that is done, and rejects if the room refuses it.
+   * Removes the content of the message with this id of `useChat` from the room. An answer takes the outputs and approvals of its tools with
+   * it, and a user's message its answers and its earlier versions. Resolves when that is done, and rejects if the room refuses it.
    */
   readonly deleteMessage: (id: string) => Promise<void>;
   /** For `onToolCall`: resolves with true in only one of the browsers that follow the answer, and only once. After a stop, in none. */
@@ -130,7 +131,8 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     const turns = history.entries.findLast(({ id }) => id === message.id)?.turns ?? [];
     const previous = await lastTurnIn(message, turns);
     if (!previous || (previous.isRedacted && !previous.answer)) throw new Error(`the room has no answer ${message.id} to continue`);
-    const tools = updatesOf(messages, await messagesOf(history));
+    const stored = await messagesOf(history);
+    const own = updatesOf(message, stored);
     signal?.throwIfAborted();
 
     const calls = new Set(toolPartsOf([message]).map(({ toolCallId }) => toolCallId));
@@ -139,16 +141,25 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
     if (next) return { request: next.request.id, message: message.id, prelude };
 
     const last = previous.request.id;
-    const ended = endedCalls(tools);
+    const ended = endedCalls(own);
     const known = knownStop?.request === last ? knownStop.calls : undefined;
     // The page sends by itself when an answer ends, and when a tool does. Only the user can continue a stopped answer.
     if (previous.isStopped && (!known || ended.some((call) => !known.includes(call)))) {
       knownStop = { request: last, calls: ended };
       throw stopped();
     }
+    const others = messages.filter((other) => other !== message);
+    const tools = [...(await storeOutputs(room, others, stored, history.turns, signal)), ...own];
+    signal?.throwIfAborted();
     const request = idAfter(last, "continuation");
     const ask = { type: "ask", continues: message.id, follows: previous.isStopped ? undefined : last, tools, body };
     return { request, message: message.id, prelude, claim: room.claim(request, withoutHalves(ask) as Json) };
+  }
+
+  /** Stores the updates that the room lacks. Returns those that the next request must hold. */
+  async function storeUpdates(messages: M[], signal?: AbortSignal): Promise<ToolUpdate[]> {
+    const history = await load(messages.length, signal);
+    return storeOutputs(room, messages, await messagesOf(history), history.turns, signal);
   }
 
   /** The user has stopped a continuation before the room knew of it. Another page may still ask for it. */
@@ -194,7 +205,7 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
       if (message?.role !== "user") throw new TypeError("a room takes only a user's message, or the continuation of an answer");
       // Usually this sends at once, so that the outbox has the request while the device is offline.
       const hasTools = toolPartsOf(messages.filter(({ role }) => role === "assistant").slice(-1)).length > 0;
-      const tools = hasTools ? updatesOf(messages, await messagesOf(await load(messages.length, abortSignal))) : undefined;
+      const tools = hasTools ? await storeUpdates(messages, abortSignal) : undefined;
       abortSignal?.throwIfAborted();
       const replaces = trigger === "regenerate-message" || messageId !== undefined || undefined;
       const request = room.send(withoutHalves({ type: "ask", message, replaces, tools, body }) as Json);
@@ -209,7 +220,8 @@ export function roomTransport<M extends UIMessage = UIMessage>(room: Room, { wor
       const turn = turns.find(({ request }) => request.id === omitted) ?? turns.slice(-1).find(isRunning);
       const entry = turn && entries.findLast((entry) => entry.turns.includes(turn));
       if (!entry) return null;
-      const prelude = () => replayEarlier(entry.turns.slice(0, entry.turns.indexOf(turn) + 1));
+      const outputs = turns.flatMap((each) => outputsAfter(each, entry.id));
+      const prelude = () => replayEarlier(entry.turns.slice(0, entry.turns.indexOf(turn) + 1), outputs);
       return follow({ request: turn.request.id, message: entry.id, prelude }, abortSignal);
     },
   };

@@ -13,6 +13,7 @@ export interface Ask<M extends UIMessage = UIMessage> {
   readonly continues?: string;
   /** The previous request of that message. A stop of it stops this one too. */
   readonly follows?: string;
+  /** For the answer that it continues. Those of other answers are here only if the backend does not support `Outputs`. */
   readonly tools?: readonly ToolUpdate[];
   /** The `body` option of `sendMessage`. */
   readonly body?: Json;
@@ -25,6 +26,14 @@ export interface ToolUpdate {
   readonly output?: unknown;
   readonly errorText?: string;
   readonly approval?: { readonly id: string; readonly approved: boolean; readonly reason?: string };
+}
+
+/** Updates of an answer that the user did not continue. They are a separate message, so that they can be deleted with the answer. */
+export interface Outputs {
+  readonly type: "outputs";
+  /** The id of the assistant's message. */
+  readonly message: string;
+  readonly tools: readonly ToolUpdate[];
 }
 
 /** Stops the answer to the request that its `ref` names. */
@@ -52,6 +61,8 @@ export interface Turn {
   answer?: WindowMessage;
   /** Whether its answer was redacted, or was deleted before it began. */
   isRedacted: boolean;
+  /** Those between this request and the next. They may belong to an earlier answer. */
+  readonly outputs: Outputs[];
 }
 
 /** Says whose streams are answers. */
@@ -61,6 +72,7 @@ const UPDATED_STATES = ["output-available", "output-error", "approval-responded"
 
 export function turnsOf(items: readonly WindowItem[], isAssistant: IsAssistant): Turn[] {
   const turns = new Map<string | undefined, Turn>();
+  let outputs: Outputs[] = [];
   for (const item of items) {
     if (item.kind === "gap") {
       const turn = turns.get(item.ref);
@@ -72,7 +84,11 @@ export function turnsOf(items: readonly WindowItem[], isAssistant: IsAssistant):
       const stops = item.latestReactions.map(({ data }) => fieldsOf(data)).filter(({ type }) => type === "stop");
       const followsStop = turns.get(item.data.follows)?.isStopped ?? false;
       const isRedacted = stops.some(({ deletes }) => deletes === true);
-      turns.set(item.id, { request: item, ask: item.data, isStopped: stops.length > 0 || followsStop, followsStop, isRedacted });
+      const isStopped = stops.length > 0 || followsStop;
+      outputs = [];
+      turns.set(item.id, { request: item, ask: item.data, isStopped, followsStop, isRedacted, outputs });
+    } else if (isOutputs(item.data)) {
+      outputs.push(item.data);
     }
   }
   return [...turns.values()];
@@ -95,6 +111,11 @@ function isAsk(data: unknown): data is Ask {
   if (message === undefined) return typeof continues === "string";
   const { id, role, parts } = fieldsOf(message);
   return continues === undefined && typeof id === "string" && role === "user" && Array.isArray(parts) && parts.every(hasType);
+}
+
+export function isOutputs(data: unknown): data is Outputs {
+  const { type, message, tools } = fieldsOf(data);
+  return type === "outputs" && typeof message === "string" && Array.isArray(tools) && tools.every(isToolUpdate);
 }
 
 export function isDeletion(data: unknown): data is Deletion {

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { respond } from "../src/index.js";
 import { admin, lines, newChat, streamOf } from "./support.js";
 
-async function begin(kind: "assistant" | "worker", user?: string) {
+async function begin(kind: "assistant" | "worker" | "picky", user?: string) {
   const made = newChat(kind);
   const page = await made.open({}, user);
   async function answer(sent: Promise<void>, text: string) {
@@ -11,9 +11,16 @@ async function begin(kind: "assistant" | "worker", user?: string) {
     await sent;
   }
   const ask = (n: number) => answer(page.chat.sendMessage({ text: `question${n}` }), `answer${n}`);
+  /** Asks a question whose answer ends with a call of the browser's tool. */
+  async function askForTool(n: number) {
+    const sent = page.chat.sendMessage({ text: `question${n}` });
+    (await made.nextCall()).callTool("locate");
+    await sent;
+  }
+  const locate = (output: string) => page.chat.addToolOutput({ tool: "locate", toolCallId: "locate", output });
   /** The texts that the room still stores. */
   const stored = async () => [...new Set((await made.log()).match(/(question|answer|output)\d/g))];
-  return { ...made, ...page, answer, ask, stored };
+  return { ...made, ...page, answer, ask, askForTool, locate, stored };
 }
 
 describe.each(["assistant", "worker"] as const)("%s", (kind) => {
@@ -31,6 +38,55 @@ describe.each(["assistant", "worker"] as const)("%s", (kind) => {
     const reloaded = await open();
     expect(lines(reloaded.chat)).toEqual(["question1", "question2"]);
     expect(await reloaded.transport.reconnectToStream({ chatId: "" })).toBeNull();
+  });
+
+  test("another device deletes an answer with the output of its tool, though a question followed it", async () => {
+    const { chat, nextCall, ask, askForTool, locate, stored, open } = await begin(kind);
+    await askForTool(1);
+    await locate("output1");
+    const sent = chat.sendMessage({ text: "question2" });
+    const call = await nextCall();
+    call.finish("answer2");
+    await sent;
+    expect(call.prompt).toContain("output1");
+
+    const other = await open();
+    expect(lines(other.chat)).toEqual(["question1", "Wait.[tool-locate Oslo: output1]", "question2", "answer2"]);
+    await other.transport.deleteMessage(other.chat.messages[1]!.id);
+    const left = ["question1", "question2", "answer2"];
+    expect([await stored(), lines((await open()).chat)]).toEqual([left, left]);
+
+    // The first page still shows the output, and must not store it again.
+    await askForTool(3);
+    await ask(4);
+    expect(await stored()).not.toContain("output1");
+  });
+
+  test("a tool's output stays with its answer when the next question is deleted, and goes with its own question", async () => {
+    const { chat, transport, ask, askForTool, locate, stored, open } = await begin(kind);
+    await askForTool(1);
+    await locate("output1");
+    await ask(2);
+    await transport.deleteMessage(chat.messages[2]!.id);
+    expect(lines((await open()).chat)).toEqual(["question1", "Wait.[tool-locate Oslo: output1]"]);
+    await transport.deleteMessage(chat.messages[0]!.id);
+    expect(await stored()).toEqual([]);
+  });
+
+  test("an answer is deleted with an approval that did not continue it", async () => {
+    const { chat, transport, answerWith, stored } = await begin(kind);
+    answerWith([
+      { type: "tool-input-available", toolCallId: "book", toolName: "book", input: {} },
+      { type: "tool-approval-request", toolCallId: "book", approvalId: "approval" },
+      { type: "finish" },
+    ]);
+    await chat.sendMessage({ text: "question1" });
+    await chat.addToolApprovalResponse({ id: "approval", approved: false, reason: "output1" });
+    answerWith([{ type: "finish" }]);
+    await chat.sendMessage({ text: "question2" });
+    expect(await stored()).toEqual(["question1", "output1", "question2"]);
+    await transport.deleteMessage(chat.messages[1]!.id);
+    expect(await stored()).toEqual(["question1", "question2"]);
   });
 
   test("a question is deleted with its answers, its versions, and what they have hidden", async () => {
@@ -67,6 +123,15 @@ describe.each(["assistant", "worker"] as const)("%s", (kind) => {
     });
     expect(await stored()).toContain("question1");
   });
+});
+
+test("an app without the handler `outputs` gets a tool's output with the next question", async () => {
+  const { ask, askForTool, locate, log, open } = await begin("picky");
+  await askForTool(1);
+  await locate("output1");
+  await ask(2);
+  expect(await log()).not.toContain('"outputs"');
+  expect(lines((await open()).chat)).toEqual(["question1", "Wait.[tool-locate Oslo: output1]", "question2", "answer2"]);
 });
 
 test("a page that still shows a deleted answer cannot continue it", async () => {
