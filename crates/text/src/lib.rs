@@ -3,6 +3,7 @@
 //! Text is UTF-8, or UTF-16 in either byte order. Lines end with LF or CRLF, or with CR if there is no LF at all. Byte order marks are
 //! dropped at the start of every line, because `cat` joins files that have one.
 
+mod duration;
 mod lines;
 mod size;
 
@@ -10,6 +11,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+pub use duration::duration_text;
 use lines::LINE_MAX;
 pub use lines::{Line, Lines};
 pub use size::parse_size;

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use roomkeeper_text::duration_text;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
@@ -188,8 +189,8 @@ impl Watched<Shown> {
         match shown.left() {
             Duration::ZERO => Some(format!("the certificate has expired, so {refusal}: renew {names}")),
             left if shown.is_overdue() => {
-                let days = left.as_secs() / (24 * 3600);
-                Some(format!("the certificate expires in {days} days: renew {names}"))
+                let left = duration_text(left.as_secs_f64() * 1_000.0);
+                Some(format!("the certificate expires in {left}: renew {names}"))
             }
             _ => None,
         }

@@ -4,6 +4,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use roomkeeper_text::duration_text;
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
@@ -48,7 +49,7 @@ impl Signer {
         let when = match self.left() {
             _ if !self.is_overdue() => return None,
             Duration::ZERO => "has expired, so clients refuse this node".to_owned(),
-            left => format!("expires in {} days", left.as_secs() / DAY.as_secs()),
+            left => format!("expires in {}", duration_text(left.as_secs_f64() * 1_000.0)),
         };
         let subject = &self.subject;
         Some(match self.is_authority {

@@ -4,9 +4,9 @@
 //! the rules go from causes to symptoms, and a symptom is named only where no cause explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use roomkeeper_telemetry::{JobKind, JobStatus};
+use roomkeeper_text::duration_text;
 use roomkeeper_types::NodeId;
 use serde::Serialize;
 
@@ -439,19 +439,4 @@ fn suspicions(node: NodeId, reports: &Reports) -> Option<Finding> {
         Finding::problem(Topic::Suspicions, &[node], text, "`roomkeeper events` shows when and why.")
             .into_note(),
     )
-}
-
-/// Milliseconds in the largest unit that fits, with about two digits.
-#[must_use]
-pub fn duration_text(ms: f64) -> String {
-    let seconds = Duration::try_from_secs_f64(ms / 1_000.0).unwrap_or_default().as_secs();
-    match seconds {
-        0 if ms < 9.95 => format!("{ms:.1} ms"),
-        0 => format!("{ms:.0} ms"),
-        1..10 => format!("{:.1} s", ms / 1_000.0),
-        10..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    }
 }

@@ -9,7 +9,7 @@ mod diagnose_test;
 mod monitor;
 mod report;
 
-pub use diagnose::{Finding, Topic, diagnose, duration_text};
+pub use diagnose::{Finding, Topic, diagnose};
 pub use monitor::Monitor;
 pub use report::{Examination, Latency, Link, NodeReport, Port, Report, Stages};
 

@@ -1,7 +1,8 @@
 //! Renders what the cluster would survive, for `status` and `doctor`.
 
 use roomkeeper_client::{GapKind, Survival};
-use roomkeeper_monitoring::doctor::{Finding, Topic, duration_text};
+use roomkeeper_monitoring::doctor::{Finding, Topic};
+use roomkeeper_text::duration_text;
 
 /// Three lines: nodes, zones and the backup.
 pub(crate) fn survival_lines(survival: &Survival) -> String {

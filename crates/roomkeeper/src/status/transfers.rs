@@ -2,7 +2,8 @@
 
 use indicatif::HumanBytes;
 use roomkeeper_client::types::{Transfer, TransferObstacle, TransferPhase};
-use roomkeeper_monitoring::doctor::{Finding, Topic, duration_text};
+use roomkeeper_monitoring::doctor::{Finding, Topic};
+use roomkeeper_text::duration_text;
 
 use crate::cli::print;
 

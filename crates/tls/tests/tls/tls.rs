@@ -118,7 +118,8 @@ async fn renewed_certificate_is_shown_while_open_connections_go_on() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     meet(HOST, &next.roots(), &certificate).await.unwrap();
     assert!(meet(HOST, &office.roots(), &certificate).await.is_err(), "the former one is not shown any more");
-    assert!(certificate.complaint().unwrap().contains("expires in 0 days"));
+    let complaint = certificate.complaint().unwrap();
+    assert!(complaint.contains("expires in ") && complaint.contains(" min: renew"), "{complaint}");
     see_that_it_works(&mut open).await;
 }
 
@@ -158,7 +159,9 @@ fn expiry_of_the_own_authority_and_of_intermediates_is_announced() {
     let issued = ending.issue(&[HOST.to_owned()], SystemTime::now() + 20 * DAY).unwrap();
     write("node.crt", &issued.certificate);
     write("node.key", &issued.key);
-    assert!(complaints().concat().contains("authority (CN=tests) expires in 0 days"), "{:?}", complaints());
+    let complaint = complaints().concat();
+    assert!(complaint.contains("authority (CN=tests) expires in "), "{complaint}");
+    assert!(complaint.contains(" min: create another"), "{complaint}");
     let [certificate, key, authorities] = &["node.crt", "node.key", "ca.crt"].map(|name| office.file(name));
     let node =
         NodeCertificate::read(NodeFiles { certificate, key, authorities, authority_key: None }).unwrap();
