@@ -205,6 +205,7 @@ paths:
                   life: {type: string}
                   messages: {type: integer, minimum: 0}
                   kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}
+                  unsorted_line: {type: integer, minimum: 1, description: The first line whose message is older than the one before it. Absent if the times are in order.}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/messages:
     parameters:

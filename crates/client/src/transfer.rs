@@ -31,6 +31,9 @@ pub struct Imported {
     /// Whether the removals since the export were applied. False only while a node runs an earlier release.
     #[serde(default)]
     pub kept_removals: bool,
+    /// The export's first line whose message is older than the one before it. Jumps to a date may miss messages in such a room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsorted_line: Option<u64>,
 }
 
 /// The grants that an imported room gets.

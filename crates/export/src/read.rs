@@ -5,12 +5,12 @@ use std::io::{self, BufRead, Read};
 
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_text::Lines;
-use roomkeeper_types::{Ancestor, GrantStart, Offset, Origin, RoomName};
+use roomkeeper_types::{Ancestor, GrantStart, Offset, Origin, RoomName, Timestamp};
 use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
 use crate::removals::AsOf;
-use crate::times::Times;
+use crate::times;
 
 /// Largest record: a publish has at most 4 MiB.
 const RECORD_MAX: usize = 4_400 << 10;
@@ -77,8 +77,11 @@ pub struct Reader {
     /// The header's `first` and `next`.
     offsets: Option<(Offset, Offset)>,
     lineage: Vec<Ancestor>,
-    /// `None`: a release may have written the file.
-    times: Option<Times>,
+    /// False if a release may have written the file.
+    is_generated: bool,
+    /// The time of the last message that was read.
+    time: Timestamp,
+    unsorted_line: Option<usize>,
     records: u64,
     messages: u64,
     has_trailer: bool,
@@ -94,7 +97,9 @@ impl Default for Reader {
             as_of: None,
             offsets: None,
             lineage: Vec::new(),
-            times: None,
+            is_generated: false,
+            time: Timestamp(0),
+            unsorted_line: None,
             records: 0,
             messages: 0,
             has_trailer: false,
@@ -136,6 +141,12 @@ impl Reader {
         self.as_of.as_ref()
     }
 
+    /// The first line so far whose message is older than the one before it. Only a file that a release may have written is read past it.
+    #[must_use]
+    pub fn unsorted_line(&self) -> Option<usize> {
+        self.unsorted_line
+    }
+
     /// The next part. `None`: call [`Reader::feed`] first.
     ///
     /// # Errors
@@ -171,6 +182,17 @@ impl Reader {
         }
     }
 
+    fn check_time(&mut self, time: Timestamp) -> Result<(), String> {
+        if self.is_generated {
+            times::check(self.time, time)?;
+        }
+        if time < self.time && self.unsorted_line.is_none() {
+            self.unsorted_line = Some(self.line);
+        }
+        self.time = time;
+        Ok(())
+    }
+
     fn parse(&mut self, text: &[u8]) -> Result<Option<Part>, String> {
         if self.has_trailer {
             return Err("the export has ended before this line: a file holds one room".to_owned());
@@ -186,7 +208,7 @@ impl Reader {
             (Line::Export(line), None) => {
                 self.lineage = line.lineage()?;
                 // From version 2 on, nodes always write a lineage.
-                self.times = (line.version > 1 && self.lineage.is_empty()).then(Times::default);
+                self.is_generated = line.version > 1 && self.lineage.is_empty();
                 self.as_of.clone_from(&line.as_of);
                 self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
@@ -220,8 +242,8 @@ impl Reader {
                 if record.size() > RECORD_MAX {
                     return Err("it holds more than 4 MiB of data".to_owned());
                 }
-                if let (Some(times), Record::Message(item)) = (&mut self.times, &record) {
-                    times.check(item.time)?;
+                if let Record::Message(item) = &record {
+                    self.check_time(item.time)?;
                 }
                 self.records += 1;
                 self.messages += u64::from(matches!(record, Record::Message(_)));

@@ -49,6 +49,8 @@ pub struct Imported {
     life: LifeId,
     messages: u64,
     kept_removals: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unsorted_line: Option<usize>,
 }
 
 /// Records that wait for the next step.
@@ -173,6 +175,7 @@ impl Import {
             life,
             messages,
             kept_removals: removals.is_complete,
+            unsorted_line: reader.unsorted_line(),
         })
     }
 

@@ -54,6 +54,28 @@ fn odd_times_are_refused_with_their_line_unless_a_release_may_have_written_them(
 }
 
 #[test]
+fn first_time_out_of_order_is_reported_and_kept_if_a_release_may_have_written_it() {
+    let unsorted_line = |file: &str| {
+        let mut reader = roomkeeper_export::Reader::default();
+        reader.feed(Some(file.as_bytes()));
+        reader.feed(None);
+        while let Some(roomkeeper_export::Part::Header(_) | roomkeeper_export::Part::Record(_)) =
+            reader.read().unwrap()
+        {}
+        reader.unsorted_line()
+    };
+    for sorted in [VERSION_1, include_str!("version-2.jsonl")] {
+        assert_eq!(unsorted_line(sorted), None);
+        let unsorted =
+            sorted.replace(r#""time":601"#, r#""time":599"#).replace(r#""time":602"#, r#""time":598"#);
+        assert_eq!(unsorted_line(&unsorted), Some(5));
+        let mut shard = Shard::new();
+        shard.import(ROOM, &unsorted, false).unwrap();
+        assert!(shard.export(ROOM).lines().skip(1).eq(unsorted.lines().skip(1)));
+    }
+}
+
+#[test]
 fn room_of_format_1_keeps_its_cursors_without_users() {
     let old = VERSION_1.replace(r#""creator":"ann","#, "").replace(r#""user":"ann","#, "");
     let mut shard = Shard::new();

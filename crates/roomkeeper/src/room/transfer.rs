@@ -141,6 +141,12 @@ pub(super) async fn import(
              again with --replace"
         );
     }
+    if let Some(line) = imported.unsorted_line {
+        eprintln!(
+            "warning: line {line}: the message is older than the one before it, so jumps to a date may miss messages, and retention \
+             may delete some late. If you generated the file, sort it by time, and import again with --replace"
+        );
+    }
     if json {
         return print::json(&imported);
     }
