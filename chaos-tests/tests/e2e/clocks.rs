@@ -26,6 +26,7 @@ const SOME_LOOKS: Duration = Duration::from_secs(3);
 struct Clocks {
     cluster: Cluster,
     folder: Scratch,
+    settings: Vec<(String, String)>,
 }
 
 impl Clocks {
@@ -41,8 +42,15 @@ impl Clocks {
         let mut settings = admission::of_trusting_node();
         settings.push(("CLOCKS".to_owned(), text(folder.path())));
         settings.push(("LD_PRELOAD".to_owned(), text(&library)));
-        let settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        Self { cluster: Cluster::start_with_settings(Setup::plain(size), &settings).await.unwrap(), folder }
+        let cluster = Cluster::start_with_settings(Setup::plain(size), &borrowed(&settings)).await.unwrap();
+        Self { cluster, folder, settings }
+    }
+
+    /// Replaces the cluster by a single node that restores a backup while its clock is ahead.
+    async fn restore(&mut self, place: &str, ahead_s: i64) {
+        let mut settings = self.settings.clone();
+        settings.push(("CLOCK_AHEAD_S".to_owned(), ahead_s.to_string()));
+        self.cluster = Cluster::start_restored(Setup::plain(1), place, &borrowed(&settings)).await.unwrap();
     }
 
     /// Sets a node's clock ahead of the right time.
@@ -67,6 +75,10 @@ impl Clocks {
             sleep(Duration::from_millis(100)).await;
         }
     }
+}
+
+fn borrowed(settings: &[(String, String)]) -> Vec<(&str, &str)> {
+    settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
 }
 
 fn now_ms() -> u64 {
@@ -191,6 +203,30 @@ async fn single_node_that_starts_with_its_clock_ahead_deletes_nothing() {
         .get("/v1/cluster")
         .await
         .unwrap();
+    assert!(map.body["warnings"].to_string().contains("no other node confirms the time"), "{map:?}");
+    clocks.set(0, 0);
+    sleep(SOME_LOOKS).await;
+    let (_, said) = clocks.cluster.roomkeeper(&["room", "read", "one"]).await.unwrap();
+    assert!(said.contains("kept"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_is_restored_with_its_clock_ahead_deletes_nothing() {
+    let mut clocks = Clocks::start(1).await;
+    let place = clocks.folder.path().join("backups");
+    let place = place.to_str().unwrap();
+    for command in [
+        &["room", "create", "one", "--retain", "7d"][..],
+        &["room", "publish", "one", "kept"],
+        &["backup", "create", place],
+    ] {
+        let (code, said) = clocks.cluster.roomkeeper(command).await.unwrap();
+        assert_eq!(code, 0, "{said}");
+    }
+    clocks.restore(place, TEN_YEARS_S).await;
+    sleep(SOME_LOOKS).await;
+    let admin = Http::new(format!("http://{}", clocks.cluster.addresses(0).admin)).unwrap();
+    let map = admin.get("/v1/cluster").await.unwrap();
     assert!(map.body["warnings"].to_string().contains("no other node confirms the time"), "{map:?}");
     clocks.set(0, 0);
     sleep(SOME_LOOKS).await;

@@ -78,7 +78,8 @@ impl Repository {
                     surviving: None,
                     peers: Vec::new(),
                 };
-                blocking(move || Ok(dir.finish(&identity)?)).await.map(|()| token_keys)
+                let time = manifest.time;
+                blocking(move || Ok(dir.finish(&identity, time)?)).await.map(|()| token_keys)
             }
             // A write may still be running, so the directory stays marked.
             Err(Error::Interrupted) => Err(Error::Interrupted),

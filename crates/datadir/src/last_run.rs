@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_meta::Format;
-use roomkeeper_storage::{read_checked, write_checked};
+use roomkeeper_storage::{Error as StorageError, read_checked, write_checked};
 use roomkeeper_telemetry::Events;
 use tokio::time::sleep;
 
@@ -21,6 +21,8 @@ const WAIT: Duration = Duration::from_secs(1);
 
 /// A node that was killed may have run for long without an event.
 const EVENT_AGE_MS_MIN: u64 = 24 * 3_600_000;
+/// Restoring a backup of this age is routine, and says nothing about the clock.
+const BACKUP_AGE_MS_MAX: u64 = 30 * 24 * 3_600_000;
 
 /// The time that was saved last. Blocks.
 pub fn load(dir: &DataDir) -> Option<u64> {
@@ -41,6 +43,17 @@ pub fn estimate(dir: &DataDir, events: &Events, now_ms: u64) -> Option<u64> {
     }
     let last_ms = events.after(0).last()?.at_ms;
     (now_ms.saturating_sub(last_ms) > EVENT_AGE_MS_MIN).then_some(last_ms)
+}
+
+/// Gives a restored directory a last run: `now_ms` if that is up to 30 days after the backup, and otherwise the backup's time, so that
+/// the first start doubts its clock. Blocks.
+///
+/// # Errors
+/// The disk failed.
+pub fn seed(dir: &DataDir, backup_ms: u64, now_ms: u64) -> Result<(), StorageError> {
+    let is_plausible = now_ms.checked_sub(backup_ms).is_some_and(|age_ms| age_ms <= BACKUP_AGE_MS_MAX);
+    let time = if is_plausible { now_ms } else { backup_ms };
+    write_checked(&dir.path().join(LAST_RUN), &time.to_be_bytes())
 }
 
 /// Saves the time regularly. `now` returns `None` while it may be wrong. Never returns.
@@ -67,6 +80,20 @@ mod tests {
     use roomkeeper_telemetry::{Event, EventKind};
 
     use super::*;
+
+    #[test]
+    fn restore_trusts_only_a_clock_that_is_shortly_after_the_backup() {
+        const BACKUP: u64 = 1_800_000_000_000;
+        const LATEST: u64 = BACKUP + BACKUP_AGE_MS_MAX;
+        let folder = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(folder.path(), &FileBudget::default()).unwrap();
+        for (now_ms, last_run) in
+            [(BACKUP + 1, BACKUP + 1), (LATEST + 1, BACKUP), (LATEST, LATEST), (0, BACKUP)]
+        {
+            seed(&dir, BACKUP, now_ms).unwrap();
+            assert_eq!(load(&dir), Some(last_run), "at {now_ms}");
+        }
+    }
 
     #[test]
     fn last_event_stands_in_for_the_file_until_the_upgrade_is_finished() {

@@ -12,6 +12,16 @@ async fn run(cluster: &Cluster, args: &[&str]) -> String {
     said
 }
 
+/// Once a stored backup is over 30 days old, its node doubts the clock and delays overdue timers. Ends that as the manual says.
+async fn skip_pause(cluster: &mut Cluster) {
+    let (_, status) = cluster.roomkeeper(&["status"]).await.unwrap();
+    if status.contains("no other node confirms the time") {
+        cluster.stop(0).await.unwrap();
+        std::fs::remove_file(cluster.data_dir(0).join("last-run")).unwrap();
+        cluster.start_node(0).await.unwrap();
+    }
+}
+
 async fn check_contents(cluster: &Cluster, scratch: &Scratch) {
     let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
     socket.ok("hello", json!({"user": "ann"})).await.unwrap();
@@ -43,7 +53,8 @@ async fn check_contents(cluster: &Cluster, scratch: &Scratch) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_of_version_1_is_restored_and_backed_up_again() {
     let (key, scratch) = ([("ROOMKEEPER_BACKUP_KEY_FILE", "tests/backups/1.key")], Scratch::new().unwrap());
-    let cluster = Cluster::start_restored(Setup::plain(1), "tests/backups/1", &key).await.unwrap();
+    let mut cluster = Cluster::start_restored(Setup::plain(1), "tests/backups/1", &key).await.unwrap();
+    skip_pause(&mut cluster).await;
     check_contents(&cluster, &scratch).await;
 
     let place = scratch.path().join("again");

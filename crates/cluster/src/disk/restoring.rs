@@ -8,11 +8,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use roomkeeper_datadir::{
-    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, take_lock,
+    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, last_run, take_lock,
 };
+use roomkeeper_detector::now_ms;
 use roomkeeper_meta::{Format, NodeSpec, StoredIdentity};
 use roomkeeper_net::FileBudget;
 use roomkeeper_storage::{DataStore, LogEngine, StorageBudget};
+use roomkeeper_types::Timestamp;
 
 use crate::error::{StartError, io};
 
@@ -77,15 +79,17 @@ impl RestoreDir {
         &self.dir.data
     }
 
-    /// Makes the directory this node's. Logs and rows must be synced. Blocks.
+    /// Makes the directory this node's. Logs and rows must be synced. The first start compares its clock with `backup_time`. Blocks.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn finish(self, identity: &StoredIdentity) -> Result<(), StartError> {
+    pub fn finish(self, identity: &StoredIdentity, backup_time: Timestamp) -> Result<(), StartError> {
         let path = self.dir.path();
         let failed = |source| io(path, source);
         self.dir.log.close();
         self.dir.mark(identity.format).map_err(failed)?;
+        last_run::seed(&self.dir, backup_time.millis(), now_ms())
+            .map_err(|error| failed(std::io::Error::other(error)))?;
         identity.save(path)?;
         fs::rename(path.join(UNFINISHED_RESTORE), path.join(RESTORED)).map_err(failed)?;
         File::open(path).and_then(|folder| folder.sync_all()).map_err(failed)
