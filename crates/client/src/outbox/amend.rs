@@ -40,6 +40,22 @@ impl State {
         }
     }
 
+    /// Discards the untried edits and parts of messages whose redaction waits. Tried ones may be stored, and keep their place.
+    pub(super) fn discard_redacted_content(&mut self, room: &RoomName) {
+        let waiting = || self.queue.of(room).filter(|group| group.ended.is_none());
+        let redacted: HashSet<MessageId> =
+            waiting().filter_map(|group| group.target_of(ItemKind::Redaction)).collect();
+        if redacted.is_empty() {
+            return;
+        }
+        let is_obsolete = |group: &&Arc<Group>| {
+            group.tried.is_none() && group.content_of().is_some_and(|target| redacted.contains(&target))
+        };
+        let obsolete: Vec<Arc<Group>> = waiting().filter(is_obsolete).cloned().collect();
+        self.must_purge |= !obsolete.is_empty();
+        self.delete(&obsolete, &Error::Discarded);
+    }
+
     fn rewrite(&mut self, edit: &Arc<Group>, target: &Group, id: MessageId) {
         let mut messages = target.messages.iter().filter(|message| message.id == id);
         // The server says why a stream cannot be edited.

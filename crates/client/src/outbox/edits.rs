@@ -38,6 +38,9 @@ impl Outbox {
 
     /// Removes the content of a message and of its edits and parts. Timelines hide it at once.
     ///
+    /// Its untried edits and parts are discarded, even if the server then refuses the redaction. Their receipts fail with
+    /// [`Error::Discarded`].
+    ///
     /// An untried or refused message is discarded instead, and the receipt has no offset. In an untried group of several messages,
     /// it is sent as `null`, and then redacted.
     ///

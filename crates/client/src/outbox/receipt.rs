@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_protocol::{Item, PublishOk};
-use roomkeeper_types::{MessageId, Offset, RoomName, UserId, Via};
+use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName, UserId, Via};
 use tokio::sync::{oneshot, watch};
 
 use super::queue::Group;
@@ -118,6 +118,9 @@ impl Shared {
         state.receipts.insert(group.id(), vec![Waiter { group: current.clone(), outcome: resolve }]);
         state.answers.insert(group.id(), answer);
         state.amend(&group);
+        if group.kind() == ItemKind::Redaction || group.content_of().is_some() {
+            state.discard_redacted_content(room);
+        }
         let (revision, generation) = (self.changed(&mut state, room), *self.generation.borrow());
         drop(state);
         self.wake(room);

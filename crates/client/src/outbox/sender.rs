@@ -119,6 +119,8 @@ impl Sender<'_> {
                 // The next round ends this sender.
                 return Ok(());
             }
+            // An earlier release may have left such content in the folder.
+            state.discard_redacted_content(self.room);
             let next = state.queue.next_batch(self.room, hello.limits, hello.time);
             let Some((groups, tried)) = next else { return Ok(()) };
             (groups, tried, self.shared.changed(&mut state, self.room))

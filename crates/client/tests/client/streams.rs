@@ -2,7 +2,7 @@
 
 use roomkeeper_client::protocol::From;
 use roomkeeper_client::types::{Attributes, MessageId, StreamStep};
-use roomkeeper_client::{Draft, Outbox, PageQuery, TimelineStatus};
+use roomkeeper_client::{Draft, Error, Outbox, PageQuery, TimelineStatus};
 
 use crate::edits::{on_disk, redact, say, shows, text};
 use crate::outbox::{offline, online, shown};
@@ -103,6 +103,33 @@ async fn redaction_of_an_unsent_part_leaves_no_gap() {
     assert_eq!(queued, [stream, part, redaction]);
     outbox.close().await;
     assert!(!on_disk(folder.path()).contains("secret"));
+}
+
+#[tokio::test]
+async fn redaction_of_a_stored_message_discards_its_untried_edits_and_parts() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    cluster.add_feature("pages");
+    let [redacted, kept] = ["a", "b"].map(|words| say(&cluster, "ann", words));
+    let stream = cluster.append("ann", step(StreamStep::Open, None), text("c"));
+    let outbox = online(&cluster, folder.path()).await;
+    outbox.disconnect();
+    let edit = outbox.edit(&room(), redacted, text("secret1")).unwrap();
+    let kept_edit = submit(&outbox, Draft::edit(kept, text("d")));
+    let part = outbox.submit(&room(), vec![Draft::part(stream, text("secret2"))]).unwrap();
+    part.saved().await.unwrap();
+    let redactions = [redacted, stream].map(|target| submit(&outbox, Draft::redaction(target)));
+    let late_edit = outbox.edit(&room(), redacted, text("secret3")).unwrap();
+    late_edit.saved().await.unwrap();
+    let queued: Vec<_> = outbox.view().messages.iter().map(|message| message.id).collect();
+    assert_eq!(queued, [kept_edit, redactions[0], redactions[1]]);
+    assert!(!on_disk(folder.path()).contains("secret"));
+    for receipt in [edit, part, late_edit] {
+        assert!(matches!(receipt.await, Err(Error::Discarded)));
+    }
+
+    outbox.connect();
+    outbox.drained().await;
+    assert_eq!(cluster.stored()[3..], queued[..]);
 }
 
 #[tokio::test]
