@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use roomkeeper_protocol::{Data, Direction, Error, Item, RoomRef};
-use roomkeeper_types::{ItemKind, ItemRole, Offset};
+use roomkeeper_protocol::{Command, Data, Direction, Error, GrantEntry, Grants, Item, Reply, RoomRef};
+use roomkeeper_types::{ItemKind, ItemRole, Offset, UserId};
 
 use crate::codes::unrecoverable;
 use crate::edits::Edits;
@@ -127,6 +127,33 @@ pub async fn look_up_edits(
         }
     }
     Ok(())
+}
+
+/// A user's current grant. `None`: there is no such grant.
+///
+/// # Errors
+/// As `grants`.
+pub async fn look_up_grant(
+    runner: &impl Runner,
+    room: RoomRef,
+    user: &UserId,
+) -> Result<Option<GrantEntry>, Error> {
+    // Grants are sorted by name, so the user's comes soon after that name without its last character.
+    let mut prefix = user.as_str().to_owned();
+    prefix.pop();
+    let mut after: Option<UserId> = prefix.parse().ok();
+    loop {
+        let ask = Command::Grants(Grants { room: room.clone(), after, limit: None });
+        let page = match runner.run(ask).await? {
+            Reply::Grants(page) => page,
+            other => unreachable!("grants is answered by {:?}", other.kind()),
+        };
+        let reached = page.grants.into_iter().find(|grant| grant.user >= *user);
+        if reached.is_some() || page.next.is_none() {
+            return Ok(reached.filter(|grant| grant.user == *user));
+        }
+        after = page.next;
+    }
 }
 
 fn is_reaction(message: &Item) -> bool {

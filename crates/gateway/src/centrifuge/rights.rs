@@ -51,6 +51,14 @@ impl Rights {
         self.connection.clone().with_channel(room.clone(), actions, &self.connection)
     }
 
+    /// The same reader, but exempt from the user's grant. The caller must check that grant before it passes anything on.
+    pub(super) fn exempt_reader_of(&self, room: &RoomName) -> Identity {
+        let actions: Actions = [Action::History, Action::Manage].into_iter().collect();
+        // Not from `connection`: where nobody needs a token, a channel adds nothing to it.
+        let user = Identity::new(self.connection.user().clone(), Vec::new(), None);
+        user.with_channel(room.clone(), actions, &self.connection)
+    }
+
     fn with_subscriptions(&self, connection: &Identity) -> Identity {
         let with_tokens = self.subscriptions.iter().map(|(room, holder)| (room, &**holder));
         let ordered = self.ordered.iter().map(|room| (room, connection));

@@ -92,6 +92,27 @@ async fn subscribe_recovers_the_latest_text_and_outlasts_the_clients_own_subscri
 }
 
 #[tokio::test(start_paused = true)]
+async fn grant_without_history_recovers_the_latest_text() {
+    let (_cluster, owner, other) = nodes().await;
+    let mut writer = open(&owner, "/v1/rooms/a/ws", &master("bob")).await;
+    writer.ok("create", json!({ "options": { "access": "granted" } })).await;
+    let id = uuid();
+    writer.ok("publish", json!({ "messages": [{ "id": id, "data": "old" }] })).await;
+    writer.ok("edit", json!({ "messages": [{ "id": uuid(), "ref": id, "data": "new" }] })).await;
+    // This grant comes just before Ann's in the list, and would allow her nothing.
+    writer.ok("grant", json!({ "user": "ana", "actions": ["publish"] })).await;
+    for (node, user) in [(&owner, "ann"), (&other, "z")] {
+        writer.ok("grant", json!({ "user": user, "actions": ["subscribe"] })).await;
+        let mut client = Centrifuge::connect(node, user).await;
+        let request = json!({ "user": user, "channel": "a", "recover_since": { "offset": 0 } });
+        ok(&owner, "subscribe", request).await;
+        client.push("subscribe").await;
+        assert_eq!(client.push("pub").await["data"], "new", "{user}");
+        assert_eq!(client.code("history", json!({ "channel": "a" })).await, 103, "{user}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn unsubscribe_without_a_channel_ends_the_clients_own_subscriptions_too() {
     let (_cluster, owner, other) = nodes().await;
     let mut ann = Centrifuge::connect(&other, "ann").await;
