@@ -30,7 +30,8 @@ pub struct Identity {
     /// Whether `create` in its scopes gives a room only the default options. Nodes before format 5 ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_opens: bool,
-    /// How many of its last scopes were `channels` at the client's node. Nodes before format 5 ignore it.
+    /// The number of scopes that [`Identity::without_end`] appended for `channels`. [`Identity::may_configure`] leaves those out.
+    /// They share a list with the token's scopes because nodes before format 5 read only that list, and ignore this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     channel_scopes: Option<NonZeroUsize>,
     /// See [`Identity::visit`]. Nodes before format 5 ignore it.
@@ -332,7 +333,7 @@ impl Identity {
         is_reserved || !self.holder.may_use(&self.user)
     }
 
-    /// The actions that it has without its channels, and without so many of its last scopes.
+    /// The actions allowed in the room, ignoring `channels` and the final `last_scopes` entries of the list of scopes.
     fn actions_without(&self, last_scopes: usize, room: &RoomName) -> Actions {
         match (&self.reach, room.user()) {
             _ if self.has_forbidden_name() => Actions::NONE,
