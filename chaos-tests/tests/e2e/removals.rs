@@ -178,6 +178,26 @@ async fn older_backup_gets_the_erasures_of_a_restored_cluster_but_not_of_a_stran
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_repeats_no_erasure_of_a_drill() {
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().join("place").display().to_string();
+    let production = start(1, &scratch).await;
+    publish(&mut connect(&production, "ann").await, "team", json!(OTHER)).await;
+    run(&production, &["backup", "create", &place]).await;
+    let drill = Cluster::start_restored(Setup::plain(1), &place, &ONE_NODE).await.unwrap();
+    let created = run(&production, &["backup", "create", &place]).await;
+    let newest = created.split(' ').nth(2).unwrap();
+    run(&drill, &["user", "erase", "ann", "--yes"]).await;
+    run(&drill, &["backup", "create", &place]).await;
+    drop((production, drill));
+
+    let flags = ["--restore", &place, "--backup", newest];
+    let restored = Cluster::start_restored_with(Setup::plain(1), &flags, &ONE_NODE).await.unwrap();
+    assert_eq!(exported(&restored, "team", "message").await[0]["data"], OTHER);
+    assert!(!run(&restored, &["token", "revocations"]).await.contains("ann"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timers_of_a_deleted_room_and_redacted_text_that_was_trimmed_leave_the_files() {
     let scratch = Scratch::new().unwrap();
     let mut cluster = start(1, &scratch).await;

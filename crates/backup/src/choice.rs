@@ -8,13 +8,19 @@ use crate::store::{BackupId, Manifest, Repository};
 /// Which cluster made a backup, and when.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Origin {
-    cluster: ClusterId,
+    pub(crate) cluster: ClusterId,
     time: Timestamp,
 }
 
 impl Origin {
     pub(crate) fn of(manifest: &Manifest) -> Self {
         Self { cluster: manifest.cluster, time: manifest.time }
+    }
+
+    /// Whether this backup shows that its cluster still ran after a `younger` one was founded.
+    fn ran_beside(&self, younger: ClusterId) -> bool {
+        let start = founded(younger);
+        founded(self.cluster) < start && start < self.time
     }
 }
 
@@ -79,8 +85,22 @@ fn overlap(clusters: &[ClusterId]) -> bool {
 /// Whether the newest backup is of a cluster that was founded while an older cluster still made backups. `backups` are oldest first.
 fn newest_may_be_drill(backups: &[Origin]) -> bool {
     let Some(newest) = backups.last() else { return false };
-    let start = founded(newest.cluster);
-    backups.iter().any(|backup| founded(backup.cluster) < start && start < backup.time)
+    backups.iter().any(|backup| backup.ran_beside(newest.cluster))
+}
+
+/// The clusters that were restored while production still made backups. The oldest cluster is production, and so is each successor.
+pub(crate) fn drills(mut backups: Vec<Origin>) -> Vec<ClusterId> {
+    backups.sort_by_key(|backup| founded(backup.cluster));
+    let mut production: Vec<Origin> = Vec::new();
+    let mut drills = Vec::new();
+    for backup in backups {
+        if production.iter().any(|older| older.ran_beside(backup.cluster)) {
+            drills.push(backup.cluster);
+        } else {
+            production.push(backup);
+        }
+    }
+    drills
 }
 
 /// Whether a restore would take the cluster of the newest backup for the successor of `own`, which still runs. One more backup of
@@ -123,6 +143,15 @@ mod tests {
         assert!(!newest_may_be_drill(&[backup(10, 20), backup(30, 40), backup(30, 50)]), "a successor");
         assert!(!newest_may_be_drill(&[backup(30, 40), backup(10, 50)]), "production is the newest");
         assert!(!newest_may_be_drill(&[]));
+    }
+
+    #[test]
+    fn successor_of_production_is_no_drill_although_a_drill_runs_beside_it() {
+        let production = backup(10, 35);
+        let drill = backup(20, 80);
+        let successor = backup(70, 75);
+        assert_eq!(drills(vec![drill, successor, production]), [cluster(20)]);
+        assert_eq!(drills(vec![successor, backup(10, 20), production]), []);
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Finds the erasures, revoked tokens and retired token keys that newer backups record, so that restoring an older one does not undo them.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use roomkeeper_export::removals::Erased;
 use roomkeeper_meta::{Fingerprint, KeyRing, RecordTable, Removals};
 use roomkeeper_room::Write;
 use roomkeeper_types::Timestamp;
 
+use crate::choice::{Origin, drills};
 use crate::error::Error;
 use crate::store::{BackupId, Listed, Manifest, Repository};
 
@@ -29,6 +30,22 @@ pub(crate) struct LaterRemovals {
     pub(crate) token_keys: KeyRing,
 }
 
+/// What several backups of one cluster record.
+struct ClusterRemovals {
+    newest: Origin,
+    removals: Removals,
+}
+
+impl ClusterRemovals {
+    /// A revocation can be withdrawn, so only the newest backup's list counts.
+    fn add_older(&mut self, older: Removals) {
+        self.removals.token_keys.merge(older.token_keys.keys());
+        for (user, record) in older.erasures {
+            self.removals.erasures.entry(user).or_insert(record);
+        }
+    }
+}
+
 impl Repository {
     /// The erasures after a backup that the place records.
     ///
@@ -38,7 +55,7 @@ impl Repository {
         Ok(self.later_removals(chosen, manifest, &OwnKeys::default()).await?.erasures)
     }
 
-    /// Reads the backups after `chosen` that are of the same cluster, or of one that restores connect with it.
+    /// Merges the removals of the backups after `chosen` into its own. Those of drills are left out.
     pub(crate) async fn later_removals(
         &self,
         chosen: BackupId,
@@ -48,24 +65,16 @@ impl Repository {
         let stored = self.removals(manifest).await?;
         let mut merged = stored.clone();
         let mut erasures = BTreeMap::new();
-        let mut clusters = HashSet::new();
-        for Listed { id, manifest: newer } in
-            self.list().await?.into_iter().rev().filter(|listed| listed.id > chosen)
-        {
-            let read = async {
-                let newer = newer?;
-                Ok((newer.cluster, self.removals(&newer).await?))
-            };
-            let (cluster, removals) = match read.await {
-                Ok(read) => read,
-                // This may be the reason for restoring an older one.
-                Err(error @ (Error::Damaged { .. } | Error::TooNew(_) | Error::Key { .. })) => {
-                    tracing::warn!(backup = %id, %error, "the erasures of a newer backup are unreadable, and are not applied");
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            if !removals.is_related_to(&stored) {
+        let newer = self.newer_removals(chosen, &stored).await?;
+        let origins = newer.iter().map(|cluster| cluster.newest).chain([Origin::of(manifest)]);
+        let drills = drills(origins.collect());
+        for ClusterRemovals { newest, removals } in newer {
+            if newest.cluster != manifest.cluster && drills.contains(&newest.cluster) {
+                tracing::warn!(
+                    cluster = %newest.cluster,
+                    "a cluster that ran beside an older one counts as a drill: its erasures, revoked tokens and retired token keys are \
+                     not applied"
+                );
                 continue;
             }
             merged.token_keys.merge(removals.token_keys.keys());
@@ -76,9 +85,7 @@ impl Repository {
                     erasures.insert(user, erased);
                 }
             }
-            // A revocation can be withdrawn, so only a cluster's newest list counts.
-            let is_newest = clusters.insert(cluster);
-            for revocation in removals.revocations.iter().filter(|it| is_newest && it.at >= manifest.time) {
+            for revocation in removals.revocations.iter().filter(|it| it.at >= manifest.time) {
                 if let Err(error) = merged.revoke(revocation.clone()) {
                     tracing::warn!(subject = %revocation.subject, %error, "a revocation of a newer backup is not applied");
                 }
@@ -100,6 +107,41 @@ impl Repository {
             writes,
             token_keys: merged.token_keys,
         })
+    }
+
+    /// Reads the backups after `chosen` that are of the same cluster, or of one that restores connect with it. The cluster with the
+    /// newest backup comes first.
+    async fn newer_removals(
+        &self,
+        chosen: BackupId,
+        stored: &Removals,
+    ) -> Result<Vec<ClusterRemovals>, Error> {
+        let mut clusters: Vec<ClusterRemovals> = Vec::new();
+        for Listed { id, manifest } in
+            self.list().await?.into_iter().rev().filter(|listed| listed.id > chosen)
+        {
+            let read = async {
+                let manifest = manifest?;
+                Ok((Origin::of(&manifest), self.removals(&manifest).await?))
+            };
+            let (origin, removals) = match read.await {
+                Ok(read) => read,
+                // This may be the reason for restoring an older one.
+                Err(error @ (Error::Damaged { .. } | Error::TooNew(_) | Error::Key { .. })) => {
+                    tracing::warn!(backup = %id, %error, "the erasures of a newer backup are unreadable, and are not applied");
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            if !removals.is_related_to(stored) {
+                continue;
+            }
+            match clusters.iter_mut().find(|known| known.newest.cluster == origin.cluster) {
+                Some(known) => known.add_older(removals),
+                None => clusters.push(ClusterRemovals { newest: origin, removals }),
+            }
+        }
+        Ok(clusters)
     }
 
     pub(crate) async fn removals(&self, manifest: &Manifest) -> Result<Removals, Error> {
