@@ -47,7 +47,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "gateway",
         "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps admin centrifuge",
     ),
-    ("monitoring", "types telemetry auth net cluster backup rooms admin platform"),
+    ("monitoring", "types text telemetry auth net cluster backup rooms admin platform"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),
     ("services", "types auth cluster apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
