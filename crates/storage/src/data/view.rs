@@ -5,12 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::{BoundColumnFamily, Snapshot};
 use roomkeeper_room::message_log::is_id_index;
 use roomkeeper_room::{Rows, RowsError, Visitor};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use self_cell::self_cell;
 
+use super::block::Block;
 use super::cache::CacheView;
 use super::cell::Cell;
 use super::store::Database;
@@ -23,6 +25,8 @@ pub struct View {
     cell: Arc<Cell>,
     pinned: Pinned,
     fills_cache: bool,
+    /// The stored block that was read last. A page reads the parts of a stream one at a time.
+    last_block: Mutex<Option<Block>>,
 }
 
 /// What keeps the rows of that moment. Borrows the database that it comes with.
@@ -50,7 +54,7 @@ impl View {
             }
             None => Moment { snapshot: database.db.snapshot(), cache: CacheView::default(), family: None },
         });
-        Self { cell: Arc::clone(cell), pinned, fills_cache: true }
+        Self { cell: Arc::clone(cell), pinned, fills_cache: true, last_block: Mutex::default() }
     }
 
     /// The same view for reading many rows once: its reads do not evict others from the cache.
@@ -133,10 +137,19 @@ impl View {
 
 impl Rows for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
-        match self.pinned.borrow_dependent().cache.get(key) {
-            Some(change) => Ok(change.value),
-            None => Ok(self.stored()?.get(key).map_err(|error| self.noted(error))?.map(|(value, _)| value)),
+        if let Some(change) = self.pinned.borrow_dependent().cache.get(key) {
+            return Ok(change.value);
         }
+        if let Some(value) = self.last_block.lock().as_ref().and_then(|block| block.get(key)) {
+            return Ok(Some(value));
+        }
+        let Some((value, block)) = self.stored()?.get(key).map_err(|error| self.noted(error))? else {
+            return Ok(None);
+        };
+        if block.is_some() {
+            *self.last_block.lock() = block;
+        }
+        Ok(Some(value))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use rocksdb::ReadOptions;
 use roomkeeper_room::message_log::keys;
-use roomkeeper_room::{Rows, Write};
+use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_types::{LifeId, Offset, ReplicaId, ShardId};
 
 use super::{DataOptions, DataStore};
@@ -38,6 +38,24 @@ fn messages_of_many_writes_share_a_row_only_once_blocks_are_enabled() {
         assert_eq!(stored_rows(&data), rows);
         data.enable_blocks();
     }
+}
+
+#[test]
+fn view_reads_a_block_once_for_all_its_messages_and_keeps_its_moment() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    data.enable_blocks();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    (1..=3).for_each(|offset| store.write(&[Write::Insert(key(offset), "stored".into())]).unwrap());
+    store.flush().unwrap();
+    store.write(&[Write::Put(key(3), "cached".into())]).unwrap();
+    let view = store.view().uncached();
+    store.write(&[Write::Put(key(2), "later".into())]).unwrap();
+
+    assert!(matches!(from_memory(|| view.get(&key(2))), Err(RowsError::NotInMemory)));
+    assert_eq!(view.get(&key(1)).unwrap().unwrap(), "stored");
+    assert_eq!(from_memory(|| view.get(&key(2))).unwrap().unwrap(), "stored");
+    assert_eq!(view.get(&key(3)).unwrap().unwrap(), "cached");
 }
 
 #[test]
