@@ -152,7 +152,7 @@ chaos-short: programs
 dependencies:
 	scripts/dependencies.sh
 
-# Every scenario, once: about half an hour. Needs root for partitions, power cuts and disk faults; skips them without. The first run
+# Every scenario, once: about 25 minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
 # also builds the releases that the scenarios `upgrade…` start from.
 chaos: programs
 	rm -rf chaos-runs/suite

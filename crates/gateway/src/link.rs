@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
@@ -27,6 +27,7 @@ use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup};
+use roomkeeper_types::ShardId;
 use tokio_util::sync::CancellationToken;
 
 use crate::edge::Edge;
@@ -170,6 +171,27 @@ pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> 
     let sent = edge.metrics.bytes_sent.clone();
     let chunks = stream::unfold(Some(deliveries), next_chunk).take_until(gone.cancelled_owned());
     Ok(Response::new(Body::from_stream(chunks.map(move |chunk| {
+        sent.inc_by(chunk.len() as u64);
+        Ok::<_, Infallible>(chunk)
+    }))))
+}
+
+/// `POST /v1/summaries/{shard}`: the request's body has another node's requests, and the response's has this owner's reports.
+pub(crate) async fn summaries(
+    State(edge): State<Arc<Edge>>,
+    Path(shard): Path<ShardId>,
+    request: Request,
+) -> Result<Response, Rejection> {
+    let (parts, body) = request.into_parts();
+    vouched_for(&edge.rooms, &parts)?;
+    let received = edge.metrics.bytes_received.clone();
+    let requests =
+        frames::decode(body.into_data_stream().map_err(io::Error::other)).inspect_ok(move |frame| {
+            received.inc_by(frame.len() as u64);
+        });
+    let reports = edge.rooms.report_summaries(shard, requests.boxed())?;
+    let sent = edge.metrics.bytes_sent.clone();
+    Ok(Response::new(Body::from_stream(frames::chunks(reports).map(move |chunk| {
         sent.inc_by(chunk.len() as u64);
         Ok::<_, Infallible>(chunk)
     }))))

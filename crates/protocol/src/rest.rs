@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
 use crate::{
-    Command, CommandKind, Commit, Create, Error, Grant, HoldRef, Item, Limits, OwnerHint, Publish, Reply,
-    Revoke, RoomOptions, RoomSummary, Signal, SignalPush, Summary, SummaryArgs, codec,
+    Command, CommandKind, Commit, Create, CurrentMessage, Error, Grant, HoldRef, Item, Limits, OwnerHint,
+    Publish, Reply, Revoke, RoomOptions, RoomSummary, Signal, SignalPush, Summary, SummaryArgs, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -174,6 +174,12 @@ pub fn append_json_line(out: &mut Vec<u8>, json: &[u8]) {
 #[must_use]
 pub fn encode_summary_json(summary: &Summary) -> Bytes {
     codec::write(0, summary)
+}
+
+/// A message in its latest state, as in a page or a summary.
+#[must_use]
+pub fn encode_message_json(message: &CurrentMessage) -> Bytes {
+    codec::write(0, message)
 }
 
 /// Reads the `args` of a room's summary view.

@@ -1,12 +1,15 @@
 //! The client for all other nodes, and single requests to them.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
 use roomkeeper_identity::Access;
 use roomkeeper_net::Connections;
 use roomkeeper_protocol::Error;
@@ -141,6 +144,20 @@ impl Peers {
         let body = read(response.into_body(), MISDIRECTED_BYTES).await?;
         let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
         Err(RelayError::Misdirected(owner))
+    }
+
+    /// Sends [frames](link::frames) to a path of another node, in this node's own name, and returns the frames of the response. Frames
+    /// are sent only while the result is polled. It ends when either direction does.
+    ///
+    /// # Errors
+    /// The node cannot be reached, or refuses the request.
+    pub async fn exchange_frames(
+        &self,
+        to: &Owner,
+        path: &str,
+        outgoing: BoxStream<'static, Bytes>,
+    ) -> Relayed<BoxStream<'static, io::Result<Bytes>>> {
+        link::exchange_frames(&self.links, to, path, outgoing).await
     }
 }
 

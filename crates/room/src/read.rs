@@ -16,7 +16,7 @@ pub(crate) use current::Related;
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};
-pub use tail::Tail;
+pub use tail::{Growth, Tail};
 
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, MessageLog};

@@ -1,8 +1,11 @@
 //! The state that all clients of a node share.
 
+use std::io;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
+use bytes::Bytes;
+use futures::stream::BoxStream;
 use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
@@ -10,7 +13,7 @@ use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_relay::{Carrier, FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, ShardId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -71,7 +74,7 @@ pub struct Rooms {
     pub hub: Arc<Hub>,
     /// Fan-out for the rooms of other nodes.
     pub(crate) mirrors: Mirrors,
-    pub(crate) summaries: Arc<Summaries>,
+    pub(crate) summaries: Summaries,
     pub(crate) tenures: Tenures,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
@@ -116,17 +119,18 @@ impl Rooms {
             connections.clone(),
             tasks.clone(),
         ));
-        let mirrors = Mirrors::new(Node {
+        let parts = Node {
             host: host.clone(),
             router: router.clone(),
             peers: peers.clone(),
             hub: hub.clone(),
             tasks: tasks.clone(),
             stop: stop.clone(),
-        });
+        };
+        let mirrors = Mirrors::new(parts.clone());
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
-            summaries: Summaries::new(&hub, reads.clone(), limiter.work.clone()),
+            summaries: Summaries::new(parts, reads.clone(), limiter.work.clone()),
             customers: Customers::new(&hub),
             tenures: Tenures::new(host.clone()),
             host,
@@ -163,6 +167,18 @@ impl Rooms {
             customers: self.customers.clone(),
         };
         Exchange::new(Arc::new(local), nodes)
+    }
+
+    /// Answers the frames of another node that follows the summaries of a shard. The result ends with this node's ownership.
+    ///
+    /// # Errors
+    /// `unavailable`: this node does not own the shard.
+    pub fn report_summaries(
+        &self,
+        shard: ShardId,
+        requests: BoxStream<'static, io::Result<Bytes>>,
+    ) -> Result<BoxStream<'static, Bytes>, Error> {
+        self.summaries.report(shard, requests)
     }
 
     /// The current settings of the section `gateway`.

@@ -9,9 +9,10 @@ use roomkeeper_protocol::{Data, Item};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Rows, RowsError};
 use roomkeeper_types::{Access, Action, Actions, ItemKind, LifeId, Offset, RoomName, UserId};
+use serde::{Deserialize, Serialize};
 
 /// A user, and what its token allows in one room.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Reader {
     /// The user.
     pub user: UserId,

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
 
 use crate::apps::{add, publish, with_sum};
-use crate::common::{Client, Cluster, Log, Served, one_node, uuid};
+use crate::common::{Client, Cluster, Log, Served, config, one_node, uuid};
 
 /// Answers with what its handlers see.
 const WIKI: &str = "
@@ -67,6 +68,8 @@ async fn app_decides_about_anybodys_message_and_the_log_about_targets_that_it_do
 #[tokio::test(start_paused = true)]
 async fn changes_that_arrive_with_their_target_see_it_as_the_one_before_left_it() {
     let (cluster, node, mut ann) = with_wiki(WIKI).await;
+    // With a limit on work, the redactions would wait for each other.
+    node.rooms.reconfigure(GatewayConfig { rates: RateLimits::NONE, ..config() });
     ann.ok("publish", say(&uuid())).await;
     let (shard, id) = (cluster.shard_of(ROOM), uuid());
     cluster.set_log(shard, Log::Stalls);

@@ -363,3 +363,14 @@ async fn node_that_cannot_ask_sends_the_client_to_the_hash_shards_owner() {
     });
     assert_eq!((shown.status, &shown.body["owner"]), (StatusCode::OK, &json!(2)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn summary_at_any_node_finds_the_room() {
+    for entry in 0..3 {
+        let site = Site::placed().await;
+        let mut socket = site.nodes[entry].client("/v1/ws").await;
+        socket.ok("watch", json!({ "room": "a", "view": "~cluster:summary" })).await;
+        site.cluster.append(site.idle, "a", json!("news"));
+        assert_eq!(socket.push().await.unwrap()["view"]["value"]["last"]["data"], "news", "{entry}");
+    }
+}

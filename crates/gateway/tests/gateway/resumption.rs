@@ -175,23 +175,60 @@ async fn members_return_as_they_were() {
 
 #[tokio::test(start_paused = true)]
 async fn inbox_line_counts_what_was_stored_during_the_pause_and_afterwards() {
-    let (cluster, nodes) = nodes().await;
-    let shard = cluster.shard_of("a");
-    let mut bob = socket(&nodes[2], "bob").await;
-    bob.publish(Some("a"), json!(1)).await;
-    let mut ann = socket(&nodes[0], "ann").await;
-    let mut unread = ann.ok("watch", json!({ "room": "a", "view": SUMMARY })).await["value"]["unread"].take();
-    for (stored, next) in [(3, 1), (5, 2), (7, 0)] {
-        cluster.set_owner(shard, None);
-        cluster.append(shard, "a", json!("during"));
-        cluster.set_owner(shard, Some(nodes[next].id()));
-        bob.publish(Some("a"), json!("afterwards")).await;
-        while unread != stored {
-            let push = ann.push().await.unwrap();
-            assert!(push["view"]["value"]["unread"].as_u64() >= unread.as_u64(), "{push}");
-            unread = push["view"]["value"]["unread"].clone();
+    for has_format_4 in [false, true] {
+        let (cluster, nodes) = nodes().await;
+        cluster.set_format_4(has_format_4);
+        let shard = cluster.shard_of("a");
+        let mut bob = socket(&nodes[2], "bob").await;
+        bob.publish(Some("a"), json!(1)).await;
+        let mut ann = socket(&nodes[0], "ann").await;
+        let mut unread =
+            ann.ok("watch", json!({ "room": "a", "view": SUMMARY })).await["value"]["unread"].take();
+        for (stored, next) in [(3, 1), (5, 2), (7, 0)] {
+            cluster.set_owner(shard, None);
+            cluster.append(shard, "a", json!("during"));
+            cluster.set_owner(shard, Some(nodes[next].id()));
+            bob.publish(Some("a"), json!("afterwards")).await;
+            while unread != stored {
+                let push = ann.push().await.unwrap();
+                assert!(push["view"]["value"]["unread"].as_u64() >= unread.as_u64(), "{push}");
+                unread = push["view"]["value"]["unread"].clone();
+            }
         }
+        let repeated = nodes[0].scrape().value("resumptions_total");
+        assert_eq!(repeated, if has_format_4 { 3.0 } else { 0.0 });
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn inbox_line_hides_what_follows_a_revocation_during_the_pause() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let mut ann = socket(&second, "ann").await;
+    create(&mut ann, "team").await;
+    grant(&mut ann, "bob").await;
+    let mut bob = socket(&first, "bob").await;
+    bob.ok("watch", json!({ "room": "team", "view": SUMMARY })).await;
+    let gate = cut_off(&cluster, &second).await;
+    revoke(&mut ann, "bob").await;
+    ann.publish(Some("team"), json!("secret")).await;
+    gate.there.let_go();
+    assert_eq!(bob.push().await.unwrap()["view"]["error"]["code"], "forbidden");
+    assert!(bob.is_quiet_for(QUIET).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn inbox_line_ends_with_moved_if_no_owner_comes() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let shard = cluster.shard_of("a");
+    let mut ann = socket(&second, "ann").await;
+    ann.publish(Some("a"), json!(1)).await;
+    ann.ok("watch", json!({ "room": "a", "view": SUMMARY })).await;
+    cluster.set_owner(shard, None);
+    assert!(ann.is_quiet_for(Duration::from_secs(14)).await);
+    assert_eq!(ann.push().await.unwrap()["moved"]["room"], "a");
+    cluster.set_owner(shard, Some(first.id()));
+    cluster.append(shard, "a", json!(2));
+    assert!(ann.is_quiet_for(QUIET).await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
-//! The frames of a channel.
+//! The frames of a channel, or of the summaries of a shard.
 //!
 //! ```text
-//! length u32, big-endian │ a frame of the client protocol, in protobuf
+//! length u32, big-endian │ the frame; in a channel, one of the client protocol in protobuf
 //! ```
 //!
 //! An idle channel holds no buffer, unlike with tokio-util's codec.
@@ -24,6 +24,22 @@ pub fn encode(frame: &[u8], chunk: &mut BytesMut) {
     // The receiver refuses a frame above `FRAME_MAX`.
     chunk.put_u32(u32::try_from(frame.len()).unwrap_or(u32::MAX));
     chunk.put_slice(frame);
+}
+
+/// The chunks for a stream of frames. Frames that are ready together share a chunk.
+pub fn chunks(frames: impl Stream<Item = Bytes> + Unpin) -> impl Stream<Item = Bytes> + Unpin {
+    let mut frames = frames.fuse();
+    stream::poll_fn(move |context| {
+        let Some(first) = ready!(frames.poll_next_unpin(context)) else { return Poll::Ready(None) };
+        let mut chunk = BytesMut::new();
+        encode(&first, &mut chunk);
+        while chunk.len() < BATCH_BYTES
+            && let Poll::Ready(Some(frame)) = frames.poll_next_unpin(context)
+        {
+            encode(&frame, &mut chunk);
+        }
+        Poll::Ready(Some(chunk.freeze()))
+    })
 }
 
 /// The frames in a stream of chunks. A frame within one chunk is not copied.

@@ -14,7 +14,7 @@ pub use crate::exchange::Lane;
 pub(crate) use dial::Links;
 pub use liveness::silence;
 pub(crate) use liveness::{CHECK_EVERY, is_lost};
-pub(crate) use streams::{ChannelStream, call};
+pub(crate) use streams::{ChannelStream, call, exchange_frames};
 
 /// Where a link begins.
 pub const LINK_PATH: &str = "/v1/link";
@@ -22,6 +22,8 @@ pub const LINK_PATH: &str = "/v1/link";
 pub const PROTOCOL: &str = "roomkeeper-link";
 /// Where a channel begins, on a link only.
 pub const CHANNEL_PATH: &str = "/v1/channel";
+/// Where a node follows the summaries of a shard, whose number is the next segment. On a link only, from format 5 on.
+pub const SUMMARIES_PATH: &str = "/v1/summaries";
 
 /// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.
 pub const LINK_WINDOW: u32 = (1 << 31) - 1;

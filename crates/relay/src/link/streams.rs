@@ -1,4 +1,4 @@
-//! The streams of a link: single requests, and channels.
+//! The streams of a link: single requests, channels, and a node's own exchanges of frames.
 
 use std::future::poll_fn;
 use std::io;
@@ -8,6 +8,7 @@ use std::task::ready;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use h2::client::ResponseFuture;
 use h2::{Reason, RecvStream, SendStream};
@@ -17,6 +18,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
+use roomkeeper_identity::node_identity;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::time::timeout;
 
@@ -79,6 +81,54 @@ fn chunks(mut body: RecvStream) -> impl Stream<Item = io::Result<Bytes>> + Unpin
     })
 }
 
+/// Begins a `POST` whose two bodies stay open.
+async fn open(
+    links: &Links,
+    to: &Owner,
+    path: &str,
+    behalf: &Behalf,
+    lane: Lane,
+) -> Relayed<(SendStream<Bytes>, RecvStream)> {
+    let request = Request::builder().method(Method::POST).uri(format!("{}{path}", to.url));
+    let mut request = request.body(()).map_err(unsent)?;
+    links.connector.mark(to.node, &mut request, behalf);
+    let (response, sending) = begin(links, to.into(), lane, request, false).await?;
+    let response = response.await.map_err(unsent)?;
+    match response.status() {
+        StatusCode::OK => Ok((sending, response.into_body())),
+        status => Err(RelayError::Unsent(format!("the node refused the stream with {status}"))),
+    }
+}
+
+/// Waits until the stream's window is open.
+async fn writable(sending: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+    sending.reserve_capacity(1);
+    while sending.capacity() == 0 {
+        poll_fn(|context| sending.poll_capacity(context)).await.ok_or(Reason::STREAM_CLOSED)??;
+    }
+    Ok(())
+}
+
+/// See [`Peers::exchange_frames`](crate::Peers::exchange_frames).
+pub(crate) async fn exchange_frames(
+    links: &Links,
+    to: &Owner,
+    path: &str,
+    outgoing: BoxStream<'static, Bytes>,
+) -> Relayed<BoxStream<'static, io::Result<Bytes>>> {
+    let behalf = Behalf::Of(node_identity(links.connector.node));
+    let (mut sending, receiving) = open(links, to, path, &behalf, Lane::Feeds).await?;
+    let writing = async move {
+        let mut chunks = frames::chunks(outgoing);
+        while let Some(chunk) = chunks.next().await {
+            writable(&mut sending).await?;
+            sending.send_data(chunk, false)?;
+        }
+        Ok::<_, h2::Error>(())
+    };
+    Ok(frames::decode(chunks(receiving)).take_until(writing).boxed())
+}
+
 /// The stream of one channel.
 pub(crate) struct ChannelStream {
     sending: SendStream<Bytes>,
@@ -88,17 +138,8 @@ pub(crate) struct ChannelStream {
 
 impl ChannelStream {
     pub(crate) async fn open(links: &Links, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
-        let request = Request::builder().method(Method::POST).uri(format!("{}{CHANNEL_PATH}", to.url));
-        let mut request = request.body(()).map_err(unsent)?;
-        links.connector.mark(to.node, &mut request, behalf);
-        let (response, sending) = begin(links, to.into(), lane, request, false).await?;
-        let response = response.await.map_err(unsent)?;
-        match response.status() {
-            StatusCode::OK => {
-                Ok(Self { sending, receiving: response.into_body(), stalls: links.stalls.clone() })
-            }
-            status => Err(RelayError::Unsent(format!("the node refused the channel with {status}"))),
-        }
+        let (sending, receiving) = open(links, to, CHANNEL_PATH, behalf, lane).await?;
+        Ok(Self { sending, receiving, stalls: links.stalls.clone() })
     }
 
     /// Carries frames until either end closes the channel. Returning resets the stream, if it is still open.
@@ -128,10 +169,7 @@ async fn write<L: Listener>(
     mut queue: Queue,
 ) -> Result<(), h2::Error> {
     while let Some(first) = queue.next().await {
-        sending.reserve_capacity(1);
-        while sending.capacity() == 0 {
-            poll_fn(|context| sending.poll_capacity(context)).await.ok_or(Reason::STREAM_CLOSED)??;
-        }
+        writable(&mut sending).await?;
         let mut batch = BytesMut::new();
         if sabotage::is(Bug::ChannelOutOfOrder)
             && let Ok(second) = queue.try_recv()

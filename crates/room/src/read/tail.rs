@@ -2,7 +2,7 @@
 //!
 //! A stored count would have to know each message's author and follow redactions, which every publish would pay for.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 
 use roomkeeper_types::{ItemKind, LifeId, Offset, Timestamp, UserId, Via};
@@ -31,13 +31,38 @@ pub struct Tail {
     by_author: HashMap<UserId, VecDeque<Offset>>,
 }
 
+/// What the items since a tail's last advance mean for unread counts.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Growth {
+    /// How many are unread for users other than their senders.
+    pub messages: u64,
+    /// How many of those each user has sent.
+    pub authors: BTreeMap<UserId, u64>,
+    /// The users whose grants the items change.
+    pub grantees: BTreeSet<UserId>,
+}
+
+impl Growth {
+    fn add(&mut self, item: &Item) {
+        self.grantees.extend(item.attributes().user);
+        if item.is_unread() {
+            self.messages += 1;
+            if let Some(author) = author_of(item) {
+                *self.authors.entry(author.clone()).or_default() += 1;
+            }
+        }
+    }
+}
+
 impl Tail {
-    /// Catches up with the room. Call it before the other methods, with their rows and the room's true `first`.
+    /// Catches up with the room. Call it before the other methods, with their rows and the room's true `first`. Returns `None` if
+    /// the tail begins again, so that earlier counts cannot be continued: after a redaction, in another life, or after very many items.
     ///
     /// # Errors
     /// The rows could not be read.
-    pub fn advance<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<(), RowsError> {
+    pub fn advance<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<Option<Growth>, RowsError> {
         let floor = room.first.max(Offset(room.next.get().saturating_sub(ITEMS_MAX)));
+        let mut growth = Growth::default();
         if self.life == Some(room.life) && self.covered.end >= floor {
             let mut bytes = 0;
             MessageLog::scan(rows, room.life, self.covered.end..room.next, Order::Forward, |item| {
@@ -47,13 +72,15 @@ impl Tail {
                 }
                 self.covered.end = item.offset.next();
                 bytes += item.size();
+                growth.add(&item);
                 if item.is_unread() {
-                    self.add(item, VecDeque::push_back);
+                    self.add(&item, VecDeque::push_back);
                 }
                 bytes < BYTES_MAX
             })?;
         }
-        if self.life != Some(room.life) || self.covered.end != room.next {
+        let continues = self.life == Some(room.life) && self.covered.end == room.next;
+        if !continues {
             *self = Self { life: Some(room.life), covered: room.next..room.next, ..Self::default() };
         }
         self.floor = floor;
@@ -64,7 +91,7 @@ impl Tail {
             self.by_author.values_mut().for_each(trim);
             self.by_author.retain(|_, offsets| !offsets.is_empty());
         }
-        Ok(())
+        Ok(continues.then_some(growth))
     }
 
     /// The user's unread messages above `committed`, from `room.first` on. Those before the tail are counted as `join` counts them.
@@ -119,19 +146,23 @@ impl Tail {
             self.covered.start = item.offset;
             self.bytes_read_backward += item.size();
             if item.is_unread() {
-                self.add(item, VecDeque::push_front);
+                self.add(&item, VecDeque::push_front);
             }
             goes_on(self)
         })
     }
 
-    fn add(&mut self, item: Item, push: fn(&mut VecDeque<Offset>, Offset)) {
+    fn add(&mut self, item: &Item, push: fn(&mut VecDeque<Offset>, Offset)) {
         push(&mut self.messages, item.offset);
-        // A room may have the name of a user.
-        if item.via == Via::Client {
-            push(self.by_author.entry(item.from).or_default(), item.offset);
+        if let Some(author) = author_of(item) {
+            push(self.by_author.entry(author.clone()).or_default(), item.offset);
         }
     }
+}
+
+/// The user who has sent an item. A room may have the name of a user.
+fn author_of(item: &Item) -> Option<&UserId> {
+    (item.via == Via::Client).then_some(&item.from)
 }
 
 fn count_below(offsets: &VecDeque<Offset>, end: Offset) -> usize {

@@ -194,7 +194,8 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
     (
         "max_rooms_per_socket",
         Kind::Number,
-        "Maximum number of rooms that a multiplexed socket has joined, watches or used in the last seconds.",
+        "Maximum number of rooms that a multiplexed socket has joined, watches or used in the last seconds. Watched summaries count \
+         apart, against the same number.",
     ),
     ("max_watches_per_socket", Kind::Number, "Maximum number of watched app views per socket."),
     (
@@ -282,8 +283,8 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
     (
         "rates.work_per_user",
         Kind::Number,
-        "Units of work per second that one user may cause in the rooms that this node owns. Looking up or rewriting a stored \
-         item is one unit, and so are 4 KiB of items.",
+        "Units of work per second that one user may cause in the rooms that this node owns. Looking up a stored item \
+         is one unit, and so are 4 KiB of items. The work of a write counts four times.",
     ),
 ];
 

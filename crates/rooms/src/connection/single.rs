@@ -9,7 +9,7 @@ use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
 use crate::call::Attempt;
-use crate::limits::{Charge, Publisher};
+use crate::limits::{Charge, Publisher, needs_turn};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 
@@ -61,6 +61,17 @@ impl SingleCommand {
         deadline: Instant,
     ) -> Result<Reply, Failure> {
         room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
+        let turn = match &self.command {
+            Command::Publish(publish) if needs_turn(publish) && !attempt.may_be_done => room
+                .rooms
+                .limiter
+                .work
+                .admit_write(self.identity.user().clone())
+                .await
+                .map_err(Error::from)?,
+            _ => None,
+        };
+        let room = room.holding(turn);
         let reply = room.execute((&self.identity, address), self.command.clone(), deadline).await;
         reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
     }

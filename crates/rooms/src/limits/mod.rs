@@ -9,7 +9,9 @@ mod backlog;
 mod bucket;
 mod connections;
 mod replies;
+mod shares;
 mod starts;
+mod turns;
 mod work;
 
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_types::{RoomName, UserId};
+use roomkeeper_types::{RoomName, ShardId, UserId};
 use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
@@ -25,6 +27,7 @@ use crate::metrics::{Limit, Limited};
 use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
 use replies::Replies;
+use shares::QueueShares;
 use starts::Starts;
 
 pub(crate) use admission::{Admission, Priority, Queue, Slot};
@@ -33,7 +36,9 @@ pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use replies::Charge;
 pub(crate) use replies::{REPLY_BYTES, item_size, member_size, reply_size, room_size};
-pub(crate) use work::{Bill, Payer, WorkAccounts};
+pub(crate) use shares::QueueShare;
+pub(crate) use turns::Turn;
+pub(crate) use work::{Bill, Payer, WorkAccounts, needs_turn};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -52,6 +57,7 @@ pub struct Limiter {
     connections: Arc<UserConnections>,
     replies: Arc<Replies>,
     pub(crate) work: Arc<WorkAccounts>,
+    shares: QueueShares,
     sessions: Starts,
     sign_ins: Starts,
     limited: Limited,
@@ -124,6 +130,7 @@ impl Limiter {
             connections: Arc::default(),
             replies: Replies::new(config.max_unread_bytes),
             work: WorkAccounts::new(limited.clone()),
+            shares: QueueShares::default(),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
             limited,
@@ -198,6 +205,11 @@ impl Limiter {
         Ok(())
     }
 
+    /// A user's share of a shard's queue. `None`: work has no limit.
+    pub(crate) fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
+        self.work.is_limited().then(|| self.shares.of(shard, user))
+    }
+
     /// Whether any rate limits messages.
     pub(crate) fn limits_messages(&self) -> bool {
         [&self.messages, &self.user_messages, &self.room_messages].iter().any(|rate| rate.get().is_some())
@@ -254,6 +266,7 @@ impl Limiter {
             self.sessions.sweep(now);
             self.sign_ins.sweep(now);
             self.work.sweep(now);
+            self.shares.sweep();
             self.users.sweep(now);
             self.rooms.sweep(now);
         }

@@ -2,7 +2,8 @@
 //!
 //! Work is known only afterwards. So a command is charged when it is done, and a user in debt has to wait. The room's owner does both,
 //! whichever node the user is connected to. A subscription's node charges the pages of the log that it reads.
-//! [`roomkeeper_room::work`] defines the unit.
+//! [`roomkeeper_room::work`] defines the unit. Commands that may be expensive take [turns](super::turns), so that each one meets the debt
+//! of those before it.
 //!
 //! Visitors share one name and may open any number of connections, so an account for each would bound nothing. They have two accounts
 //! instead. A connection that has read more than its share uses the second one, and so cannot delay the ordinary visitors.
@@ -15,12 +16,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::Identity;
+use roomkeeper_protocol::Publish;
 use roomkeeper_room::work::{FREE_UNITS, UNIT_BYTES};
 use roomkeeper_room::{Effect, Rows, RowsError, Visitor};
-use roomkeeper_types::{ShardId, UserId};
-use tokio::time::{Instant, sleep};
+use roomkeeper_types::{ItemKind, ShardId, UserId};
+use tokio::time::Instant;
 
-use super::bucket::{Buckets, CurrentRate};
+use super::bucket::{Buckets, CurrentRate, Rate};
+use super::turns::{Turn, Turns, WAIT_MAX};
 use super::{Bound, Exceeded};
 use crate::host::{Host, Route, View};
 use crate::metrics::{Limit, Limited};
@@ -30,13 +33,20 @@ const WORK: Bound = Bound { kind: Limit::UserWork, what: "units of work per seco
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// A row of a scan costs at least as much as these bytes.
 const SCANNED_ROW_BYTES: u64 = 256;
+/// The same for an item of a backlog, which is also encoded and sent.
+const DELIVERED_ITEM_BYTES: u64 = 1 << 10;
+/// The work of a write counts this often: three replicas do it, and rewriting an item takes longer than reading it.
+const WRITE_FACTOR: u64 = 4;
+/// A command with this much work is expensive.
+const EXPENSIVE_UNITS: u64 = 512;
 /// A visitor's connection is heavy while it has read more than this part of a user's rate allows.
 const VISIT_PART: u64 = 100;
 
 /// Who pays for a read.
 pub(crate) struct Payer {
     pub(crate) user: UserId,
-    visit: Option<NonZeroU32>,
+    /// The connection, if the user is a visitor.
+    pub(crate) visit: Option<NonZeroU32>,
 }
 
 impl Payer {
@@ -45,12 +55,25 @@ impl Payer {
     }
 }
 
+/// Whether a publish may be expensive because of its targets. The one target of a single edit is not.
+pub(crate) fn needs_turn(publish: &Publish) -> bool {
+    let kind = publish.kind();
+    kind == ItemKind::Redaction || (kind == ItemKind::Edit && publish.messages.len() > 1)
+}
+
+/// Whose debt a command meets.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Account {
+    user: UserId,
+    /// Set for the reads of heavy connections.
+    is_heavy: bool,
+}
+
 /// The debts of a node's users.
 pub(crate) struct WorkAccounts {
     rate: CurrentRate,
-    users: Buckets<UserId>,
-    /// Takes the place of `users` for the reads of heavy connections.
-    heavy: Buckets<UserId>,
+    debts: Buckets<Account>,
+    turns: Turns<Account>,
     /// What each visitor's connection has read, times [`VISIT_PART`].
     visits: Buckets<NonZeroU32>,
     limited: Limited,
@@ -60,8 +83,8 @@ impl WorkAccounts {
     pub(super) fn new(limited: Limited) -> Arc<Self> {
         Arc::new(Self {
             rate: CurrentRate::default(),
-            users: Buckets::new(),
-            heavy: Buckets::new(),
+            debts: Buckets::new(),
+            turns: Turns::new(),
             visits: Buckets::new(),
             limited,
         })
@@ -76,8 +99,8 @@ impl WorkAccounts {
     }
 
     pub(super) fn sweep(&self, now: Instant) {
-        self.users.sweep(now);
-        self.heavy.sweep(now);
+        self.debts.sweep(now);
+        self.turns.sweep();
         self.visits.sweep(now);
     }
 
@@ -94,7 +117,7 @@ impl WorkAccounts {
                     && let Some((accounts, host)) = accounts.upgrade().zip(host.upgrade())
                     && matches!(host.route(shard), Route::Owned(_))
                 {
-                    accounts.charge(&Payer { user: user.clone(), visit: None }, *units);
+                    accounts.charge(&Payer { user: user.clone(), visit: None }, units * WRITE_FACTOR);
                 }
             }
         }
@@ -104,63 +127,93 @@ impl WorkAccounts {
         let Some(rate) = self.rate.get().filter(|_| units > 0) else { return };
         let now = Instant::now();
         // The read that makes a connection heavy is still an ordinary one, or reconnecting would avoid every debt.
-        self.accounts_of(payer, now).owe(&payer.user, rate, units, now);
+        let account = self.account_of(payer, now);
+        self.debts.owe(&account, rate, units, now);
+        if units >= EXPENSIVE_UNITS {
+            self.turns.note_expensive(&account);
+        }
         if let Some(visit) = &payer.visit {
             self.visits.owe(visit, rate, units.saturating_mul(VISIT_PART), now);
         }
     }
 
-    fn accounts_of(&self, payer: &Payer, now: Instant) -> &Buckets<UserId> {
+    fn account_of(&self, payer: &Payer, now: Instant) -> Account {
         let is_heavy = payer.visit.is_some_and(|visit| !self.visits.debt(&visit, now).is_zero());
-        if is_heavy { &self.heavy } else { &self.users }
+        Account { user: payer.user.clone(), is_heavy }
     }
 
-    /// Charges a scan of so many rows, with so many bytes in all.
-    pub(crate) fn charge_scan(&self, payer: &Payer, rows: usize, bytes: usize) {
-        self.charge(payer, (bytes as u64).max(rows as u64 * SCANNED_ROW_BYTES) / UNIT_BYTES);
+    /// Charges a page of a backlog with so many items, and so many bytes in all.
+    pub(crate) fn charge_backlog(&self, payer: &Payer, items: usize, bytes: usize) {
+        self.charge(payer, (bytes as u64).max(items as u64 * DELIVERED_ITEM_BYTES) / UNIT_BYTES);
+    }
+
+    fn debt_of(&self, account: &Account, now: Instant) -> Duration {
+        if self.is_limited() { self.debts.debt(account, now) } else { Duration::ZERO }
     }
 
     /// How long a read has to wait.
     pub(crate) fn read_debt(&self, payer: &Payer, now: Instant) -> Duration {
-        if self.is_limited() { self.accounts_of(payer, now).debt(&payer.user, now) } else { Duration::ZERO }
+        self.debt_of(&self.account_of(payer, now), now)
     }
 
     /// How long the user's writes have to wait.
     pub(crate) fn debt(&self, user: &UserId, now: Instant) -> Duration {
-        if self.is_limited() { self.users.debt(user, now) } else { Duration::ZERO }
+        self.debt_of(&Account { user: user.clone(), is_heavy: false }, now)
     }
 
-    /// Refuses a user whose debt is too long to wait for. Returns the debt of any other.
-    pub(crate) fn check(&self, user: &UserId, now: Instant) -> Result<Duration, Exceeded> {
+    /// Refuses the write of a user whose debt is too long to wait for.
+    pub(crate) fn check(&self, user: &UserId, now: Instant) -> Result<(), Exceeded> {
         self.check_debt(self.debt(user, now))
     }
 
-    fn check_debt(&self, debt: Duration) -> Result<Duration, Exceeded> {
+    /// The same for a watch, which takes no turn.
+    pub(crate) fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
+        self.check_debt(self.read_debt(payer, now))
+    }
+
+    fn check_debt(&self, debt: Duration) -> Result<(), Exceeded> {
         match self.rate.get().filter(|_| debt > PAUSE_MAX) {
-            Some(rate) => {
-                self.limited.of(WORK.kind).inc();
-                Err(Exceeded { bound: WORK, most: rate.per_second(), wait: Some(debt) })
-            }
-            None => Ok(debt),
+            Some(rate) => Err(self.refuse(rate, debt)),
+            None => Ok(()),
         }
     }
 
-    /// Waits for a short debt, and returns the bill for a read.
+    fn refuse(&self, rate: Rate, wait: Duration) -> Exceeded {
+        self.limited.of(WORK.kind).inc();
+        Exceeded { bound: WORK, most: rate.per_second(), wait: Some(wait) }
+    }
+
+    /// Waits for the account's turn and for a short debt. `None`: work has no limit.
+    async fn take_turn(&self, account: Account) -> Result<Option<Turn>, Exceeded> {
+        let Some(rate) = self.rate.get() else { return Ok(None) };
+        let debt = || {
+            let debt = self.debts.debt(&account, Instant::now());
+            self.check_debt(debt).map(|()| debt)
+        };
+        debt()?;
+        let turn = self.turns.take(account.clone(), debt).await?;
+        turn.map(Some).ok_or_else(|| self.refuse(rate, WAIT_MAX))
+    }
+
+    /// Waits until the user may make a publish that [needs a turn](needs_turn). Keep the turn until the log has decided.
+    pub(crate) async fn admit_write(&self, user: UserId) -> Result<Option<Turn>, Exceeded> {
+        self.take_turn(Account { user, is_heavy: false }).await
+    }
+
+    /// Waits until a read may run, and returns its bill.
     pub(crate) async fn admit_read(self: &Arc<Self>, payer: Payer) -> Result<Arc<Bill>, Exceeded> {
-        let debt = self.check_debt(self.read_debt(&payer, Instant::now()))?;
-        if !debt.is_zero() {
-            sleep(debt).await;
-        }
-        Ok(self.bill_of(vec![payer]))
+        let turn = self.take_turn(self.account_of(&payer, Instant::now())).await?;
+        Ok(Arc::new(Bill {
+            accounts: self.clone(),
+            payers: vec![payer],
+            bytes: AtomicU64::new(0),
+            _turn: turn,
+        }))
     }
 
     /// A bill that these users share.
-    pub(crate) fn bill(self: &Arc<Self>, users: Vec<UserId>) -> Arc<Bill> {
-        self.bill_of(users.into_iter().map(|user| Payer { user, visit: None }).collect())
-    }
-
-    fn bill_of(self: &Arc<Self>, payers: Vec<Payer>) -> Arc<Bill> {
-        Arc::new(Bill { accounts: self.clone(), payers, bytes: AtomicU64::new(0) })
+    pub(crate) fn bill(self: &Arc<Self>, payers: Vec<Payer>) -> Arc<Bill> {
+        Arc::new(Bill { accounts: self.clone(), payers, bytes: AtomicU64::new(0), _turn: None })
     }
 }
 
@@ -170,6 +223,8 @@ pub(crate) struct Bill {
     payers: Vec<Payer>,
     /// The work so far, in bytes.
     bytes: AtomicU64,
+    /// Ends after the charge.
+    _turn: Option<Turn>,
 }
 
 impl Bill {

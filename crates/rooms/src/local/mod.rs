@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::errors;
 use crate::host::{Owned, View};
-use crate::limits::{Bill, Payer};
+use crate::limits::{Bill, Payer, Turn};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
@@ -62,6 +62,8 @@ pub struct LocalRoom {
     learned: Arc<Learned>,
     /// Counts the rows that a client's command reads.
     bill: Option<Arc<Bill>>,
+    /// The turn of a single command, which the log keeps until it has decided.
+    turn: Option<Arc<Turn>>,
 }
 
 /// Facts about a room that commands have learned, shared by all clones.
@@ -76,7 +78,11 @@ struct Learned {
 impl LocalRoom {
     /// The room of this name. `owned` is the shard that holds it, or would.
     pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
-        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default(), bill: None }
+        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default(), bill: None, turn: None }
+    }
+
+    pub(crate) fn holding(self, turn: Option<Turn>) -> Self {
+        Self { turn: turn.map(Arc::new), ..self }
     }
 
     /// Whether it was placed on this shard, and does not belong there by its name's hash.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
+    decode_summary_args_json,
 };
 use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
@@ -19,6 +20,7 @@ use crate::errors;
 use crate::fanout::{Counting, MemberId, to_protocol};
 use crate::host::{Owned, View};
 use crate::limits::{REPLY_BYTES, item_size};
+use crate::summaries;
 use crate::visibility::{Anchors, Reader};
 
 /// Items of a history that names no limit.
@@ -125,12 +127,18 @@ impl LocalRoom {
     /// # Errors
     /// `not_found`, `recreated`; `invalid`: the app refused or failed; `bad_request` without an app; `unavailable`, …
     pub(crate) async fn view(&self, identity: &Identity, watch: &Watch) -> Result<WatchOk, Error> {
-        self.info(watch.room.life).await?;
+        let rows = self.current_view().await?;
+        let info =
+            self.find_in(&rows, watch.room.life).await?.ok_or_else(|| errors::not_found(&self.name))?;
         let view = ViewId::new(&self.name, watch);
         let reader = Reader::new(identity, &self.name);
-        let value = match view.is_summary() {
-            true => self.rooms.summaries.read_once(&self.owned, view, reader).await?,
-            false => self.rooms.apps.view(&self.owned, &view, &reader).await?,
+        let value = if view.is_summary() {
+            let args = decode_summary_args_json(view.args.as_ref())?;
+            let now = self.owned.now();
+            self.wait_for_rows(move || summaries::read_once(&rows, &info, &reader, &args, now)).await??
+        } else {
+            drop(rows);
+            self.rooms.apps.view(&self.owned, &view, &reader).await?
         };
         // This node may have been paused since it read.
         if !self.owned.is_current() {

@@ -1,6 +1,7 @@
 //! Submits commands to the shard's log, and turns a publish into such a command.
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{self as protocol, Data, Error, ErrorCode, Publish, PublishOk};
 use roomkeeper_relay::Failure;
@@ -60,8 +61,11 @@ impl LocalRoom {
         let count = publish.messages.len();
         let admitted = self.admit_publish(identity, &publish, Instant::now(), None).await;
         let reservation = admitted.map_err(|denied| denied.error)?;
+        let share = self.rooms.limiter.queue_share(self.owned.shard(), identity.user());
+        let entering = OptionFuture::from(share.as_ref().map(|share| share.enter(&publish)));
+        let place = tokio::time::timeout_at(deadline, entering).await.map_err(|_| errors::timed_out())?;
         let command = self.publish_command(identity, publish, create);
-        let outcome = self.submit_until(command, deadline, reservation).await?;
+        let outcome = self.submit_until(command, deadline, (reservation, place)).await?;
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
             _ => None,
@@ -85,17 +89,20 @@ impl LocalRoom {
         }
     }
 
+    /// Keeps `held` until the log has decided.
     async fn submit_until(
         &self,
         command: Command,
         deadline: Instant,
-        reservation: Reservation,
+        held: impl Send + 'static,
     ) -> Result<Outcome, Error> {
         let (done, outcome) = oneshot::channel();
+        let turn = self.turn.clone();
         let ended = async {
             // After a timeout the receiver is gone, and the client was told that the outcome is unknown.
             let done = Completion::new(move |outcome| {
-                drop(reservation);
+                drop(held);
+                drop(turn);
                 drop(done.send(outcome));
             });
             self.propose(command, deadline, done.traced(self.trace.clone())).await;

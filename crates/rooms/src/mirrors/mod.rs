@@ -35,7 +35,7 @@ use crate::fanout::{Batch, Hub, Newcomer, SharedPush, Subscriber, Told, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::Router;
 
-/// What mirrors need of their node.
+/// What mirrors, and the followers of summaries, need of their node.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) host: Arc<dyn Host>,

@@ -6,7 +6,7 @@
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `admit`: how reads wait.
-//! - `requests`: all other commands. `views`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
+//! - `requests`: all other commands. `views`, `lines`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resumption`, `resume`: continuing a subscription and its views under the next owner.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
@@ -15,6 +15,7 @@ mod admit;
 mod client;
 mod deliveries;
 mod exemption;
+mod lines;
 mod moves;
 mod multiplexer;
 mod relays;
@@ -41,7 +42,7 @@ use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::customers::{Denial, Reservation};
 use crate::errors;
-use crate::limits::{Exceeded, Publisher};
+use crate::limits::{Exceeded, Publisher, Turn, needs_turn};
 use crate::local::LocalRoom;
 use crate::subscription::DeliveredFrom;
 use admit::Urgent;
@@ -163,9 +164,14 @@ impl Pipeline {
         self.life.is_none() && self.is_unused()
     }
 
-    /// Whether the client has joined the room, under this owner or a former one, or watches a view of it.
+    /// Whether the client has joined the room, under this owner or a former one, or watches a view through the upstream.
     fn is_subscribed(&self) -> bool {
-        self.life.is_some() || self.receives()
+        self.life.is_some() || self.receives_from_upstream()
+    }
+
+    /// Whether the client expects messages, or the values of a view that needs an upstream.
+    fn receives_from_upstream(&self) -> bool {
+        self.joined || self.resuming.is_some() || self.client.watches.has_upstream(&self.room)
     }
 
     /// Whether the client expects messages or the values of a view.
@@ -192,7 +198,7 @@ impl Pipeline {
 
     /// Whether the client is not joined, and nothing that it sent depends on the upstream.
     fn is_unused(&self) -> bool {
-        self.window.is_clear() && !self.receives()
+        self.window.is_clear() && !self.receives_from_upstream()
     }
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
@@ -388,6 +394,10 @@ impl Pipeline {
         if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
             return responder.answer(Err(exceeded.into()));
         }
+        let turn = match self.take_turn(&publish).await {
+            Ok(turn) => turn,
+            Err(exceeded) => return responder.answer(Err(exceeded.into())),
+        };
         let life = publish.room.life.or(self.life);
         let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
         let reservation = match self.admit_customer(&publish, responder.taken()).await {
@@ -399,7 +409,7 @@ impl Pipeline {
             self.arm(Some(deadline));
         }
         if let Some(answer) = entered {
-            self.submit(publish, answer).await;
+            self.submit(publish, answer.holding(turn)).await;
         }
     }
 
@@ -417,10 +427,22 @@ impl Pipeline {
         let user = meter.map(|_| self.client.user());
         let room = matches!(self.upstream, Some(Upstream::Local(_))).then_some(&self.room);
         let by = Publisher { meter, user: user.as_ref(), room };
-        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now).map(drop));
+        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now));
         let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
         self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
         admitted
+    }
+
+    /// Waits for the user's turn, if this node owns the room and the publish may be expensive.
+    async fn take_turn(&mut self, publish: &Publish) -> Result<Option<Turn>, Exceeded> {
+        if !matches!(self.upstream, Some(Upstream::Local(_))) || !needs_turn(publish) {
+            return Ok(None);
+        }
+        // Boxed, because an idle client's task is as large as its largest future.
+        let turn = Box::pin(self.client.rooms.limiter.work.admit_write(self.client.user())).await;
+        self.limited =
+            turn.as_ref().err().and_then(|exceeded| Some((*exceeded, exceeded.until(Instant::now())?)));
+        turn
     }
 
     /// Checks the limits of customers, if this node owns the room.

@@ -22,7 +22,7 @@ use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::metrics::Limit;
 
-/// A pipeline without a subscription or view ends after this long without a command. A backend may publish to any number of rooms.
+/// A pipeline without a subscription or an app's view ends after this long without a command. A backend may publish to any number of rooms.
 const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// The pipelines of a client that uses many rooms.
@@ -91,7 +91,10 @@ impl Multiplexer {
 
     /// Hands a command to its room's pipeline.
     pub(crate) fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
-        let work = Work::Command(Box::new((command, responder)));
+        self.dispatch(room, Work::Command(Box::new((command, responder))));
+    }
+
+    fn dispatch(&mut self, room: RoomName, work: Work) {
         let work = match self.rooms.get_mut(&room) {
             None => work,
             Some(pipeline) => match pipeline.send(work) {
@@ -101,7 +104,8 @@ impl Multiplexer {
         };
         self.rooms.remove(&room);
         // A relaying node limits its clients itself; its mirror has the rooms of all of them.
-        let is_full = self.client.is_measured_here()
+        let is_full = matches!(work, Work::Command(_))
+            && self.client.is_measured_here()
             && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
         if is_full || self.rooms.len() >= self.prune_at {
             self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
@@ -140,6 +144,12 @@ impl Multiplexer {
             }
             if pipeline.exemption.note_token(&self.client, room) {
                 drop(pipeline.work.unbounded_send(Work::Recheck));
+            }
+        }
+        // These may have outlasted their pipelines.
+        for room in self.client.watches.recheck_lines() {
+            if !self.client.may_receive(&room) {
+                self.dispatch(room, Work::Forbidden);
             }
         }
     }

@@ -56,6 +56,8 @@ pub(crate) struct RemoteUpstream {
     overtaken: CancellationToken,
     /// Shared with each `watch` of the client until the owner has answered it.
     asked_views: Arc<()>,
+    /// The same for the commands of [`RemoteUpstream::ask`].
+    asked: Arc<()>,
     /// Known to be lost.
     is_over: bool,
 }
@@ -74,6 +76,7 @@ impl RemoteUpstream {
             here: true,
             overtaken,
             asked_views: Arc::default(),
+            asked: Arc::default(),
             is_over: false,
         }
     }
@@ -371,7 +374,17 @@ impl RemoteUpstream {
     /// Sends any other command. `responder` gets its reply.
     pub(crate) async fn ask(&mut self, command: Command, responder: Responder) {
         let command = self.name(command);
-        self.send(command, Box::new(move |reply| responder.answer(reply))).await;
+        let asked = self.asked.clone();
+        let done = move |reply| {
+            drop(asked);
+            responder.answer(reply);
+        };
+        self.send(command, Box::new(done)).await;
+    }
+
+    /// Whether the owner has yet to answer such a command.
+    pub(crate) fn awaits_reply(&self) -> bool {
+        Arc::strong_count(&self.asked) > 1
     }
 
     /// Names the room in a command, as the channel to the owner is not bound to one.

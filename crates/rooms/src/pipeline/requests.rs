@@ -54,6 +54,11 @@ impl Pipeline {
         {
             responder.note_commit(self.room.clone(), commit);
         }
+        if let Command::Watch(watch) = &command
+            && self.is_line(&ViewId::new(&self.room, watch))
+        {
+            return self.begin_line(watch, responder, deadline).await;
+        }
         if matches!(command, Command::Join(_) | Command::Watch(_)) {
             self.exemption.note_token(&self.client, &self.room);
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use roomkeeper_protocol::{Command, Error, From, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
 use roomkeeper_room::CursorId;
 use roomkeeper_room::read::RoomInfo;
@@ -16,6 +16,7 @@ use crate::call::Deadline;
 use crate::errors;
 use crate::fanout::{Full, MemberId, Membership, Subscriber, Waiter};
 use crate::host::{Completion, Tenure};
+use crate::limits::QueueShare;
 use crate::local::{LocalRoom, Span, open_holds};
 use crate::metrics::ServedBy;
 use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, PAGE_BYTES, Source, Subscription};
@@ -143,13 +144,15 @@ pub(crate) struct LocalUpstream {
     /// Shared with publishes in flight.
     pub(super) room: Arc<LocalRoom>,
     lost: BoxFuture<'static, ()>,
+    /// Kept from the first publish on, so that later ones take no lock that the node shares.
+    share: Option<QueueShare>,
     /// Known to be lost.
     is_over: bool,
 }
 
 impl LocalUpstream {
     pub(crate) fn new(room: LocalRoom) -> Self {
-        Self { lost: room.owned.lost(), room: Arc::new(room), is_over: false }
+        Self { lost: room.owned.lost(), room: Arc::new(room), share: None, is_over: false }
     }
 
     /// The ownership.
@@ -209,14 +212,19 @@ impl LocalUpstream {
         self.room.has_moved(error, is_repeatable).await
     }
 
-    /// Hands a publish to the shard. Waits while the shard's queue is full, which holds up the client.
+    /// Hands a publish to the shard. Waits while the shard's queue or the user's share of it is full, which holds up the client.
     pub(crate) async fn publish(&mut self, client: &Client, publish: Publish, answer: InFlight) {
         let (count, deadline, sequence) = (publish.messages.len(), answer.deadline, answer.sequence.clone());
         let identity = client.identity();
+        if self.share.is_none() {
+            self.share = self.room.rooms.limiter.queue_share(self.room.owned.shard(), identity.user());
+        }
+        let place = OptionFuture::from(self.share.as_ref().map(|share| share.enter(&publish))).await;
         let create = self.room.options_if_missing(&identity, &publish);
         let command = self.room.publish_command(&identity, publish, create);
         let (room, trace) = (self.room.clone(), answer.trace.clone());
         let done = Completion::new(move |outcome| {
+            drop(place);
             let outcome = outcome.map_err(|error| errors::unsubmitted(&error));
             answer.give(outcome.and_then(|outcome| room.published(outcome, count)).map(Reply::Publish));
         });

@@ -1,5 +1,5 @@
-//! Watching views of a room: its summary, and those of its app. Each client watches at the room's owner, because a view may depend on
-//! who watches.
+//! Watching views of a room through the pipeline's upstream. Each client watches an app's view at the room's owner, because the view may
+//! depend on who watches. Most summaries take the way of `lines` instead.
 
 use std::sync::Arc;
 
@@ -7,14 +7,15 @@ use bytes::Bytes;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, Watch, WatchOk};
 use roomkeeper_types::LifeId;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::client::Client;
 use super::requests::Unanswered;
 use super::resumption::Ask;
 use super::upstream::{LocalUpstream, Upstream};
-use super::watches::NewValue;
+use super::watches::{Attempt, NewValue};
 use super::{Pipeline, Responder};
-use crate::app_runtime::{ViewId, Viewer};
+use crate::app_runtime::{FirstValue, ViewId, Viewer, WatchGuard};
 use crate::fanout::SharedPush;
 use crate::limits::Payer;
 use crate::metrics::Limit;
@@ -26,26 +27,12 @@ impl Pipeline {
     /// Answers with a view's value. Each new one follows, until the client ends the view or is told that the room has moved.
     pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
         let view = ViewId::new(&self.room, &watch);
-        let most = match self.client.is_measured_here() {
-            true if view.is_summary() => self.client.rooms.config().max_rooms_per_socket,
-            true => self.client.rooms.config().max_watches_per_socket,
-            // The relaying node limits its clients itself.
-            false => usize::MAX,
-        };
-        let padding =
-            view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
-        let charge = match padding.map_or(Ok(None), |bytes| self.client.charge(bytes)) {
-            Ok(charge) => charge,
-            Err(exceeded) => {
-                responder.answer(Err(exceeded.into()));
+        let attempt = match self.add_view(&view) {
+            Ok(attempt) => attempt,
+            Err(error) => {
+                responder.answer(Err(error));
                 return None;
             }
-        };
-        let Some(attempt) = self.client.watches.begin(&view, most, charge) else {
-            self.client.rooms.metrics.limited(Limit::SocketWatches);
-            let text = format!("too many views on one socket, which has at most {most}: end some first");
-            responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
-            return None;
         };
         let unanswered = match &mut self.upstream {
             Some(Upstream::Local(upstream)) => {
@@ -61,12 +48,34 @@ impl Pipeline {
         Some(unanswered)
     }
 
+    /// Counts a view against the client's limits.
+    ///
+    /// # Errors
+    /// `rate_limited`.
+    pub(super) fn add_view(&self, view: &Arc<ViewId>) -> Result<Attempt, Error> {
+        let most = match self.client.is_measured_here() {
+            true if view.is_summary() => self.client.rooms.config().max_rooms_per_socket,
+            true => self.client.rooms.config().max_watches_per_socket,
+            // The relaying node limits its clients itself.
+            false => usize::MAX,
+        };
+        let padding =
+            view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
+        let charge = padding.map_or(Ok(None), |bytes| self.client.charge(bytes))?;
+        self.client.watches.begin(view, most, charge).ok_or_else(|| {
+            self.client.rooms.metrics.limited(Limit::SocketWatches);
+            let text = format!("too many views on one socket, which has at most {most}: end some first");
+            Error::new(ErrorCode::RateLimited, text)
+        })
+    }
+
     /// Ends a view, and answers. Nothing of it follows.
     pub(super) fn end_view(&mut self, watch: &Watch, responder: Responder) {
         let view = ViewId::new(&self.room, watch);
+        let is_upstream = self.client.watches.is_upstream(&view);
         self.client.watches.end(&view);
         self.forget(&Ask::Watch(view.clone()));
-        if let Some(upstream) = &self.upstream {
+        if let Some(upstream) = self.upstream.as_ref().filter(|_| is_upstream) {
             upstream.end_views(vec![view]);
         }
         responder.answer(Ok(Reply::Unwatch));
@@ -81,14 +90,14 @@ impl LocalUpstream {
         client: &Arc<Client>,
         view: &Arc<ViewId>,
         life: Option<LifeId>,
-        mut responder: Responder,
+        responder: Responder,
     ) -> Option<Responder> {
         let room = self.room.clone();
         let payer = Payer::of(&client.identity());
-        let found = match room.rooms.limiter.work.admit_read(payer).await {
+        let found = match room.rooms.limiter.work.check_read(&payer, Instant::now()) {
             Err(exceeded) => Err(exceeded.into()),
-            Ok(_) if view.is_summary() => room.info(life).await,
-            Ok(_) => room.open(&client.identity(), life).await,
+            Ok(()) if view.is_summary() => room.info(life).await,
+            Ok(()) => room.open(&client.identity(), life).await,
         };
         if let Err(error) = found {
             if self.has_moved(&error, true).await {
@@ -98,37 +107,22 @@ impl LocalUpstream {
             responder.answer(Err(error));
             return None;
         }
-        let (answered, outcome) = oneshot::channel();
-        let (to, its_view) = (client.clone(), view.clone());
-        // Answered where the value comes from, before the next one can.
-        let first = move |value: Result<Bytes, Error>| {
-            let unanswered = match value {
-                Err(error) if error.code == ErrorCode::Unavailable => Some((error, responder)),
-                value => {
-                    let reply =
-                        value.and_then(|value| responder.charge_value(Reply::Watch(WatchOk { value })));
-                    if reply.is_err() {
-                        to.watches.end(&its_view);
-                    }
-                    responder.answer(reply);
-                    None
+        let (first, outcome) = first_value(client, view, responder);
+        let watching = if view.is_summary() {
+            let line =
+                client.watch_summary(room.owned.shard(), view, life, first, Some(room.owned.clone()))?;
+            Some(Box::new(line) as WatchGuard)
+        } else {
+            let (to, its_view, owned) = (Arc::downgrade(client), view.clone(), room.owned.clone());
+            let show = move |event: Arc<SharedPush>| {
+                if let Some(client) = to.upgrade() {
+                    client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });
                 }
             };
-            // If the receiver is gone, the responder answers as it is dropped.
-            drop(answered.send(unanswered));
-        };
-        let (to, its_view, owned) = (Arc::downgrade(client), view.clone(), room.owned.clone());
-        let show = move |event: Arc<SharedPush>| {
-            if let Some(client) = to.upgrade() {
-                client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });
-            }
-        };
-        let reader = client.current_reader(room.name.clone());
-        let viewer = Viewer { reader, first: Box::new(first), show: Arc::new(show) };
-        let most = room.rooms.config().max_watches_per_room;
-        let watching = match view.is_summary() {
-            true => Some(room.rooms.summaries.watch(&room.owned, view.clone(), viewer)),
-            false => room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most),
+            let viewer =
+                Viewer { reader: client.current_reader(room.name.clone()), first, show: Arc::new(show) };
+            let most = room.rooms.config().max_watches_per_room;
+            room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most)
         };
         match watching {
             Some(watching) => client.watches.hold(view, watching),
@@ -143,4 +137,34 @@ impl LocalUpstream {
         responder.answer(Err(error));
         None
     }
+}
+
+/// The responder of a watch that found no owner, with the error. `None`: it has answered.
+type Outcome = Option<(Error, Responder)>;
+
+/// Returns the function that takes a view's first value. It answers where the value comes from, before the next one can.
+pub(super) fn first_value(
+    client: &Arc<Client>,
+    view: &Arc<ViewId>,
+    mut responder: Responder,
+) -> (FirstValue, oneshot::Receiver<Outcome>) {
+    let (answered, outcome) = oneshot::channel();
+    let client = client.clone();
+    let view = view.clone();
+    let first = move |value: Result<Bytes, Error>| {
+        let unanswered = match value {
+            Err(error) if error.code == ErrorCode::Unavailable => Some((error, responder)),
+            value => {
+                let reply = value.and_then(|value| responder.charge_value(Reply::Watch(WatchOk { value })));
+                if reply.is_err() {
+                    client.watches.end(&view);
+                }
+                responder.answer(reply);
+                None
+            }
+        };
+        // If the receiver is gone, the responder answers as it is dropped.
+        drop(answered.send(unanswered));
+    };
+    (Box::new(first), outcome)
 }

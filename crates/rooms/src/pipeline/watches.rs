@@ -1,6 +1,6 @@
 //! The views that a client watches, in all rooms, and what is still to be written of them: of each view the newest value alone.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -11,6 +11,7 @@ use crate::app_runtime::{ViewId, WatchGuard};
 use crate::fanout::SharedPush;
 use crate::host::Owned;
 use crate::limits::{Charge, Exceeded};
+use crate::summaries::LineGuard;
 
 /// Most bytes of values that wait for a client that does not read. Of further ones it is told that they are missing.
 const UNWRITTEN_MAX: usize = 4 << 20;
@@ -43,6 +44,8 @@ struct Watch {
     unwritten: Option<NewValue>,
     /// `None`: at another node, or not yet.
     here: Option<WatchGuard>,
+    /// Set for a summary that needs no upstream.
+    line: Option<LineGuard>,
     /// For its arguments.
     charge: Option<Charge>,
 }
@@ -101,6 +104,32 @@ impl Watches {
         drop(former);
     }
 
+    /// The same for a summary that needs no upstream.
+    pub(crate) fn hold_line(&self, view: &ViewId, line: LineGuard) {
+        let former = match self.0.lock().views.get_mut(view) {
+            Some(watch) => watch.line.replace(line),
+            None => Some(line),
+        };
+        drop(former);
+    }
+
+    /// Ends the summaries of a room that need no upstream. Returns whether there were any.
+    pub(crate) fn end_lines(&self, room: &RoomName) -> bool {
+        !self.end_where(|view, watch| view.room == *room && watch.line.is_some()).is_empty()
+    }
+
+    /// Has those summaries of all rooms checked against the client's new token, and returns their rooms.
+    pub(crate) fn recheck_lines(&self) -> HashSet<RoomName> {
+        let mut rooms = HashSet::new();
+        for (view, watch) in &self.0.lock().views {
+            if let Some(line) = &watch.line {
+                line.recheck();
+                rooms.insert(view.room.clone());
+            }
+        }
+        rooms
+    }
+
     /// Ends a view. Nothing more of it is written.
     pub(crate) fn end(&self, view: &ViewId) {
         let mut state = self.0.lock();
@@ -111,18 +140,24 @@ impl Watches {
 
     /// Ends all views of a room, and returns them.
     pub(crate) fn end_all(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
+        self.end_where(|view, _| view.room == *room)
+    }
+
+    fn end_where(&self, ends: impl Fn(&ViewId, &Watch) -> bool) -> Vec<Arc<ViewId>> {
         let mut state = self.0.lock();
-        let views: Vec<_> = state.views.keys().filter(|view| view.room == *room).cloned().collect();
+        let ending = state.views.iter().filter(|(view, watch)| ends(view, watch));
+        let views: Vec<_> = ending.map(|(view, _)| view.clone()).collect();
         let ended: Vec<_> = views.iter().map(|view| state.remove(view)).collect();
         drop(state);
         drop(ended);
         views
     }
 
-    /// Returns all views of a room, and lets go of those that this node served. The client still watches them.
+    /// Returns the views of a room that need an upstream, and lets go of those that this node served. The client still watches them.
     pub(crate) fn release(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
         let mut state = self.0.lock();
-        let of_room = state.views.iter_mut().filter(|(view, _)| view.room == *room);
+        let of_room =
+            state.views.iter_mut().filter(|(view, watch)| view.room == *room && watch.line.is_none());
         let (views, guards): (Vec<_>, Vec<_>) =
             of_room.map(|(view, watch)| (view.clone(), watch.here.take())).unzip();
         drop(state);
@@ -133,6 +168,16 @@ impl Watches {
     /// Whether the client watches any view of a room.
     pub(crate) fn has(&self, room: &RoomName) -> bool {
         self.0.lock().views.keys().any(|view| view.room == *room)
+    }
+
+    /// Whether the client watches a view of a room that needs an upstream.
+    pub(crate) fn has_upstream(&self, room: &RoomName) -> bool {
+        self.0.lock().views.iter().any(|(view, watch)| view.room == *room && watch.line.is_none())
+    }
+
+    /// Whether the client watches this view, and it needs an upstream.
+    pub(crate) fn is_upstream(&self, view: &ViewId) -> bool {
+        self.0.lock().views.get(view).is_some_and(|watch| watch.line.is_none())
     }
 
     /// Puts a new value in the place of what is unwritten of the view. Returns whether the deliveries have to be told.

@@ -21,7 +21,7 @@ use super::client::{Claim, Client, Outgoing};
 use crate::customers::Reservation;
 use crate::errors;
 use crate::host::Sequence;
-use crate::limits::{Slot, reply_size};
+use crate::limits::{Slot, Turn, reply_size};
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
 
@@ -98,6 +98,7 @@ impl Window {
             sequence,
             trace,
             reservation,
+            turn: None,
         })
     }
 
@@ -122,6 +123,7 @@ impl Window {
                 sequence,
                 trace,
                 reservation: Reservation::default(),
+                turn: None,
             };
             (pending.publish.clone(), answer)
         });
@@ -302,15 +304,23 @@ pub(crate) struct InFlight {
     pub(super) trace: Trace,
     /// Held until the log has decided, even if the client was told `timeout` before.
     reservation: Reservation,
+    /// Held for as long.
+    turn: Option<Turn>,
 }
 
 impl InFlight {
+    pub(super) fn holding(mut self, turn: Option<Turn>) -> Self {
+        self.turn = turn;
+        self
+    }
+
     pub(crate) fn give(mut self, result: Result<Reply, Error>) {
         self.complete(|| result);
     }
 
     fn complete(&mut self, result: impl FnOnce() -> Result<Reply, Error>) {
         drop(std::mem::take(&mut self.reservation));
+        self.turn = None;
         if let Some(window) = self.window.take() {
             window.complete((self.round, self.number), result());
         }

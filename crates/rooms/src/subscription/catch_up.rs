@@ -30,7 +30,7 @@ impl CatchUp {
 
     /// Charges the work of a page that has arrived. Returns the charge for its bytes, to be dropped when they are written.
     pub(super) fn pay(&mut self, limiter: &Limiter, page: &Batch) -> Option<Box<Charge>> {
-        limiter.work.charge_scan(self.payer.as_ref()?, page.items().len(), page.bytes());
+        limiter.work.charge_backlog(self.payer.as_ref()?, page.items().len(), page.bytes());
         let mut charge = self.reserved.take()?;
         charge.settle(page.bytes());
         Some(charge)

@@ -161,3 +161,15 @@ async fn watch_needs_a_grant_once_its_token_has_lost_manage() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn summary_needs_a_grant_as_soon_as_the_token_loses_manage() {
+    let (_cluster, owner, other) = nodes().await;
+    let _ann = create_team(&owner).await;
+    for node in [&owner, &other] {
+        let mut bob = open(node, "/v1/ws", &master("bob")).await;
+        bob.ok("watch", json!({ "room": "team", "view": "~cluster:summary" })).await;
+        bob.ok("hello", json!({ "token": member("bob") })).await;
+        assert_no_grant(&bob.push().await.unwrap()["view"]["error"], node.id());
+    }
+}

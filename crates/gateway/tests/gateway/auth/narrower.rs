@@ -256,3 +256,18 @@ async fn wider_token_leaves_what_is_joined_alone() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn summary_ends_also_when_its_room_has_had_no_command_for_long() {
+    let (cluster, owner, other) = nodes().await;
+    cluster.append(cluster.shard_of("chat"), "chat", json!(1));
+    for way in Way::sessions() {
+        let mut ann = way.open((&owner, &other), &master("ann")).await;
+        ann.ok("watch", json!({ "room": "chat", "view": "~cluster:summary" })).await;
+        assert!(ann.is_quiet_for(Duration::from_secs(5)).await);
+        ann.ok("hello", json!({ "token": narrower() })).await;
+        assert_eq!(ann.push().await.unwrap()["moved"]["room"], "chat", "{way:?}");
+        cluster.append(cluster.shard_of("chat"), "chat", json!("not for ann"));
+        assert!(ann.is_quiet_for(QUIET).await, "{way:?}");
+    }
+}

@@ -9,7 +9,7 @@ use roomkeeper_protocol::CommandKind;
 use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::json;
 
-use crate::common::{Centrifuge, Served, config, one_node_with, two_nodes, uuid};
+use crate::common::{Centrifuge, Log, Served, config, one_node_with, two_nodes, uuid};
 use table::{Case, cases};
 use writer::Writer;
 
@@ -147,4 +147,32 @@ async fn reader_that_asks_for_one_page_at_a_time_is_slowed_down_but_not_refused(
         eve.client.ok("page", json!({ "room": "a" })).await;
     }
     assert!(began.elapsed() > Duration::from_secs(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_connections_of_one_user_cannot_start_expensive_commands_together() {
+    let (cluster, node) = one_node_with(|config| config.rates = RateLimits::NONE).await;
+    let mut eve = Writer::new(&node, "eve").await;
+    let mut redactions = Vec::new();
+    for _ in 0..8 {
+        let stream = eve.stream(600, 1).await;
+        redactions.push(json!({ "room": "a", "messages": [{ "id": uuid(), "ref": stream }] }));
+    }
+    limit_work(&node, 100);
+    // The first command is still under way when the others arrive.
+    cluster.set_log(cluster.shard_of("a"), Log::Stalls);
+    let mut connections = Vec::new();
+    for _ in 0..redactions.len() {
+        connections.push(Writer::new(&node, "eve").await.client);
+    }
+    for (connection, redaction) in connections.iter_mut().zip(redactions) {
+        connection.send("redact", redaction).await;
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.set_log(cluster.shard_of("a"), Log::Works);
+    let mut refused = 0;
+    for connection in &mut connections {
+        refused += usize::from(connection.reply().await["error"]["code"] == "rate_limited");
+    }
+    assert_eq!(refused, 7);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{QUIET, assert_no_grant, column, create, create_team, grant, rest, revoke, socket};
-use crate::common::{Client, one_node_with, two_nodes, uuid};
+use crate::common::{Client, Log, one_node_with, two_nodes, uuid};
 
 fn summary(room: &str, args: Value) -> Value {
     json!({ "room": room, "view": "~cluster:summary", "args": args })
@@ -63,7 +63,7 @@ async fn inbox_follows_messages_removals_other_devices_and_the_grant() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn joined_client_hears_of_its_cursor_and_of_a_move_but_not_of_messages() {
+async fn joined_client_hears_of_its_cursor_but_not_of_messages_or_of_a_move() {
     let (cluster, first, second) = two_nodes().await;
     let mut ann = create_team(&first).await;
     grant(&mut ann, "bob").await;
@@ -78,8 +78,63 @@ async fn joined_client_hears_of_its_cursor_and_of_a_move_but_not_of_messages() {
     assert_eq!(line(&mut desk).await, json!([1, null]));
 
     cluster.set_owner(cluster.shard_of("team"), Some(second.id()));
-    assert_eq!(line(&mut desk).await, json!([1, null]));
+    assert!(desk.is_quiet_for(QUIET).await);
     assert_eq!(desk.ok("watch", summary("team", json!({}))).await["value"]["unread"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_costs_the_owner_the_same_for_one_inbox_and_for_many() {
+    let mut costs = Vec::new();
+    for inboxes in [1, 30] {
+        let (cluster, first, second) = two_nodes().await;
+        let mut ann = create_team(&first).await;
+        let mut phones = Vec::new();
+        for number in 10..40 {
+            grant(&mut ann, &format!("user{number}")).await;
+        }
+        for number in 10..10 + inboxes {
+            let mut phone = socket(&second, &format!("user{number}")).await;
+            phone.ok("watch", summary("team", json!({}))).await;
+            phones.push(phone);
+        }
+        let sent = || first.scrape().value("sockets_sent_bytes_total");
+        let before = sent();
+        cluster.take_counts();
+        ann.publish(Some("team"), json!("news")).await;
+        for phone in &mut phones {
+            let value = phone.push().await.unwrap()["view"]["value"].take();
+            assert_eq!((&value["unread"], &value["last"]["data"]), (&json!(1), &json!("news")));
+        }
+        costs.push((cluster.take_counts().rows, sent() - before));
+    }
+    assert!(costs[0].0 > 0 && costs[0].1 > 0.0, "{costs:?}");
+    assert_eq!(costs[0], costs[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_does_not_overtake_the_commands_before_it() {
+    let (cluster, _first, second) = two_nodes().await;
+    let mut ann = socket(&second, "ann").await;
+    cluster.set_log(cluster.shard_of("team"), Log::Stalls);
+    ann.send("create", json!({ "room": "team" })).await;
+    ann.send("watch", summary("team", json!({}))).await;
+    tokio::time::sleep(QUIET).await;
+    cluster.set_log(cluster.shard_of("team"), Log::Works);
+    for _ in 0..2 {
+        let reply = ann.reply().await;
+        assert!(reply["ok"].is_object(), "{reply}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_that_names_a_former_life_is_refused() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    let mut watch = summary("team", json!({}));
+    watch["life"] = ann.ok("watch", watch.clone()).await["value"]["life"].take();
+    ann.ok("delete", json!({ "room": "team" })).await;
+    create(&mut ann, "team").await;
+    assert_eq!(socket(&second, "ann").await.code("watch", watch).await, "recreated");
 }
 
 #[tokio::test(start_paused = true)]

@@ -75,6 +75,7 @@ proptest! {
         in_one_run.run(after);
 
         let mut tail = Tail::default();
+        let mut head = Offset::FIRST;
         for command in after.chunks(1) {
             shard.run(command);
             if matches!(command, [Command::Erase(_)]) {
@@ -83,7 +84,13 @@ proptest! {
             let (info, items) = (shard.info(), shard.items());
             let committed = Offset(start % info.next.get());
             let unread = || items.iter().filter(|item| item.is_unread());
-            tail.advance(&shard.rows, &info).unwrap();
+            if let Some(growth) = tail.advance(&shard.rows, &info).unwrap() {
+                let new = || unread().filter(|item| item.offset >= head);
+                prop_assert_eq!(growth.messages, new().count() as u64);
+                let of_bob = growth.authors.get(&user("bob")).copied().unwrap_or_default();
+                prop_assert_eq!(of_bob, new().filter(|item| item.from == user("bob")).count() as u64);
+            }
+            head = info.next;
             let expected = unread().filter(|item| item.offset > committed && item.from != user("bob")).count();
             prop_assert_eq!(tail.unread(&shard.rows, &info, &user("bob"), committed).unwrap(), expected as u64);
             let last = tail.last(&shard.rows, &info, Timestamp(0)).unwrap();

@@ -66,6 +66,7 @@ struct Shared {
     counter: Arc<Mutex<Counter>>,
     has_format_2: AtomicBool,
     has_format_3: AtomicBool,
+    has_format_4: AtomicBool,
     /// Those of all nodes.
     streams: OpenStreams,
 }
@@ -141,6 +142,7 @@ impl Cluster {
             counter: Arc::default(),
             has_format_2: AtomicBool::new(false),
             has_format_3: AtomicBool::new(false),
+            has_format_4: AtomicBool::new(false),
             streams: OpenStreams::default(),
         };
         let cluster = Self(Arc::new(shared));
@@ -352,6 +354,11 @@ impl Cluster {
     /// Whether nodes of format 3 may be in the cluster.
     pub(crate) fn set_format_3(&self, has_format_3: bool) {
         self.0.has_format_3.store(has_format_3, Ordering::Relaxed);
+    }
+
+    /// Whether the cluster stays at format 4.
+    pub(crate) fn set_format_4(&self, has_format_4: bool) {
+        self.0.has_format_4.store(has_format_4, Ordering::Relaxed);
     }
 
     /// Revokes tokens, those issued before that time or all.

@@ -87,6 +87,10 @@ impl Host for FakeNode {
         !self.has_format_2() && !self.cluster.0.has_format_3.load(Ordering::Relaxed)
     }
 
+    fn has_format_5(&self) -> bool {
+        self.has_format_4() && !self.cluster.0.has_format_4.load(Ordering::Relaxed)
+    }
+
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { drop(self.outbox_pause.read().await) })
     }

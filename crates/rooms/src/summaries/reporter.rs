@@ -1,0 +1,233 @@
+//! Serves the nodes that follow the summaries of an owned shard. One task does so for each ownership.
+
+use std::collections::{BTreeMap, HashMap};
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream, SelectAll};
+use futures::{FutureExt, StreamExt};
+use parking_lot::{Mutex, RwLock};
+use roomkeeper_cluster::Reads;
+use roomkeeper_protocol::Error;
+use roomkeeper_room::Effect;
+use roomkeeper_types::ShardId;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::compute::{FollowerId, Job};
+use super::reported::ReportedRooms;
+use super::wire::{Report, Request};
+use crate::errors;
+use crate::fanout::Hub;
+use crate::host::{Owned, View};
+use crate::limits::WorkAccounts;
+
+/// Most reports that wait for one follower.
+const REPORTS_MAX: usize = 64;
+/// A follower whose queue stays full for so long loses its stream, because the other followers wait meanwhile.
+const FULL_MAX: Duration = Duration::from_secs(1);
+/// Most requests that are taken between two rounds of jobs.
+const REQUESTS_MAX: usize = 1_024;
+/// Pause between two checks while the ownership is in doubt.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The reporters of this node's shards.
+pub(super) struct Reporters {
+    shards: RwLock<HashMap<ShardId, Arc<Reporter>>>,
+    reads: Reads,
+    work: Arc<WorkAccounts>,
+}
+
+/// The part of one ownership's task that others reach.
+struct Reporter {
+    owned: Owned,
+    rooms: Mutex<ReportedRooms>,
+    changed: Notify,
+    /// Unbounded by type; each node waits for the end of its stream before it opens another.
+    arrivals: mpsc::UnboundedSender<Arrival>,
+}
+
+/// A new follower.
+struct Arrival {
+    requests: BoxStream<'static, Request>,
+    reports: mpsc::Sender<Report>,
+}
+
+impl Reporters {
+    pub(super) fn new(hub: &Hub, reads: Reads, work: Arc<WorkAccounts>) -> Arc<Self> {
+        let reporters = Arc::new(Self { shards: RwLock::default(), reads, work });
+        let listener = Arc::downgrade(&reporters);
+        hub.listen_to_effects(Box::new(move |shard, effects| {
+            if let Some(reporters) = listener.upgrade() {
+                reporters.note(shard, effects);
+            }
+        }));
+        reporters
+    }
+
+    /// Answers a follower's requests. The reports end with the ownership, or earlier after a failure.
+    pub(super) fn serve(
+        self: &Arc<Self>,
+        owned: Owned,
+        requests: BoxStream<'static, Request>,
+    ) -> BoxStream<'static, Report> {
+        let (reports, mut receiver) = mpsc::channel(REPORTS_MAX);
+        // If the task has ended, so do the reports, and the follower tries again.
+        drop(self.reporter(owned).arrivals.send(Arrival { requests, reports }));
+        stream::poll_fn(move |context| receiver.poll_recv(context)).boxed()
+    }
+
+    fn reporter(self: &Arc<Self>, owned: Owned) -> Arc<Reporter> {
+        let shard = owned.shard();
+        let mut shards = self.shards.write();
+        if let Some(running) = shards.get(&shard).filter(|it| it.owned.epoch() >= owned.epoch()) {
+            return running.clone();
+        }
+        let (sender, arrivals) = mpsc::unbounded_channel();
+        let reporter =
+            Arc::new(Reporter { owned, rooms: Mutex::default(), changed: Notify::new(), arrivals: sender });
+        shards.insert(shard, reporter.clone());
+        let task = Task {
+            reporters: self.clone(),
+            reporter: reporter.clone(),
+            followers: BTreeMap::new(),
+            requests: SelectAll::new(),
+            arrived: 0,
+        };
+        tokio::spawn(task.run(arrivals));
+        reporter
+    }
+
+    /// Runs on the apply threads.
+    fn note(&self, shard: ShardId, effects: &[Effect]) {
+        if let Some(reporter) = self.shards.read().get(&shard)
+            && reporter.rooms.lock().note(effects)
+        {
+            reporter.changed.notify_one();
+        }
+    }
+}
+
+/// The queue of one follower's reports.
+struct Outbox {
+    reports: mpsc::Sender<Report>,
+    /// Since when each report has had to wait.
+    full_since: Option<Instant>,
+}
+
+impl Outbox {
+    /// Returns whether the follower keeps up.
+    async fn send(&mut self, report: Report) -> bool {
+        let now = Instant::now();
+        self.full_since = (self.reports.capacity() == 0).then(|| self.full_since.unwrap_or(now));
+        let deadline = self.full_since.unwrap_or(now) + FULL_MAX;
+        matches!(timeout_at(deadline, self.reports.send(report)).await, Ok(Ok(())))
+    }
+}
+
+struct Task {
+    reporters: Arc<Reporters>,
+    reporter: Arc<Reporter>,
+    followers: BTreeMap<FollowerId, Outbox>,
+    /// `None` ends a follower's requests.
+    requests: SelectAll<BoxStream<'static, (FollowerId, Option<Request>)>>,
+    arrived: u64,
+}
+
+impl Task {
+    async fn run(mut self, arrivals: mpsc::UnboundedReceiver<Arrival>) {
+        let shard = self.reporter.owned.shard();
+        let lost = self.reporter.owned.lost();
+        tokio::select! {
+            error = self.serve(arrivals) => tracing::info!(%shard, %error, "cannot report summaries"),
+            () = lost => {}
+        }
+        let mut shards = self.reporters.shards.write();
+        if shards.get(&shard).is_some_and(|running| Arc::ptr_eq(running, &self.reporter)) {
+            shards.remove(&shard);
+        }
+    }
+
+    async fn serve(&mut self, mut arrivals: mpsc::UnboundedReceiver<Arrival>) -> Error {
+        let reporter = self.reporter.clone();
+        loop {
+            let due = reporter.rooms.lock().due();
+            tokio::select! {
+                Some(arrival) = arrivals.recv() => self.welcome(arrival),
+                Some((follower, request)) = self.requests.next() => self.accept(follower, request),
+                () = reporter.changed.notified() => {}
+                () = due.wait() => {}
+            }
+            for _ in 0..REQUESTS_MAX {
+                let Some(Some((follower, request))) = self.requests.next().now_or_never() else { break };
+                self.accept(follower, request);
+            }
+            let jobs = reporter.rooms.lock().take_jobs(Instant::now());
+            if !jobs.is_empty()
+                && let Err(error) = self.report(jobs).await
+            {
+                return error;
+            }
+        }
+    }
+
+    fn welcome(&mut self, Arrival { requests, reports }: Arrival) {
+        let follower = FollowerId(self.arrived);
+        self.arrived += 1;
+        self.followers.insert(follower, Outbox { reports, full_since: None });
+        let requests = requests.map(Some).chain(stream::once(ready(None)));
+        self.requests.push(requests.map(move |request| (follower, request)).boxed());
+    }
+
+    fn accept(&mut self, follower: FollowerId, request: Option<Request>) {
+        match request {
+            _ if !self.followers.contains_key(&follower) => {}
+            Some(request) => self.reporter.rooms.lock().accept(follower, request),
+            None => self.dismiss(follower),
+        }
+    }
+
+    fn dismiss(&mut self, follower: FollowerId) {
+        self.followers.remove(&follower);
+        self.reporter.rooms.lock().forget(follower);
+    }
+
+    async fn report(&mut self, mut jobs: Vec<Job>) -> Result<(), Error> {
+        let owned = self.reporter.owned.clone();
+        let has_first_ask = jobs.iter().any(|job| job.asks.iter().any(|(_, ask)| ask.first.is_some()));
+        let rows = if has_first_ask { confirmed_view(&owned).await } else { owned.view() };
+        let now = owned.now();
+        let work = self.reporters.work.clone();
+        let read = move || {
+            let reports: Vec<_> = jobs.iter_mut().flat_map(|job| job.run(&rows, &work, now)).collect();
+            Ok((jobs, reports))
+        };
+        let reading = self.reporters.reads.wait(read);
+        let (jobs, reports) = reading.await.map_err(|error| errors::unreadable(&error))?;
+        jobs.into_iter().for_each(|job| self.reporter.rooms.lock().finish(job));
+        while !owned.is_current() {
+            sleep(RETRY).await;
+        }
+        for (follower, report) in reports {
+            let Some(outbox) = self.followers.get_mut(&follower) else { continue };
+            if !outbox.send(report).await {
+                tracing::debug!(shard = %owned.shard(), "a node takes no more summaries");
+                self.dismiss(follower);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Rows that hold everything acked before the call. A failure ends no stream, because all lines would ask again: either the ownership
+/// recovers, or it ends.
+async fn confirmed_view(owned: &Owned) -> View {
+    loop {
+        match owned.read().await {
+            Ok(rows) => return rows,
+            Err(error) => tracing::debug!(shard = %owned.shard(), %error, "the ownership is in doubt"),
+        }
+        sleep(RETRY).await;
+    }
+}

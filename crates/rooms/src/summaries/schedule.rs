@@ -1,0 +1,67 @@
+//! The order in which rooms get their turn.
+
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::future::pending;
+
+use roomkeeper_types::RoomName;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep_until};
+
+/// Rooms that are due now or later. A room may get a turn that it no longer needs.
+#[derive(Default)]
+pub(super) struct Schedule {
+    ready: VecDeque<RoomName>,
+    /// The same rooms.
+    listed: HashSet<RoomName>,
+    timers: BTreeSet<(Instant, RoomName)>,
+}
+
+/// When the next room is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Due {
+    Now,
+    At(Instant),
+    Never,
+}
+
+impl Schedule {
+    pub(super) fn add(&mut self, room: &RoomName, due: Due) {
+        match due {
+            Due::Now if self.listed.insert(room.clone()) => self.ready.push_back(room.clone()),
+            Due::At(time) => drop(self.timers.insert((time, room.clone()))),
+            Due::Now | Due::Never => {}
+        }
+    }
+
+    pub(super) fn pop(&mut self, now: Instant) -> Option<RoomName> {
+        while self.timers.first().is_some_and(|(time, _)| *time <= now)
+            && let Some((_, room)) = self.timers.pop_first()
+        {
+            self.add(&room, Due::Now);
+        }
+        self.ready.pop_front().inspect(|room| drop(self.listed.take(room)))
+    }
+
+    pub(super) fn due(&self) -> Due {
+        match self.timers.first() {
+            _ if !self.ready.is_empty() => Due::Now,
+            Some((time, _)) => Due::At(*time),
+            None => Due::Never,
+        }
+    }
+}
+
+impl Due {
+    /// At the end of a pause, if there is one.
+    pub(super) fn after(paused_until: Option<Instant>) -> Self {
+        paused_until.map_or(Self::Now, Self::At)
+    }
+
+    pub(super) async fn wait(self) {
+        match self {
+            Self::Now => yield_now().await,
+            Self::At(time) => sleep_until(time).await,
+            Self::Never => pending().await,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! What a node and an owner tell each other about the summaries of one shard. Between two nodes, each request or report is one frame
+//! of JSON, in which unknown fields are ignored.
+//!
+//! Both directions keep their order. So an answer reflects every change that an earlier report has named.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
+use std::io;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use roomkeeper_protocol::Error;
+use roomkeeper_types::{Actions, ConsumerId, LifeId, Offset, RoomName, ShardId, UserId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::limits::Payer;
+use crate::visibility::Reader;
+
+/// What a node wants of one room.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) room: RoomName,
+    /// `None`: the node has no lines in the room any more.
+    pub(super) interest: Option<Interest>,
+    pub(super) asks: Vec<Ask>,
+}
+
+/// All that the owner knows of a node's lines in one room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Interest {
+    /// Whether a line is not joined, and so depends on every new item.
+    pub(super) has_inboxes: bool,
+    /// How many lines are joined, and watch the read position.
+    pub(super) readers: u64,
+}
+
+/// Asks for one line's position.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Ask {
+    pub(super) number: u64,
+    pub(super) reader: Reader,
+    pub(super) consumer: ConsumerId,
+    /// Set for the reply to a `watch`, which reflects everything acked before, and which the user pays for.
+    pub(super) first: Option<FirstAsk>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct FirstAsk {
+    /// Tells the connections of visitors apart.
+    pub(super) visit: Option<NonZeroU32>,
+}
+
+impl Ask {
+    pub(super) fn payer(&self) -> Option<Payer> {
+        self.first.map(|first| Payer { user: self.reader.user.clone(), visit: first.visit })
+    }
+
+    pub(super) fn answer(self, position: Result<Position, Error>) -> Answer {
+        Answer { user: self.reader.user, number: self.number, position }
+    }
+}
+
+/// One room in one snapshot.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) room: RoomName,
+    /// `None`: all asks were refused, so the room was not read.
+    pub(super) update: Option<Update>,
+    pub(super) answers: Vec<Answer>,
+}
+
+/// The room, and how it differs from the last report.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Update {
+    /// `None`: it is missing or unreadable, as each answer says.
+    pub(super) state: Option<RoomState>,
+    /// The shard that holds it instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) forward: Option<ShardId>,
+    /// `None`: earlier answers cannot be continued.
+    pub(super) counts: Option<Counts>,
+    /// Whether stored items, its options or its life have changed, which concerns every line.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_rewritten: bool,
+    /// The users whose cursor or grant has changed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) users: BTreeSet<UserId>,
+    /// Whether the last report's preview still holds, and is left out.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) keeps_preview: bool,
+    /// Only for a node with inboxes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preview: Option<Preview>,
+    /// The sum of [`Interest::readers`] over all nodes.
+    pub(super) readers: u64,
+}
+
+/// The part of a summary that all users share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RoomState {
+    pub(super) life: LifeId,
+    pub(super) first: Offset,
+    pub(super) head: Offset,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) retain_ms: Option<u64>,
+}
+
+/// The new messages that count as unread.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub(super) messages: u64,
+    /// How many of them each user has sent.
+    pub(super) authors: BTreeMap<UserId, u64>,
+}
+
+/// A summary's `last`, encoded once for all lines.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Preview {
+    pub(super) offset: Offset,
+    pub(super) json: Arc<RawValue>,
+}
+
+impl PartialEq for Preview {
+    fn eq(&self, other: &Self) -> bool {
+        self.json.get() == other.json.get()
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Answer {
+    pub(super) user: UserId,
+    pub(super) number: u64,
+    pub(super) position: Result<Position, Error>,
+}
+
+/// The part of a summary that belongs to one user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Position {
+    /// The first offset that the user may read.
+    pub(super) first: Offset,
+    pub(super) committed: Offset,
+    pub(super) unread: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) actions: Option<Actions>,
+}
+
+pub(super) fn encode<T: Serialize + 'static>(values: BoxStream<'static, T>) -> BoxStream<'static, Bytes> {
+    values.map(|value| serde_json::to_vec(&value).expect("its maps have names as keys").into()).boxed()
+}
+
+/// Ends at the first error, because a later frame depends on the missing one.
+pub(super) fn decode<T: DeserializeOwned + Send + 'static>(
+    frames: BoxStream<'static, io::Result<Bytes>>,
+) -> BoxStream<'static, T> {
+    let read = |frame: io::Result<Bytes>| {
+        let frame = frame.inspect_err(|error| tracing::debug!(%error, "a stream of summaries ended")).ok()?;
+        let value = serde_json::from_slice::<T>(&frame);
+        value.inspect_err(|error| tracing::error!(%error, "a frame of summaries is unreadable")).ok()
+    };
+    frames.scan((), move |(), frame| ready(read(frame))).boxed()
+}
