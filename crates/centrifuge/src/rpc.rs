@@ -47,6 +47,7 @@ const fn is_callable(kind: CommandKind) -> bool {
         | CommandKind::Leave
         | CommandKind::Credit
         | CommandKind::Watch
-        | CommandKind::Unwatch => false,
+        | CommandKind::Unwatch
+        | CommandKind::Summaries => false,
     }
 }

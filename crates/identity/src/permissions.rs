@@ -12,6 +12,8 @@ pub fn required_actions(kind: CommandKind) -> &'static [Action] {
     match kind {
         // A list has only what its client may see.
         CommandKind::Hello | CommandKind::Leave | CommandKind::Unwatch | CommandKind::Rooms => &[],
+        // Each of its rooms is checked as a `watch`, and fails alone.
+        CommandKind::Summaries => &[],
         CommandKind::Join | CommandKind::Credit | CommandKind::Watch | CommandKind::Heartbeat => {
             &[Action::Subscribe]
         }
@@ -104,6 +106,7 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Credit
         | CommandKind::Watch
         | CommandKind::Unwatch
+        | CommandKind::Summaries
         | CommandKind::Signal
         | CommandKind::History
         | CommandKind::Page

@@ -64,6 +64,7 @@ kinds! {
     Grants = "grants",
     Life = "life",
     Page = "page",
+    Summaries = "summaries",
 }
 
 impl Command {
@@ -94,6 +95,7 @@ impl Command {
             Self::Grants(_) => CommandKind::Grants,
             Self::Life(_) => CommandKind::Life,
             Self::Page(_) => CommandKind::Page,
+            Self::Summaries(_) => CommandKind::Summaries,
         }
     }
 
@@ -126,7 +128,7 @@ impl Command {
             Self::Page(page) => &page.room,
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => room,
             Self::Create(create) => return create.room.as_ref(),
-            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) => return None,
+            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Summaries(_) => return None,
         };
         named.room.as_ref()
     }
@@ -149,7 +151,9 @@ impl Command {
             Self::Grants(grants) => Some(&mut grants.room),
             Self::Page(page) => Some(&mut page.room),
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => Some(room),
-            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) => None,
+            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) | Self::Summaries(_) => {
+                None
+            }
         }
     }
 }
@@ -181,6 +185,7 @@ impl Reply {
             Self::Grants(_) => CommandKind::Grants,
             Self::Life(_) => CommandKind::Life,
             Self::Page(_) => CommandKind::Page,
+            Self::Summaries(_) => CommandKind::Summaries,
         }
     }
 }

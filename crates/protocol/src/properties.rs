@@ -66,6 +66,8 @@ impl Command {
             Self::Watch(watch) => {
                 Properties { reply: ReplySize::Varying, needs_format_4: watch.view == SUMMARY_VIEW, ..read }
             }
+            // Each of its watches is admitted and charged by itself.
+            Self::Summaries(_) => Properties { needs_format_4: true, ..read },
             Self::Page(_) => Properties { needs_format_4: true, ..page },
             Self::History(_) | Self::Presence(_) => page,
             Self::Grants(_) => Properties { needs_format_3: true, ..page },

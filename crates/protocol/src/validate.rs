@@ -9,7 +9,8 @@ use roomkeeper_types::{Actions, ItemKind, Offset, RoomName, StreamStep, Token};
 use crate::data::check_readable;
 use crate::{
     Command, Commit, Create, Credit, Data, Error, From, Grant, Heartbeat, Hello, History, HoldRef, Join,
-    Limits, NewMessage, Only, Page, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Start, Watch,
+    Limits, NewMessage, Only, Page, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Start,
+    Summaries, Watch,
 };
 
 /// Largest number that a client may send or be sent: JSON numbers are exact below 2^53.
@@ -35,6 +36,10 @@ const LIMIT_MAX: u64 = 1_000;
 const PAGE_MAX: u64 = 100;
 /// Most messages that a heartbeat lists of one room.
 const SEEN_MAX: usize = 1_000;
+/// Most rooms of one `summaries`.
+const SUMMARIES_MAX: usize = 100;
+/// Longest tag of a summary, bytes.
+const TAG_MAX: usize = 64;
 
 /// Checks a command's ranges and combinations.
 ///
@@ -56,6 +61,7 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Create(create) => check_create(create),
         Command::Confirm(hold) | Command::Rollback(hold) => check_hold(hold, limits),
         Command::Watch(watch) | Command::Unwatch(watch) => check_watch(watch),
+        Command::Summaries(summaries) => check_summaries(summaries),
         Command::Grant(grant) => check_grant(grant),
         Command::Grants(grants) => range("limit", grants.limit.map(u64::from), 1, LIMIT_MAX),
         // Their fields are names, which parse or do not.
@@ -123,6 +129,20 @@ fn check_watch(watch: &Watch) -> Result<(), Error> {
     }
     let checked = Data::json(args.clone()).and_then(|_| check_readable(args));
     checked.map_err(|error| Error { message: error.message.replacen("data", "args", 1), ..error })
+}
+
+fn check_summaries(Summaries { rooms }: &Summaries) -> Result<(), Error> {
+    let count = rooms.len();
+    if !(1..=SUMMARIES_MAX).contains(&count) {
+        return Err(Error::bad_request(format!("rooms: expected 1 to {SUMMARIES_MAX} rooms, got {count}")));
+    }
+    for (room, tag) in rooms {
+        length(&format!("rooms.{room}"), Some(tag.as_str()), 0, TAG_MAX)?;
+    }
+    match repeated(rooms.iter().map(|(room, _)| room)) {
+        Some(_) => Err(Error::bad_request("rooms: expected each room once")),
+        None => Ok(()),
+    }
 }
 
 fn check_presence(presence: &Presence) -> Result<(), Error> {

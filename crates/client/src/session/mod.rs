@@ -477,6 +477,7 @@ impl<W> Session<W> {
             | Command::Credit(_)
             | Command::Heartbeat(_)
             | Command::Rooms(_)
+            | Command::Summaries(_)
             | Command::Life(_)
             | Command::Create(_) => return,
         };

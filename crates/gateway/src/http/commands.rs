@@ -133,6 +133,7 @@ fn forms(kind: CommandKind) -> &'static [Form] {
         | CommandKind::Leave
         | CommandKind::Credit
         | CommandKind::Unwatch
+        | CommandKind::Summaries
         | CommandKind::Life => &[],
     }
 }

@@ -73,6 +73,8 @@ fn example(kind: CommandKind) -> Option<Example> {
         CommandKind::Hello | CommandKind::Heartbeat | CommandKind::Rooms => return None,
         // They need an app: `views.rs` runs them on each transport.
         CommandKind::Watch | CommandKind::Unwatch => return None,
+        // It is about many rooms: `grants/many_summaries.rs` runs it.
+        CommandKind::Summaries => return None,
         // It needs a join with credit: `cursors.rs` runs it on each socket.
         CommandKind::Credit => return None,
         CommandKind::Join => Example { shows: Some(("/next", json!(2))), ..plain },

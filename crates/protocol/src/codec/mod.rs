@@ -83,7 +83,12 @@ fn read_beat_room(key: &str) -> Result<Option<RoomName>, String> {
     if key == SOCKETS_ROOM {
         return Ok(None);
     }
-    key.parse().map(Some).map_err(|error| format!("'{}': {error}", excerpt(key)))
+    read_room_key(key).map(Some)
+}
+
+/// The room that a key of a map names.
+fn read_room_key(key: &str) -> Result<RoomName, String> {
+    key.parse::<RoomName>().map_err(|error| format!("'{}': {error}", excerpt(key)))
 }
 
 fn beat_key(room: Option<&RoomName>) -> &str {

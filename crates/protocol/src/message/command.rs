@@ -9,7 +9,7 @@ use roomkeeper_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Data, Grant, Grants, Page, Revoke};
+use super::{Data, Grant, Grants, Page, Revoke, Summaries};
 use crate::codec::fields;
 
 /// All commands. On a room socket `room` may be left out of each (`None`).
@@ -60,6 +60,8 @@ pub enum Command {
     Life(RoomRef),
     /// Read messages in their latest state.
     Page(Page),
+    /// Watch the summaries of many rooms.
+    Summaries(Summaries),
 }
 
 /// Names a room, and which life of it the sender means.

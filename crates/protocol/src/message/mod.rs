@@ -5,6 +5,7 @@ mod grants;
 mod page;
 mod push;
 mod reply;
+mod summaries;
 
 use bytes::Bytes;
 use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
@@ -18,6 +19,7 @@ pub use grants::*;
 pub use page::*;
 pub use push::*;
 pub use reply::*;
+pub use summaries::*;
 
 /// A command's number, chosen by the client: 1 to 2^32 - 1. 0 marks the error reply to an unreadable frame.
 pub type CommandId = u32;

@@ -6,7 +6,7 @@ use roomkeeper_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{GrantOk, GrantsOk, Item, Member, PageOk};
+use super::{GrantOk, GrantsOk, Item, Member, PageOk, SummariesOk};
 use crate::codec::fields;
 
 /// What a command returns when it succeeded.
@@ -43,6 +43,7 @@ pub enum Reply {
     Grants(GrantsOk),
     Life(Life),
     Page(PageOk),
+    Summaries(SummariesOk),
 }
 
 /// The server and its limits.

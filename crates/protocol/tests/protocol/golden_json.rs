@@ -303,6 +303,7 @@ fn small_requests_have_the_contracts_shape() {
             crate::common::id(1),
             crate::common::id(2),
         ),
+        r#"{"id":7,"summaries":{"rooms":{"a":"0123456789ab","b":""}}}"#.to_owned(),
         format!(r#"{{"id":7,"grants":{{{room},"after":"ann","limit":1000}}}}"#),
     ];
     for (command, json) in small_commands().into_iter().zip(expected) {

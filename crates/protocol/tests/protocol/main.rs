@@ -13,5 +13,6 @@ mod never_panics;
 mod pages;
 mod readable_data;
 mod round_trip;
+mod summaries;
 mod tolerance;
 mod whole_numbers;

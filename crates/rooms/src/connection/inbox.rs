@@ -6,7 +6,7 @@ use futures::{Stream, StreamExt};
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
-use super::{Ended, Received, Refusal};
+use super::{Ended, Received, Refusal, summaries};
 use crate::limits::REPLY_BYTES;
 use crate::pipeline::{Claim, Client, Responder, units};
 
@@ -33,7 +33,8 @@ where
             if let Some(Received { request, bytes, .. }) = &self.parked {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
-                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply)).await;
+                let parts = command.map_or(0, summaries::units);
+                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply, parts)).await;
                 if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
                     return Ok(admitted);
                 }

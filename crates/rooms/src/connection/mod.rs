@@ -4,12 +4,14 @@
 //! connection uses [`SingleCommand`].
 //!
 //! - `inbox`: backpressure and the connection's rates.
+//! - `summaries`: one command that watches many rooms.
 //! - `target`: which room a command is about.
 //! - `welcome`: the reply to `hello`.
 
 mod inbox;
 mod own_waker;
 mod single;
+mod summaries;
 mod target;
 mod welcome;
 
@@ -193,6 +195,7 @@ async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, r
         }
         Ok(Target::Hello(hello)) => greet(client, &hello, responder, || pipeline.recheck_bound()).await,
         Ok(Target::List(query)) => list(client, query, responder),
+        Ok(Target::Summaries(_)) => responder.answer(Err(summaries::needs_multiplexing())),
         Err(error) => responder.answer(Err(error)),
     }
     Flow::On
@@ -233,6 +236,10 @@ where
             }
             Ok(Target::List(query)) => {
                 list(client, query, responder);
+                continue;
+            }
+            Ok(Target::Summaries(asked)) => {
+                summaries::watch(client, &mut pipelines, asked, responder);
                 continue;
             }
             Err(error) => {

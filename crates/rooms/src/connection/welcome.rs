@@ -16,7 +16,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let principal = client.principal();
     let user = principal.identity().user().clone();
     // Until format 4, a room's owner may not know these.
-    let newer = ["lineage", "pages"].into_iter().filter(|_| rooms.host.has_format_4());
+    let newer = ["lineage", "pages", "summaries"].into_iter().filter(|_| rooms.host.has_format_4());
     HelloOk {
         node: rooms.host.identity().node,
         cluster: rooms.host.identity().cluster,

@@ -157,6 +157,7 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         | Reply::Confirm(_)
         | Reply::Rollback
         | Reply::Unwatch
+        | Reply::Summaries(_)
         | Reply::Grant(_)
         | Reply::Revoke(_)
         | Reply::Life(_) => 0,

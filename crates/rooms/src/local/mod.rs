@@ -272,6 +272,7 @@ impl LocalRoom {
             Command::Hello(_)
             | Command::Heartbeat(_)
             | Command::Rooms(_)
+            | Command::Summaries(_)
             | Command::Join(_)
             | Command::Leave(_)
             | Command::Credit(_)

@@ -94,6 +94,11 @@ impl Claim {
         Self { is_long: true, charge: charge.map(Box::new), ..self }
     }
 
+    /// Hands one unit to a part of the command.
+    pub(super) fn split_unit(&mut self) -> Self {
+        Self { units: self.units.as_mut().and_then(|units| units.split(1)), ..Self::default() }
+    }
+
     /// Adds the charge for a reply whose size is known by now.
     pub(super) fn add_charge(&mut self, charge: Option<Charge>) {
         self.charge = charge.map(Box::new);
@@ -495,6 +500,11 @@ impl Client {
         }
     }
 
+    /// Queues a view's first value as a push. Call it where a reply would be queued, so that it cannot replace a newer value.
+    pub(crate) fn show_first(&self, view: &Arc<ViewId>, value: bytes::Bytes) {
+        self.show(view, NewValue { event: view.event(&Ok(value)), owned: None });
+    }
+
     /// Queues a push for this client alone.
     pub(crate) fn push(&self, push: Push) {
         self.send(Outgoing::Push(SharedPush::new(push)));
@@ -534,8 +544,9 @@ impl Client {
 }
 
 /// The units that a command takes; see [`Client::admit`]. A watch takes those for its value later, from its [`ReadShare`].
-pub(crate) fn units(command_bytes: usize, reply: ReplySize) -> u32 {
+/// `parts` are the units of the commands that it stands for.
+pub(crate) fn units(command_bytes: usize, reply: ReplySize, parts: u32) -> u32 {
     let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
-    let units = 1 + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
+    let units = 1 + parts + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
     units.min(UNITS_MAX)
 }

@@ -42,6 +42,8 @@ struct Watch {
     /// The last one for this view.
     attempt: Attempt,
     unwritten: Option<NewValue>,
+    /// Whether a push was queued for it, under any attempt.
+    has_pushed: bool,
     /// `None`: at another node, or not yet.
     here: Option<WatchGuard>,
     /// Set for a summary that needs no upstream.
@@ -180,6 +182,11 @@ impl Watches {
         self.0.lock().views.get(view).is_some_and(|watch| watch.line.is_none())
     }
 
+    /// Whether the client watches this view, and a push was queued for it.
+    pub(crate) fn has_pushed(&self, view: &ViewId) -> bool {
+        self.0.lock().views.get(view).is_some_and(|watch| watch.has_pushed)
+    }
+
     /// Puts a new value in the place of what is unwritten of the view. Returns whether the deliveries have to be told.
     pub(super) fn put(
         &self,
@@ -200,6 +207,7 @@ impl Watches {
         }
         *bytes += value.event.bytes();
         watch.unwritten = Some(value);
+        watch.has_pushed = true;
         !was_queued
     }
 

@@ -390,9 +390,21 @@ impl Responder {
         responder
     }
 
-    /// Whether the node has made the command.
+    /// For one of the commands that this one stands for. It takes one of its units. `done` gets the reply, and the client does not.
+    pub(crate) fn part(
+        &mut self,
+        kind: CommandKind,
+        done: impl FnOnce(Result<Reply, Error>) + Send + Sync + 'static,
+    ) -> Self {
+        let mut part = Self::internal(self.client.clone(), done);
+        part.kind = Some(kind);
+        part.claim = self.claim.split_unit();
+        part
+    }
+
+    /// Whether the node has made the command without a request of the client.
     pub(super) fn is_internal(&self) -> bool {
-        self.internal.is_some()
+        self.internal.is_some() && self.kind.is_none()
     }
 
     /// When the command arrived. Its timeouts count from then.

@@ -137,6 +137,17 @@ pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
             })
             .at_most(10_200, 128),
         ],
+        CommandKind::Summaries => vec![
+            case("summaries", "of the most rooms, one with many unread messages", async |eve| {
+                eve.fill(11_000, 1, json!({})).await;
+                let names = || (1..100).map(|n| format!("r{n}"));
+                let publish = |room: String| json!({ "room": room, "messages": [message(1, json!({}))] });
+                eve.pipeline("publish", names().map(publish).collect()).await;
+                let rooms = names().chain(["a".to_owned()]).map(|room| (room, json!("")));
+                json!({ "rooms": rooms.collect::<serde_json::Map<String, Value>>() })
+            })
+            .at_most(14_200, 128),
+        ],
         CommandKind::Confirm => vec![
             case(
                 "confirm",

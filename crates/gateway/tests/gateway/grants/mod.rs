@@ -3,6 +3,7 @@
 mod access;
 mod hidden_edits;
 mod lists;
+mod many_summaries;
 mod presence;
 mod reading;
 mod restores;

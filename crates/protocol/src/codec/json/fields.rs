@@ -82,9 +82,14 @@ pub(crate) fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
 }
 
 /// An error, whose code may be one of a later version.
-pub(crate) fn error<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<crate::Error>, D::Error> {
+pub(crate) fn required_error<'de, D: Deserializer<'de>>(deserializer: D) -> Result<crate::Error, D::Error> {
     let text = <&RawValue>::deserialize(deserializer)?;
-    super::read_error(text.get()).map(Some).map_err(D::Error::custom)
+    super::read_error(text.get()).map_err(D::Error::custom)
+}
+
+/// The same, in a field that may be left out.
+pub(crate) fn error<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<crate::Error>, D::Error> {
+    required_error(deserializer).map(Some)
 }
 
 /// A way that a later version knows is that of some room's app.
@@ -223,6 +228,43 @@ pub(crate) mod seen_by_room {
                 while let Some(Key(key)) = map.next_key()? {
                     let room = read_beat_room(&key).map_err(A::Error::custom)?;
                     rooms.push((room, map.next_value::<Object<Seen>>()?.0));
+                }
+                Ok(rooms)
+            }
+        }
+
+        deserializer.deserialize_map(Entries)
+    }
+}
+
+/// The rooms of a `summaries`: an object of tags by the room's name.
+pub(crate) mod tag_by_room {
+    use roomkeeper_types::RoomName;
+
+    use super::*;
+    use crate::codec::read_room_key;
+
+    type Rooms = Vec<(RoomName, String)>;
+
+    pub(crate) fn serialize<S: Serializer>(rooms: &Rooms, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(rooms.iter().map(|(room, tag)| (room.as_str(), tag)))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Rooms, D::Error> {
+        struct Entries;
+
+        impl<'de> Visitor<'de> for Entries {
+            type Value = Rooms;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("an object of tags by room")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Rooms, A::Error> {
+                let mut rooms = Vec::new();
+                while let Some(Key(key)) = map.next_key()? {
+                    let room = read_room_key(&key).map_err(A::Error::custom)?;
+                    rooms.push((room, map.next_value::<String>()?));
                 }
                 Ok(rooms)
             }

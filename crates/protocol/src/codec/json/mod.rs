@@ -201,6 +201,7 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Grants => read(text).map(Reply::Grants),
         CommandKind::Life => read(text).map(Reply::Life),
         CommandKind::Page => read(text).map(Reply::Page),
+        CommandKind::Summaries => read(text).map(Reply::Summaries),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

@@ -7,6 +7,7 @@ mod grants;
 mod items;
 mod messages;
 mod page;
+mod summaries;
 
 use bytes::Bytes;
 use prost::Message;
@@ -59,6 +60,7 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Grants(grants) => WireCommand::Grants(grants.write()),
         Command::Life(room) => WireCommand::Life(room.write()),
         Command::Page(page) => WireCommand::Page(page.write()),
+        Command::Summaries(summaries) => WireCommand::Summaries(summaries.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -111,6 +113,7 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Grants(grants) => Command::Grants(Convert::read(grants)?),
         WireCommand::Life(room) => Command::Life(Convert::read(room)?),
         WireCommand::Page(page) => Command::Page(Convert::read(page)?),
+        WireCommand::Summaries(summaries) => Command::Summaries(Convert::read(summaries)?),
     })
 }
 
@@ -159,6 +162,7 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Grants(grants)) => Outcome::Grants(grants.write()),
         Ok(Reply::Life(life)) => Outcome::Life(life.write()),
         Ok(Reply::Page(page)) => Outcome::Page(page.write()),
+        Ok(Reply::Summaries(summaries)) => Outcome::Summaries(summaries.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -305,6 +309,7 @@ fn read_reply(
         Outcome::Page(page) => Reply::Page(Convert::read(page)?),
         Outcome::Grants(grants) => Reply::Grants(Convert::read(grants)?),
         Outcome::Life(life) => Reply::Life(Convert::read(life)?),
+        Outcome::Summaries(summaries) => Reply::Summaries(Convert::read(summaries)?),
     };
     let Some(kind) = sent() else { return Ok(None) };
     if reply.kind() != kind {

@@ -12,7 +12,7 @@ use roomkeeper_protocol::{
     Grants, GrantsOk, Heartbeat, HelloOk, HistoryOk, HoldOk, HoldRef, Item, JoinOk, Limits, Member,
     NewMessage, OwnerHint, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, Push,
     RefusedItem, Reply, Revoke, RoomOptions, RoomRef, RoomSummary, RoomsOk, Seen, Signal, SignalPush,
-    ViewPush, Watch, WatchOk,
+    Summaries, ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
     Access, Action, Actions, Ancestor, Attributes, ClusterId, ConsumerId, Epoch, ItemKind, Life, LifeId,
@@ -161,6 +161,7 @@ pub(crate) fn small_replies() -> Vec<Reply> {
         Reply::Revoke(GrantOk { offset: Offset(0) }),
         Reply::Grants(grants_ok()),
         Reply::Page(crate::pages::page_ok()),
+        Reply::Summaries(crate::summaries::summaries_ok()),
         Reply::Life(Life {
             life: life(),
             created: Timestamp(5),
@@ -266,6 +267,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
         }),
         Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
         Command::Page(crate::pages::page()),
+        Command::Summaries(crate::summaries::summaries()),
         Command::Grants(Grants { room: room_ref(), after: Some(user("ann")), limit: Some(1_000) }),
         Command::Life(room_ref()),
     ]
@@ -483,6 +485,8 @@ pub(crate) fn any_small_command() -> impl Strategy<Value = Command> {
             .prop_map(|rooms| Command::Heartbeat(Heartbeat { rooms: rooms.into_iter().collect() })),
         (room(), after).prop_map(|(room, after)| Command::Presence(Presence { room, after })),
         watches,
+        btree_map(any_room(), ".{0,12}", 1..5)
+            .prop_map(|rooms| Command::Summaries(Summaries { rooms: rooms.into_iter().collect() })),
         hold().prop_map(Command::Confirm),
         hold().prop_map(Command::Rollback),
     ]
