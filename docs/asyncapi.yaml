@@ -150,6 +150,7 @@ components:
         confirm: {$ref: "#/components/schemas/confirm"}
         watch: {$ref: "#/components/schemas/watch"}
         unwatch: {$ref: "#/components/schemas/unwatch"}
+        summaries: {$ref: "#/components/schemas/summaries"}
         leave: {$ref: "#/components/schemas/leave"}
         delete: {$ref: "#/components/schemas/delete"}
       examples:
@@ -180,6 +181,7 @@ components:
         - {"id": 27, "revoke": {"room": "staff", "user": "bob"}}
         - {"id": 29, "page": {"room": "talk", "from": {"time": 0}, "direction": "around"}}
         - {"id": 28, "life": {"room": "talk"}}
+        - {"id": 30, "summaries": {"rooms": {"poll:talk": "", "missing": "5f1c09be72a4"}}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
     hello:
@@ -388,6 +390,17 @@ components:
         view: {type: string}
         args: {description: Any JSON value.}
     unwatch: *watch
+    summaries:
+      type: object
+      required: [rooms]
+      additionalProperties: false
+      properties:
+        rooms:
+          description: By the room's name, the tag of the summary that the client has, or "".
+          type: object
+          minProperties: 1
+          maxProperties: 100
+          additionalProperties: {type: string, maxLength: 64}
     life:
       type: object
       additionalProperties: false
@@ -594,6 +607,18 @@ components:
         value: {description: Any JSON value.}
     ok_unwatch:
       type: object
+    ok_summaries:
+      type: object
+      properties:
+        failed:
+          type: array
+          items:
+            type: object
+            required: [room, error]
+            properties:
+              room: {$ref: "#/components/schemas/RoomName"}
+              error: {$ref: "#/components/schemas/Error"}
+        pending: {type: array, items: {$ref: "#/components/schemas/RoomName"}}
     ok_leave:
       type: object
     ok_delete:
