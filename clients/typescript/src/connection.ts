@@ -164,7 +164,7 @@ export class Connection {
     return Date.now() - this.#aheadMs;
   }
 
-  has(feature: Feature): boolean {
+  has(feature: Feature | "summaries"): boolean {
     return this.#features.includes(feature);
   }
 

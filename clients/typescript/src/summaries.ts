@@ -2,11 +2,13 @@
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import { atLeast, background } from "./time.js";
-import { isGone, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
+import { type Commands, isGone, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
 
 export const SUMMARY_VIEW = "~cluster:summary";
 /** Pauses before looking again for a missing room, which a restore may be replacing. After the last, only a notice or a reconnect does. */
 const MISSING_MS = [1_000, 4_000, 15_000, 60_000];
+/** Most rooms of one `summaries` command. */
+const BATCH_MAX = 100;
 
 /** A joined room needs no push for new items. Nor does the inbox, while it can take the last message from that room. */
 type Watcher = "inbox" | "room";
@@ -22,9 +24,19 @@ interface Watch {
   hasTags?: boolean;
   /** Set while the server keeps it current. */
   value?: Summary | undefined;
+  /** Set until a watch that was begun in a batch has a value, or ends. Called then. */
+  awaited?: (() => void) | undefined;
   /** The last request. */
   reply?: Promise<unknown>;
   timer?: ReturnType<typeof setTimeout>;
+}
+
+/** Watches that begin with one command. */
+interface Batch {
+  /** Each with the `ref` that it had when it was added. */
+  readonly watches: Map<Watch, ViewRef>;
+  /** `undefined`: the command was refused for good, so each room has to ask alone. */
+  readonly reply: Promise<Commands["summaries"][1] | undefined>;
 }
 
 export interface SummariesHost {
@@ -39,6 +51,8 @@ export class Summaries {
   /** The last whole summary of each room of the inbox. It may be outdated, so it is used only after the server has confirmed its tag. */
   readonly known = new Map<string, Summary>();
   readonly #watches = new Map<string, Watch>();
+  /** The newest batch that has not been sent. */
+  #batch: Batch | undefined;
 
   constructor(
     private readonly connection: Connection,
@@ -71,7 +85,7 @@ export class Summaries {
     const isShared = watcher === "room" && watch.watchers.has("inbox") && watch.ref !== undefined;
     this.#watches.set(room, watch);
     watch.watchers.add(watcher);
-    if (!isShared) void this.#start(watch);
+    if (!isShared) void this.#start(watch, { mayBatch: !watch.ref });
     else if (watch.value) this.host.value(room, watch.value);
     this.review(room);
   }
@@ -91,7 +105,7 @@ export class Summaries {
 
   /** Starts the inbox's watches that are not running: after connecting, or with a new token. A room watches after its join. */
   resume(): void {
-    for (const watch of this.#watches.values()) if (watch.watchers.has("inbox") && !watch.ref) void this.#start(watch);
+    for (const watch of this.#watches.values()) if (watch.watchers.has("inbox") && !watch.ref) void this.#start(watch, { mayBatch: true });
   }
 
   offline(): void {
@@ -116,16 +130,21 @@ export class Summaries {
     const cause = new ServerError(error);
     watch.value = undefined;
     if (!cause.retry) this.known.delete(room);
-    if (cause.retry || isGone(cause)) void this.#start(watch, 0, cause);
+    // An error in place of the first value may have ended the watch.
+    if (cause.retry || isGone(cause) || watch.awaited) void this.#start(watch, { cause });
     this.host.failed(room, cause);
   }
 
   /**
    * Watches, and repeats that until it is answered.
-   * @param misses how often the room was missing
-   * @param cause an error to back off from first
+   * @param options.misses how often the room was missing
+   * @param options.cause an error to back off from first
+   * @param options.mayBatch whether the first attempt may share a command with other rooms
    */
-  async #start(watch: Watch, misses = 0, cause?: RoomkeeperError): Promise<void> {
+  async #start(
+    watch: Watch,
+    { misses = 0, cause, mayBatch }: { misses?: number; cause?: RoomkeeperError; mayBatch?: boolean } = {},
+  ): Promise<void> {
     const { connection } = this;
     const { room } = watch;
     if (!connection.isOnline || !connection.has("pages")) return;
@@ -143,10 +162,9 @@ export class Summaries {
     const isOver = () => watch.ref !== ref;
     const retry = connection.retrying({ kind: "read", room, isOver });
     if (cause) await retry.wait(cause);
-    while (!isOver()) {
+    for (let isBatched = mayBatch && !joined && connection.has("summaries"); !isOver(); isBatched = false) {
       try {
-        // Taken at once: the next push may arrive before a promise goes on.
-        watch.reply = connection.request("watch", ref, ({ value }) => isOver() || this.#take(watch, value)).then(() => undefined);
+        watch.reply = isBatched ? this.#askInBatch(watch, ref) : this.#ask(watch, ref);
         await retry.track(watch.reply);
         return;
       } catch (error) {
@@ -158,7 +176,7 @@ export class Summaries {
           this.#end(watch);
           this.known.delete(room);
           const ms = isGone(error) ? MISSING_MS[misses] : undefined;
-          if (ms !== undefined) watch.timer = background(() => void this.#start(watch, misses + 1), atLeast(ms));
+          if (ms !== undefined) watch.timer = background(() => void this.#start(watch, { misses: misses + 1 }), atLeast(ms));
         }
         this.host.failed(room, error);
         if (error.retry) await retry.wait(error);
@@ -166,7 +184,41 @@ export class Summaries {
     }
   }
 
+  async #ask(watch: Watch, ref: ViewRef): Promise<void> {
+    // Taken at once: the next push may arrive before a promise goes on.
+    await this.connection.request("watch", ref, ({ value }) => watch.ref === ref && this.#take(watch, value));
+  }
+
+  /** Shares a command with the other watches that begin now. The server pushes only the values that differ from their tags. */
+  async #askInBatch(watch: Watch, ref: ViewRef): Promise<void> {
+    const pushed = new Promise<void>((resolve) => (watch.awaited = resolve));
+    if (!this.#batch || this.#batch.watches.size === BATCH_MAX) {
+      const watches = new Map<Watch, ViewRef>();
+      this.#batch = { watches, reply: Promise.resolve().then(() => this.#send(watches)) };
+    }
+    this.#batch.watches.set(watch, ref);
+    const reply = await this.#batch.reply;
+    if (watch.ref !== ref) return;
+    if (!reply) return this.#ask(watch, ref);
+    const failure = reply.failed?.find(({ room }) => room === watch.room);
+    if (failure) throw new ServerError(failure.error);
+    if (reply.pending?.includes(watch.room)) return pushed;
+    if (watch.awaited) this.#take(watch, watch.named);
+  }
+
+  async #send(watches: Batch["watches"]): Batch["reply"] {
+    this.#batch = undefined;
+    const tags = [...watches].filter(([watch, ref]) => watch.ref === ref).map(([{ room, named }]) => [room, named?.tag ?? ""]);
+    if (tags.length === 0) return undefined;
+    return this.connection.request("summaries", { rooms: Object.fromEntries(tags) }).catch((error: RoomkeeperError) => {
+      if (error.retry) throw error;
+      // One damaged name on the device, or a small `max_frame`, must not fail all rooms.
+      return undefined;
+    });
+  }
+
   #take(watch: Watch, value: unknown): void {
+    this.#stopAwaiting(watch);
     const summary = (value as { unchanged?: true }).unchanged ? watch.named! : (value as Summary);
     watch.value = summary;
     watch.hasTags = summary.tag !== undefined;
@@ -179,7 +231,13 @@ export class Summaries {
     return !watchers.has("inbox") || (hasTags && watchers.has("room") && this.host.hasLast(room));
   }
 
+  #stopAwaiting(watch: Watch): void {
+    watch.awaited?.();
+    watch.awaited = undefined;
+  }
+
   #end(watch: Watch): void {
+    this.#stopAwaiting(watch);
     clearTimeout(watch.timer);
     watch.ref = watch.named = watch.value = undefined;
   }

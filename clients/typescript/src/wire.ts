@@ -180,6 +180,7 @@ export interface Commands {
   delete: [{ room: string }, unknown];
   watch: [ViewRef & Target, { value: Json }];
   unwatch: [ViewRef, unknown];
+  summaries: [{ rooms: Record<string, string> }, { failed?: { room: string; error: WireError }[]; pending?: string[] }];
 }
 
 /** Names a view of a room's app. */

@@ -249,3 +249,112 @@ describe("with a node that tags summaries", () => {
     expect([line(client)?.last, sent.slice(2)]).toMatchObject([{ data: "three" }, ["whole", "joined", "whole"]]);
   });
 });
+
+describe("with a node that watches many summaries at once", () => {
+  /** The rooms of each `summaries` command, with their tags. */
+  let asked: Readonly<Record<string, unknown>>[];
+  /** The unread count of a room, which is also its tag. The default is 1. */
+  let unread: Record<string, number>;
+  let exceptions: { failed?: { room: string; error: object }[]; pending?: string[] };
+  const status = (client: Client) => client.grantedRooms.getSnapshot().status;
+  const counts = (client: Client) => client.grantedRooms.getSnapshot().rooms.map((room) => room.unread);
+  const summary = (count = 1) => ({
+    life: "1-1-1",
+    first: 1,
+    head: 9,
+    committed: 0,
+    unread: count,
+    actions: ["subscribe"],
+    tag: `t${count}`,
+  });
+  const push = (room: string, known: unknown, outcome: object) =>
+    server.broadcast({ view: { room, view: "~cluster:summary", args: { known }, ...outcome } });
+  const reconnect = async () => {
+    server.closeSockets(1006, "");
+    await pass();
+  };
+
+  beforeEach(() => {
+    asked = [];
+    unread = {};
+    exceptions = {};
+    server.features.push("summaries");
+    const { respond } = server;
+    server.respond = (command, fields) => {
+      if (command !== "summaries") return respond(command, fields);
+      asked.push(fields.rooms!);
+      for (const [room, known] of Object.entries(fields.rooms!)) {
+        const value = summary(unread[room]);
+        const isException = exceptions.pending?.includes(room) || exceptions.failed?.some((failure) => failure.room === room);
+        if (!isException && value.tag !== known) push(room, known, { value });
+      }
+      return exceptions;
+    };
+  });
+
+  it("a reconnect and a reload name all rooms in one command, and follow the pushes", async () => {
+    const first = await open();
+    await reconnect();
+    await close(first);
+    unread = { b: 2 };
+    const second = await open();
+    expect(asked).toEqual([
+      { a: "", b: "" },
+      { a: "t1", b: "t1" },
+      { a: "t1", b: "t1" },
+    ]);
+    expect([status(second), counts(second), count("watch")]).toEqual(["live", [1, 2], 0]);
+    push("a", "t1", { value: summary(5) });
+    push("b", "t1", { value: { unchanged: true } });
+    await pass();
+    expect(counts(second)).toEqual([5, 1]);
+  });
+
+  it("a command has at most 100 rooms", async () => {
+    granted = Array.from({ length: 250 }, (_, n) => `r${n}`);
+    expect(status(await open())).toBe("live");
+    expect(asked.map((rooms) => Object.keys(rooms).length)).toEqual([100, 100, 50]);
+  });
+
+  it("a pending room delays only its own line, and is not asked again", async () => {
+    await close(await open());
+    unread = { b: 2 };
+    exceptions = { pending: ["a"] };
+    const client = await open();
+    expect([status(client), counts(client)]).toEqual(["stale", [1, 2]]);
+    push("a", "t1", { value: { unchanged: true } });
+    await pass();
+    expect([status(client), count("watch")]).toEqual(["live", 0]);
+  });
+
+  it("a pending room whose push is an error is watched alone", async () => {
+    exceptions = { pending: ["a"] };
+    const client = await open();
+    push("a", "", { error: { code: "forbidden", message: "forbidden", retry: false } });
+    await pass();
+    expect([status(client), count("watch")]).toEqual(["live", 1]);
+  });
+
+  it("a failed room is removed or retried alone", async () => {
+    granted = ["a", "b", "c"];
+    const client = await open();
+    exceptions = {
+      failed: [
+        { room: "a", error: { code: "forbidden", message: "no grant", retry: false } },
+        { room: "b", error: { code: "rate_limited", message: "later", retry: true } },
+      ],
+    };
+    await reconnect();
+    await pass();
+    expect([status(client), names(client), count("watch")]).toEqual(["live", ["b", "c"], 1]);
+  });
+
+  it.each([true, false])("rooms are watched alone if the whole command is refused (retry: %s)", async (retry) => {
+    server.intercept = (command) => {
+      if (command === "summaries") throw new Refusal(retry ? "rate_limited" : "bad_request", "refused", retry);
+    };
+    const client = await open();
+    await pass();
+    expect([status(client), counts(client), count("watch")]).toEqual(["live", [1, 1], 2]);
+  });
+});

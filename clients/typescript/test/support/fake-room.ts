@@ -5,6 +5,7 @@ import type { From, Item, Life, NewMessage, Presence } from "../../src/wire.js";
 interface Fields {
   readonly user?: string;
   readonly room?: string;
+  readonly rooms?: Readonly<Record<string, unknown>>;
   readonly life?: string;
   readonly from?: From | "latest";
   readonly args?: { readonly known?: string; readonly joined?: boolean };
