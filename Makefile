@@ -192,7 +192,7 @@ sabotage:
 	$(LOCK) sh -c '$(TEST) --test architecture --features roomkeeper/sabotage --no-run && install -D $(TARGET)/debug/roomkeeper $(BIN)/roomkeeper-with-bugs'
 	$(MAKE) programs
 	rm -rf chaos-runs/sabotage
-	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs
+	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs $(BUGS)
 
 # Each fuzz target for five minutes, or some of them: make fuzz FUZZ_TARGETS="frame row" FUZZ_SECONDS=60
 fuzz:

@@ -116,6 +116,8 @@ pub const REVOKED: &str = "revoked";
 pub const REDACTED_READ: &str = "redacted_read";
 /// For each transport: times that one connection received new items from one owner and then from the next.
 pub const OWNERS_OUTLIVED: &str = "owners_outlived";
+/// Revocations that reached a subscription which its node had continued under a new owner.
+pub const REVOKED_AFTER_RESUMING: &str = "revoked_after_resuming";
 /// For each transport: summaries that its watchers received.
 pub const SUMMARIES: &str = "summaries";
 /// Watchers whose final summary has a read mark and unread messages.

@@ -51,6 +51,7 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         | Bug::EditNotRedacted
         | Bug::WebhookBacklogDropped
         | Bug::ResultStoredTwice => "chat",
+        Bug::RevocationMissedInFailover | Bug::GapAfterResume | Bug::WrongUnread => "readers",
         Bug::DedupeInMemory
         | Bug::PartialBulk
         | Bug::BatchOutOfOrder
@@ -276,7 +277,7 @@ impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bug = self.bug.map_or("no bug", Bug::name);
         let mark = if self.is_right() { "ok" } else { "WRONG" };
-        write!(f, "{mark:<5} {bug:<22} in {:<14} {:>4.0?}: {}", self.scenario, self.took, self.caught)?;
+        write!(f, "{mark:<5} {bug:<29} in {:<14} {:>4.0?}: {}", self.scenario, self.took, self.caught)?;
         match &self.caught {
             Caught::By { first, .. } => write!(f, "\n        {first}"),
             _ => Ok(()),

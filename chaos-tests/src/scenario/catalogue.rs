@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::{Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
-use crate::check::counts::{FINAL_UNREAD_COUNTS, MALFORMED, OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
+use crate::check::counts::{
+    FINAL_UNREAD_COUNTS, MALFORMED, OWNER_CHANGES, REBUILT_OWNERS, REVOKED_AFTER_RESUMING, UNOWNED_MS_MAX,
+};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
@@ -241,7 +243,13 @@ pub const SUITE: &[Scenario] = &[
                 Step::new(Kill(Target::Owner), ms(2_000)),
             ]
         },
-        at_least: &[("kills", 3), ("faults.drain", 2), ("elections", 4), (FINAL_UNREAD_COUNTS, 6)],
+        at_least: &[
+            ("kills", 3),
+            ("faults.drain", 2),
+            ("elections", 4),
+            (FINAL_UNREAD_COUNTS, 6),
+            (REVOKED_AFTER_RESUMING, 1),
+        ],
         at_most: &[(MALFORMED, 0)],
     },
     Scenario {

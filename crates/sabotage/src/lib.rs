@@ -107,6 +107,12 @@ bugs! {
     WebhookBacklogDropped = "webhook_backlog_dropped",
     /// Each owner gives a call's result a new id, so a call that is repeated after its result was stored counts twice.
     ResultStoredTwice = "result_stored_twice",
+    /// A subscription that its node has continued under a new owner ignores revocations.
+    RevocationMissedInFailover = "revocation_missed_in_failover",
+    /// A node that continues a subscription under a new owner skips one offset.
+    GapAfterResume = "gap_after_resume",
+    /// A node that advances a summary counts the user's own messages as unread.
+    WrongUnread = "wrong_unread",
 }
 
 /// The bug that this process was told to have. Always `None` without the feature `armed`.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{Error, SummaryArgs};
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, UserId};
 use tokio::time::Instant;
 
@@ -216,7 +217,7 @@ impl Lines {
                 for (author, own) in counts.authors {
                     for (_, line) in self.all.range_mut(lines_of(author)) {
                         if let Basis::Known(known) = &mut line.basis {
-                            known.counted += own;
+                            known.counted += if sabotage::is(Bug::WrongUnread) { 0 } else { own };
                         }
                     }
                 }

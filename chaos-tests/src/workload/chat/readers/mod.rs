@@ -6,6 +6,7 @@ mod centrifuge;
 mod frames;
 mod inbox;
 mod pages;
+mod revoker;
 mod sse;
 mod subscriber;
 mod wire;
@@ -21,6 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use self::inbox::Inbox;
+use self::revoker::revoke_after_resumptions;
 use self::subscriber::Subscriber;
 use super::users::User;
 use super::{AUTHOR, MEMBERS, token, until, user};
@@ -32,6 +34,8 @@ use crate::workload::{Plan, all_ended};
 
 /// A member who is never revoked.
 const PERMANENT: (&str, Since) = ("eve", Since::Beginning);
+/// A member who is revoked only after a change of owner. With `Since::Now`, no later grant excuses an item that it got meanwhile.
+const RESUMING: (&str, Since) = ("cat", Since::Now);
 /// Before a reader repeats a request that failed or was refused.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// How long the readers of a room may take to catch up in the end.
@@ -47,6 +51,9 @@ pub(super) struct Readers {
     rooms: Vec<Progress>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
+    /// The revokers write to the rooms, so they stop before the readers catch up.
+    stop_revokers: watch::Sender<bool>,
+    revokers: JoinSet<()>,
 }
 
 /// How far the readers of one room are.
@@ -82,6 +89,8 @@ impl Readers {
             rooms: rooms.iter().map(progress).collect(),
             stop: watch::Sender::new(false),
             tasks: JoinSet::new(),
+            stop_revokers: watch::Sender::new(false),
+            revokers: JoinSet::new(),
         };
         for (number, room) in rooms.iter().enumerate() {
             let (name, since) = PERMANENT;
@@ -90,6 +99,8 @@ impl Readers {
             readers.grant(room, PERMANENT).await?;
             readers.start_pages(number, plan)?;
             readers.start_inboxes(number)?;
+            readers.grant(room, RESUMING).await?;
+            readers.start_resuming_member(number)?;
         }
         for (number, transport) in Transport::ALL.into_iter().enumerate() {
             readers.start_subscribers(number, transport)?;
@@ -115,6 +126,22 @@ impl Readers {
             let inbox = Inbox::new(self.reader(name, room, urls)?, transport);
             self.rooms[room].inboxes.push(inbox.progress());
             self.tasks.spawn(until(&self.stop, inbox.run()));
+        }
+        Ok(())
+    }
+
+    /// Gives the member a multiplexed socket at each node, so that some survive the loss of any owner.
+    fn start_resuming_member(&mut self, room: usize) -> Result<()> {
+        let (name, since) = RESUMING;
+        let author = user(&self.recorder, &self.urls, AUTHOR, &self.rooms[room].room)?;
+        author.record(ChatEvent::Member { user: name.parse()?, since });
+        let resumed = watch::Sender::new(());
+        let revoker = revoke_after_resumptions(author, name.parse()?, since, resumed.subscribe());
+        self.revokers.spawn(until(&self.stop_revokers, revoker));
+        for url in &self.urls {
+            let subscriber = Subscriber::new(self.reader(name, room, vec![url.clone()])?, Transport::Socket);
+            let subscriber = subscriber.reporting_resumptions(resumed.clone());
+            self.tasks.spawn(until(&self.stop, subscriber.follow_in_turns()));
         }
         Ok(())
     }
@@ -156,6 +183,8 @@ impl Readers {
 
     /// Lets the readers catch up, and stops them. Call it after the writers have stopped.
     pub(super) async fn finish(mut self) -> Result<()> {
+        self.stop_revokers.send_replace(true);
+        all_ended(&mut self.revokers).await?;
         for progress in &self.rooms {
             self.settle(progress).await?;
         }

@@ -10,8 +10,8 @@ use super::frames::Frames;
 use super::sse::EventStream;
 use super::wire::{Joined, Refusal, WireItem, decode, parse};
 use super::{RETRY_PAUSE, Reader};
-use crate::check::counts::OWNERS_OUTLIVED;
-use crate::history::chat::{ChatEvent, Item, Path};
+use crate::check::counts::{OWNERS_OUTLIVED, REVOKED_AFTER_RESUMING};
+use crate::history::chat::{ChatEvent, Item, Kind, Path};
 use crate::history::readers::{ReaderEvent, Transport};
 use crate::history::{At, Id};
 use crate::workload::chat::users::RECENT;
@@ -29,6 +29,10 @@ pub(super) struct Subscriber {
     connected: At,
     /// The epoch of the last item that was published during this connection.
     live_epoch: Option<Epoch>,
+    /// Whether a `resumed` push has followed the latest successful join.
+    is_resumed: bool,
+    /// Changes with each such push.
+    resumed: watch::Sender<()>,
 }
 
 impl Subscriber {
@@ -43,7 +47,13 @@ impl Subscriber {
             began: At::default(),
             connected: At::default(),
             live_epoch: None,
+            is_resumed: false,
+            resumed: watch::Sender::new(()),
         }
+    }
+
+    pub(super) fn reporting_resumptions(self, resumed: watch::Sender<()>) -> Self {
+        Self { resumed, ..self }
     }
 
     pub(super) fn progress(&self) -> watch::Receiver<Offset> {
@@ -101,6 +111,9 @@ impl Subscriber {
                 self.receive(decode(&messages["items"])?)?;
             } else if let Some(joined) = frame.get("ok") {
                 self.joined(asked.take().context("a reply that nobody awaits")?, decode(joined)?);
+            } else if frame.get("resumed").is_some() {
+                self.is_resumed = true;
+                self.resumed.send_replace(());
             } else if frame.get("moved").is_some() && asked.is_none() {
                 asked = Some(self.join(&mut frames).await?);
             } else if let Some(error) = frame.get("error") {
@@ -164,6 +177,7 @@ impl Subscriber {
 
     pub(super) fn joined(&mut self, asked: At, Joined { life, from }: Joined) {
         self.began = asked;
+        self.is_resumed = false;
         self.life = Some(life);
         if self.subscription.is_none() {
             self.start_subscription(from, false);
@@ -183,11 +197,16 @@ impl Subscriber {
         let Some(next) = items.last().map(|item| item.offset.next()) else { return Ok(()) };
         let subscription = self.subscription.context("items arrived before the reply to the join")?;
         items.iter().for_each(|item| self.count_change_of_owner(item));
+        let items: Vec<Item> = items.into_iter().map(Item::from).collect();
+        let revocation = Kind::Revocation(self.reader.user.name.clone());
+        if self.is_resumed && items.last().is_some_and(|item| item.kind == revocation) {
+            self.reader.user.recorder.count(REVOKED_AFTER_RESUMING, 1);
+        }
         self.reader.user.record(ChatEvent::Received {
             user: self.reader.user.name.clone(),
             began: self.began,
             path: Path::Over { transport: self.transport, subscription },
-            items: items.into_iter().map(Item::from).collect(),
+            items,
         });
         self.next.send_replace(next);
         Ok(())
