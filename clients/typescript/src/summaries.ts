@@ -203,7 +203,7 @@ export class Summaries {
     const failure = reply.failed?.find(({ room }) => room === watch.room);
     if (failure) throw new ServerError(failure.error);
     if (reply.pending?.includes(watch.room)) return pushed;
-    if (watch.awaited) this.#take(watch, watch.named);
+    if (watch.awaited) return watch.named ? this.#take(watch, watch.named) : this.#ask(watch, ref);
   }
 
   async #send(watches: Batch["watches"]): Batch["reply"] {

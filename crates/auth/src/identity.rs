@@ -259,6 +259,17 @@ impl Identity {
         endless
     }
 
+    /// As [`Identity::without_end`], but only for this room, so that its size does not grow with the client's other rooms.
+    #[must_use]
+    pub fn without_end_in(mut self, room: &RoomName) -> Self {
+        let channel = self.channel(room).cloned();
+        self.channels = channel.map(|channel| Arc::new(BTreeMap::from([(room.clone(), channel)])));
+        if let (Reach::Scopes(scopes), None) = (&mut self.reach, self.channel_scopes) {
+            *scopes = scopes.iter().filter(|scope| scope.rooms.matches(room)).cloned().collect();
+        }
+        self.without_end()
+    }
+
     /// The token that it is known by, if this node has looked at it.
     #[must_use]
     pub fn token(&self) -> Option<&TokenRef> {

@@ -215,3 +215,16 @@ proptest! {
         prop_assert_eq!(ann(scopes).allows(action, &room(&name)), granted);
     }
 }
+
+#[test]
+fn identity_for_one_room_may_do_the_same_there_and_names_no_other_room() {
+    let [a, b]: [RoomName; 2] = ["a", "b"].map(|name| name.parse().unwrap());
+    let subscribe: Actions = [Action::Subscribe].into_iter().collect();
+    let create: Actions = [Action::Create].into_iter().collect();
+    let scopes = [&a, &b].into_iter().filter_map(|room| Scope::of_room(room, subscribe)).collect();
+    let token = Identity::new("ann".parse().unwrap(), scopes, None);
+    let whole = token.clone().with_channel(a.clone(), create, &token).with_channel(b.clone(), create, &token);
+    let narrow = whole.clone().without_end_in(&a);
+    assert_eq!((narrow.actions(&a), narrow.may_configure(&a)), (whole.actions(&a), false));
+    assert_eq!(narrow.actions(&b), Actions::NONE);
+}

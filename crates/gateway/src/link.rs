@@ -10,6 +10,7 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use http::header::{CONNECTION, UPGRADE};
 use http::{HeaderValue, StatusCode, request};
@@ -176,12 +177,30 @@ pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> 
     }))))
 }
 
-/// `POST /v1/summaries/{shard}`: the request's body has another node's requests, and the response's has this owner's reports.
+/// `POST /v1/mirrors/{shard}`: another node mirrors rooms of a shard.
+pub(crate) async fn mirror(
+    State(edge): State<Arc<Edge>>,
+    Path(shard): Path<ShardId>,
+    request: Request,
+) -> Result<Response, Rejection> {
+    Ok(exchange_frames(&edge, request, |requests| edge.rooms.feed_mirror(shard, requests))?)
+}
+
+/// `POST /v1/summaries/{shard}`: another node follows summaries of a shard.
 pub(crate) async fn summaries(
     State(edge): State<Arc<Edge>>,
     Path(shard): Path<ShardId>,
     request: Request,
 ) -> Result<Response, Rejection> {
+    Ok(exchange_frames(&edge, request, |requests| edge.rooms.report_summaries(shard, requests))?)
+}
+
+/// The request's body has another node's requests, and the response's has this owner's reports.
+fn exchange_frames(
+    edge: &Edge,
+    request: Request,
+    serve: impl FnOnce(BoxStream<'static, io::Result<Bytes>>) -> Result<BoxStream<'static, Bytes>, Error>,
+) -> Result<Response, Error> {
     let (parts, body) = request.into_parts();
     vouched_for(&edge.rooms, &parts)?;
     let received = edge.metrics.bytes_received.clone();
@@ -189,7 +208,7 @@ pub(crate) async fn summaries(
         frames::decode(body.into_data_stream().map_err(io::Error::other)).inspect_ok(move |frame| {
             received.inc_by(frame.len() as u64);
         });
-    let reports = edge.rooms.report_summaries(shard, requests.boxed())?;
+    let reports = serve(requests.boxed())?;
     let sent = edge.metrics.bytes_sent.clone();
     Ok(Response::new(Body::from_stream(frames::chunks(reports).map(move |chunk| {
         sent.inc_by(chunk.len() as u64);

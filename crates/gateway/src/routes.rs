@@ -15,7 +15,7 @@ use http::header::{
 use http::{HeaderName, Method, StatusCode, request};
 use roomkeeper_admin::Routes;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
-use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH, SUMMARIES_PATH};
+use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
@@ -113,6 +113,7 @@ pub(crate) fn centrifuge(edge: &Arc<Edge>, config: Option<CentrifugeConfig>) -> 
 pub(crate) fn link(edge: Arc<Edge>) -> Router {
     let channels = Router::new()
         .route(CHANNEL_PATH, post(link::channel))
+        .route(&format!("{MIRRORS_PATH}/{{shard}}"), post(link::mirror))
         .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(link::summaries))
         .merge(centrifuge::link_paths())
         .with_state(edge.clone());

@@ -7,7 +7,7 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, ShardId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::GatewayConfig;
@@ -88,13 +88,23 @@ pub struct Call<'a> {
     pub is_read: bool,
     /// An ownership that has failed already, so that a newer one is preferred.
     pub stale: Option<Tenure>,
+    /// The shard that held the room, if the caller knows. That saves asking where the room is.
+    pub shard: Option<ShardId>,
 }
 
 impl<'a> Call<'a> {
     /// A call that begins on this node, and is not repeated after an unknown outcome.
     #[must_use]
     pub fn new(room: &'a RoomName, deadline: Deadline) -> Self {
-        Self { room, deadline, is_relayed: false, is_repeatable: false, is_read: false, stale: None }
+        Self {
+            room,
+            deadline,
+            is_relayed: false,
+            is_repeatable: false,
+            is_read: false,
+            stale: None,
+            shard: None,
+        }
     }
 }
 
@@ -136,7 +146,7 @@ impl Rooms {
     /// The error of `local`; `unavailable` or `timeout` if the outcome is unknown.
     pub async fn call<T, E, L, R>(
         self: &Arc<Self>,
-        call: Call<'_>,
+        mut call: Call<'_>,
         local: impl Fn(LocalRoom, Attempt) -> L,
         remote: impl Fn(Owner, Attempt) -> R,
     ) -> Result<T, CallError>
@@ -145,7 +155,7 @@ impl Rooms {
         L: Future<Output = Result<T, E>>,
         R: Future<Output = Relayed<T>>,
     {
-        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, mut stale } = call;
+        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, .. } = call;
         let attempts = async {
             let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
@@ -154,8 +164,8 @@ impl Rooms {
             };
             let mut attempt = Attempt { may_be_done: false };
             loop {
-                let route = self.router.route(name, is_relayed, stale, deadline.owner).await;
-                stale = Some(route.tenure());
+                let route = self.route(&Call { deadline, ..call }).await;
+                call.stale = Some(route.tenure());
                 match route {
                     Route::Owned(owned) => {
                         let room = LocalRoom::new(self.clone(), owned, name.clone());
@@ -193,6 +203,14 @@ impl Rooms {
             }
         };
         timeout_at(deadline.reply, attempts).await.unwrap_or_else(|_| Err(errors::timed_out().into()))
+    }
+
+    /// The owner for a call's next attempt, as [`Router::route`](crate::router::Router::route).
+    pub(crate) async fn route(&self, call: &Call<'_>) -> Route {
+        let mut found = self.router.find(call.room).await;
+        // After a failed attempt, the room may be in another shard.
+        found.by_hash_only &= call.shard != Some(found.shard) || call.stale.is_some();
+        self.router.route(call.room, found, call.is_relayed, call.stale, call.deadline.owner).await
     }
 
     /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request

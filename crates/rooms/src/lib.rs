@@ -11,6 +11,7 @@
 // The operations.
 mod audit_writer;
 mod connection;
+mod feeder;
 mod import;
 mod import_removals;
 mod pipeline;

@@ -72,7 +72,7 @@ pub struct Rooms {
     pub reads: Reads,
     /// Fan-out for the rooms that this node owns.
     pub hub: Arc<Hub>,
-    /// Fan-out for the rooms of other nodes.
+    /// Fan-out for the subscriptions that outlast an owner.
     pub(crate) mirrors: Mirrors,
     pub(crate) summaries: Summaries,
     pub(crate) tenures: Tenures,
@@ -127,7 +127,7 @@ impl Rooms {
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        let mirrors = Mirrors::new(parts.clone());
+        let mirrors = Mirrors::new(parts.clone(), metrics.resumptions_failed.clone());
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             summaries: Summaries::new(parts, reads.clone(), limiter.work.clone()),

@@ -150,12 +150,12 @@ impl Router {
     pub(crate) async fn route(
         &self,
         room: &RoomName,
+        mut found: Found,
         relayed: bool,
         stale: Option<Tenure>,
         deadline: Instant,
     ) -> Route {
         let host = self.host.as_ref();
-        let mut found = self.find(room).await;
         loop {
             let shard = found.shard;
             let route = if relayed {

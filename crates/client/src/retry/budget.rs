@@ -28,7 +28,8 @@ impl Access {
     pub(crate) fn of(kind: CommandKind) -> Self {
         use CommandKind::*;
         match kind {
-            Hello | Join | History | Page | Presence | Rooms | Watch | Unwatch | Grants | Life => Self::Read,
+            Hello | Join | History | Page | Presence | Rooms | Watch | Summaries | Unwatch | Grants
+            | Life => Self::Read,
             Leave | Publish | Signal | Commit | Credit | Heartbeat | Create | Delete | Confirm | Rollback
             | Grant | Revoke => Self::Write,
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Client, Cluster, Gate, Served, Way, config, two_nodes, uuid};
+use crate::common::{Client, Cluster, Gate, Log, Served, Way, config, two_nodes, uuid};
 
 /// An owner behind a gate, and a node that relays.
 async fn relayed(gate: impl AsyncFnOnce(&str) -> Gate) -> (Cluster, Served, Gate, Served) {
@@ -35,17 +35,55 @@ async fn clients_and_requests_share_two_links_which_outlast_a_crowd_that_leaves_
     let mut stays = joined(&relay, "ann").await;
     let mut crowd = Vec::new();
     for number in 0..200 {
-        crowd.push(joined(&relay, &format!("user{number}")).await);
+        let mut client = joined(&relay, &format!("user{number}")).await;
+        client.ok("life", json!({ "room": "a" })).await;
+        crowd.push(client);
     }
     let rest = relay.rest();
     let requests = (0..20).map(|_| rest.get("/v1/rooms/a/messages?route=proxy"));
     assert!(futures::future::join_all(requests).await.iter().all(|answer| answer.status == 200));
     let connections = |kind| owner.scrape().value(&format!("connections{{kind=\"{kind}\"}}"));
-    assert_eq!([connections("relay"), connections("http"), connections("channel")], [2.0, 0.0, 202.0]);
+    assert_eq!([connections("relay"), connections("http"), connections("channel")], [2.0, 0.0, 201.0]);
     drop(crowd);
-    until_channels(&owner, 2.0).await;
+    until_channels(&owner, 1.0).await;
     assert_eq!(stays.publish(Some("a"), json!(1)).await, 1);
     assert_eq!(stays.offsets(1).await, [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriber_has_a_channel_only_while_it_sends_commands_and_keeps_its_join() {
+    let (_cluster, owner, relay) = two_nodes().await;
+    let mut ann = relay.client("/v1/ws?user=ann").await;
+    ann.ok("join", json!({ "room": "a", "credit": 1 })).await;
+    // The one that is left probes the owner.
+    let channels = || owner.scrape().value("connections{kind=\"channel\"}");
+    for offset in 1..=2 {
+        assert_eq!((channels(), owner.scrape().value("subscriptions")), (1.0, 0.0));
+        assert_eq!(ann.publish(Some("a"), json!(1)).await, offset);
+        assert_eq!((ann.offsets(1).await, channels()), (vec![offset], 2.0));
+        for _ in 0..5 {
+            sleep(Duration::from_secs(4)).await;
+            ann.ok("heartbeat", json!({ "rooms": { "a": { "upto": offset, "here": offset == 1 } } })).await;
+        }
+        ann.ok("credit", json!({ "room": "a", "more": 1 })).await;
+    }
+    assert_eq!(owner.rest().get("/v1/rooms/a").await.body["members"], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_overtakes_no_earlier_command_even_across_a_leave() {
+    let (cluster, _owner, relay) = two_nodes().await;
+    let shard = cluster.shard_of("a");
+    let mut ann = joined(&relay, "ann").await;
+    ann.publish(Some("a"), json!(1)).await;
+    cluster.set_log(shard, Log::Stalls);
+    ann.send("commit", json!({ "room": "a", "consumer": "worker", "offset": 1 })).await;
+    ann.send("leave", json!({ "room": "a" })).await;
+    ann.send("join", json!({ "room": "a", "consumer": "worker", "from": "committed" })).await;
+    sleep(Duration::from_millis(300)).await;
+    cluster.set_log(shard, Log::Works);
+    let replies = [ann.reply().await, ann.reply().await, ann.reply().await];
+    assert_eq!(replies[2]["ok"]["from"], 2, "{replies:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,7 +150,7 @@ async fn last_command_of_a_client_that_closes_reaches_the_owner() {
     client.socket.close(None).await.unwrap();
     sleep(Duration::from_millis(300)).await;
     gate.there.let_go();
-    until_channels(&owner, 1.0).await;
+    until_channels(&owner, 0.0).await;
     let mut later = owner.client("/v1/ws?user=ann").await;
     assert_eq!(later.ok("commit", commit(0)).await["committed"], 1);
 }
@@ -144,25 +182,32 @@ async fn only_nodes_open_links_and_only_links_have_channels() {
 
 #[tokio::test(start_paused = true)]
 async fn clients_from_before_and_after_an_upgrade_each_get_events_once() {
-    let (cluster, owner, relay) = two_nodes().await;
-    let told = json!({ "presence": true });
-    cluster.set_format_3(true);
-    let (mut ann, _) = Way::FarSession.join((&owner, &relay), "a", "ann", told.clone()).await;
-    assert_eq!(owner.scrape().value("connections{kind=\"channel\"}"), 0.0);
-    assert_eq!(ann.push().await.unwrap()["presence"]["count"], 1);
-    cluster.set_format_3(false);
-    let (mut bob, _) = Way::FarSession.join((&owner, &relay), "a", "bob", told).await;
-    for client in [&mut ann, &mut bob] {
-        assert_eq!(client.push().await.unwrap()["presence"]["count"], 2);
-    }
-    ann.ok("signal", json!({ "room": "a", "data": 1 })).await;
-    bob.ok("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 2 }] })).await;
-    for client in [&mut ann, &mut bob] {
-        let pushes = [client.push().await.unwrap(), client.push().await.unwrap()];
-        assert!(pushes.iter().any(|push| push["signal"]["data"] == 1), "{pushes:?}");
-        assert!(pushes.iter().any(|push| push["messages"]["items"][0]["data"] == 2), "{pushes:?}");
-        while !client.is_quiet_for(Duration::from_millis(500)).await {
-            assert!(client.push().await.unwrap()["presence"].is_object());
+    for format in [3, 4] {
+        let (cluster, owner, relay) = two_nodes().await;
+        let told = json!({ "presence": true });
+        cluster.set_format_3(format == 3);
+        cluster.set_format_4(true);
+        let (mut ann, _) = Way::FarSession.join((&owner, &relay), "a", "ann", told.clone()).await;
+        assert_eq!(
+            owner.scrape().value("connections{kind=\"channel\"}"),
+            if format == 3 { 0.0 } else { 2.0 }
+        );
+        assert_eq!(ann.push().await.unwrap()["presence"]["count"], 1);
+        cluster.set_format_3(false);
+        cluster.set_format_4(false);
+        let (mut bob, _) = Way::FarSession.join((&owner, &relay), "a", "bob", told).await;
+        for client in [&mut ann, &mut bob] {
+            assert_eq!(client.push().await.unwrap()["presence"]["count"], 2);
+        }
+        ann.ok("signal", json!({ "room": "a", "data": 1 })).await;
+        bob.ok("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 2 }] })).await;
+        for client in [&mut ann, &mut bob] {
+            let pushes = [client.push().await.unwrap(), client.push().await.unwrap()];
+            assert!(pushes.iter().any(|push| push["signal"]["data"] == 1), "{pushes:?}");
+            assert!(pushes.iter().any(|push| push["messages"]["items"][0]["data"] == 2), "{pushes:?}");
+            while !client.is_quiet_for(Duration::from_millis(500)).await {
+                assert!(client.push().await.unwrap()["presence"].is_object());
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::common::{Client, Cluster, Gate, Served, config};
+use crate::common::{Client, Cluster, Gate, Log, Served, config, uuid};
 use crate::grants::{QUIET, create, grant, revoke};
 
 const SUMMARY: &str = "~cluster:summary";
@@ -56,6 +56,55 @@ async fn subscriber_gets_each_message_once_and_signals_whichever_node_takes_over
     }
     assert!(ann.is_quiet_for(QUIET).await);
     assert_eq!(nodes[0].scrape().value("resumptions_total"), 6.0);
+    let joins =
+        nodes.each_ref().map(|node| node.scrape().value("commands_total{command=\"join\",code=\"ok\"}"));
+    assert_eq!(joins, [1.0, 0.0, 0.0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn publisher_is_served_by_an_owner_that_it_had_left_with_a_publish_in_flight() {
+    let (cluster, [first, second, third]) = nodes().await;
+    let shard = cluster.shard_of("a");
+    let mut ann = socket(&third, "ann").await;
+    ann.ok("join", json!({ "room": "a" })).await;
+    cluster.set_log(shard, Log::Stalls);
+    let before = cluster.submissions(shard);
+    ann.send("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }] })).await;
+    cluster.submitted(shard, before + 1).await;
+    cluster.set_owner(shard, Some(second.id()));
+    cluster.set_log(shard, Log::Works);
+    assert_eq!(ann.reply().await["ok"]["offsets"], json!([1]));
+    cluster.set_owner(shard, Some(first.id()));
+    sleep(QUIET).await;
+    assert_eq!(ann.publish(Some("a"), json!(2)).await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_whose_place_was_taken_during_the_pause_is_told_to_join_again() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let mut ann = socket(&first, "ann").await;
+    ann.ok("create", json!({ "room": "a", "options": { "max_members": 1 } })).await;
+    ann.ok("join", json!({ "room": "a" })).await;
+    let gate = cut_off(&cluster, &second).await;
+    let mut bob = socket(&second, "bob").await;
+    bob.ok("join", json!({ "room": "a" })).await;
+    gate.there.let_go();
+    while !ann.push().await.unwrap()["moved"].is_object() {}
+    assert_eq!(ann.code("join", json!({ "room": "a" })).await, "rate_limited");
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriber_is_told_to_join_again_before_format_5() {
+    let (cluster, [first, second, third]) = nodes().await;
+    cluster.set_format_4(true);
+    let mut clients = [socket(&first, "ann").await, socket(&third, "bob").await];
+    for client in &mut clients {
+        client.ok("join", json!({ "room": "a" })).await;
+    }
+    cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
+    for client in &mut clients {
+        assert_eq!(client.push().await.unwrap()["moved"]["node"], 2);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The frames of a channel, or of the summaries of a shard.
+//! The frames of a channel, or of the mirror or the summaries of a shard.
 //!
 //! ```text
 //! length u32, big-endian │ the frame; in a channel, one of the client protocol in protobuf

@@ -22,6 +22,8 @@ pub const LINK_PATH: &str = "/v1/link";
 pub const PROTOCOL: &str = "roomkeeper-link";
 /// Where a channel begins, on a link only.
 pub const CHANNEL_PATH: &str = "/v1/channel";
+/// Where a node mirrors a shard, whose number is the next segment. On a link only, from format 5 on.
+pub const MIRRORS_PATH: &str = "/v1/mirrors";
 /// Where a node follows the summaries of a shard, whose number is the next segment. On a link only, from format 5 on.
 pub const SUMMARIES_PATH: &str = "/v1/summaries";
 

@@ -203,6 +203,18 @@ impl Batch {
         Some(Self { anchors, ..batch })
     }
 
+    /// The same for a whole push, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
+    pub(crate) fn mirrored(push: Arc<SharedPush>) -> Option<Self> {
+        let batch = Self::of(push)?;
+        let Some(anchors) = &batch.anchors else { return Some(batch) };
+        let has_anchor = |item: &Item| item.attributes.as_ref().is_some_and(|it| it.anchor.is_some());
+        if batch.items().iter().any(has_anchor) {
+            return Self::relayed(batch.push.push().room().clone(), batch.items().to_vec(), None);
+        }
+        anchors.set(Anchors::default()).expect("the batch is new");
+        Some(batch)
+    }
+
     /// The anchors of its edits and grants, if it has any. At the owner, the first subscriber that needs them reads them for all.
     pub(crate) fn anchors(&self) -> Option<&OnceCell<Anchors>> {
         self.anchors.as_deref()

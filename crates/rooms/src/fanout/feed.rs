@@ -39,6 +39,8 @@ pub(crate) struct Feed {
     /// How often `retain_ms` has changed since the feed began.
     pub(super) retention_changes: AtomicU64,
     listeners: Arc<Listeners>,
+    /// Its subscribers, including those of mirrors.
+    subscribers: AtomicU64,
     state: Mutex<State>,
     /// Under a separate lock, so that the apply thread does not wait while many are woken.
     waiters: Mutex<Waiters>,
@@ -47,8 +49,8 @@ pub(crate) struct Feed {
     /// Whether there are events for which subscribers were not woken yet.
     has_messages: AtomicBool,
     has_events: AtomicBool,
-    /// Whether the life is over and subscribers were not woken yet.
-    has_end: AtomicBool,
+    /// Whether all subscribers have yet to be woken, also those without credit.
+    has_alert: AtomicBool,
     pub(super) members: Mutex<Members>,
     /// Whether it is in the hub's list of feeds whose members have changed.
     pub(super) changed_members: AtomicBool,
@@ -58,14 +60,8 @@ pub(crate) struct Feed {
 #[derive(Default)]
 struct Waiters {
     readers: HashMap<u64, Arc<Waiter>>,
-    /// Clients of other nodes, which get messages and events there. Only the end of the life wakes them.
+    /// Clients of nodes of format 4, which get messages and events there. Only an alert wakes them.
     absent: HashMap<u64, Arc<Waiter>>,
-}
-
-impl Waiters {
-    fn len(&self) -> usize {
-        self.readers.len() + self.absent.len()
-    }
 }
 
 /// Which events.
@@ -120,12 +116,13 @@ impl Feed {
 
             retention_changes: AtomicU64::new(0),
             listeners,
+            subscribers: AtomicU64::new(0),
             state: Mutex::default(),
             waiters: Mutex::default(),
             event_waiters: Mutex::default(),
             has_messages: AtomicBool::new(false),
             has_events: AtomicBool::new(false),
-            has_end: AtomicBool::new(false),
+            has_alert: AtomicBool::new(false),
             members: Mutex::default(),
             changed_members: AtomicBool::new(false),
         }
@@ -199,13 +196,24 @@ impl Feed {
 
     pub(super) fn end(&self) {
         self.state.lock().ended = true;
-        self.has_end.store(true, Ordering::Release);
+        self.alert();
+    }
+
+    /// Marks that all subscribers must be woken.
+    pub(super) fn alert(&self) {
+        self.has_alert.store(true, Ordering::Release);
+    }
+
+    pub(super) fn drop_batches(&self) {
+        let mut state = self.state.lock();
+        state.batches.clear();
+        state.bytes = 0;
     }
 
     /// Ends the present subscriptions, whose clients were told another `retain_ms`.
     pub(super) fn change_retention(&self) {
         self.retention_changes.fetch_add(1, Ordering::AcqRel);
-        self.has_end.store(true, Ordering::Release);
+        self.alert();
     }
 
     /// Whether the life is over, so that nothing follows what the feed has.
@@ -256,14 +264,14 @@ impl Feed {
         [state.events[0].next(), state.events[1].next()]
     }
 
-    /// The subscribers to wake for what has happened since the last call, and the number of new messages. The end of the life wakes all of
+    /// The subscribers to wake for what has happened since the last call, and the number of new messages. An alert wakes all of
     /// them right here.
     pub(super) fn take_waiters(&self) -> (Vec<Arc<Waiter>>, u64) {
         let (mut due, mut fresh) = (Vec::new(), 0);
         if self.has_events.swap(false, Ordering::AcqRel) {
             due.extend(self.event_waiters.lock().values().cloned());
         }
-        if self.has_end.swap(false, Ordering::AcqRel) {
+        if self.has_alert.swap(false, Ordering::AcqRel) {
             let waiters = self.waiters.lock();
             waiters.readers.values().chain(waiters.absent.values()).for_each(|waiter| waiter.wake_anyway());
         }
@@ -280,15 +288,23 @@ impl Feed {
     pub(super) fn end_pass(&self) -> bool {
         // A swap, so that this sees the flag of whoever found the feed dirty.
         self.dirty.swap(false, Ordering::AcqRel);
-        [&self.has_events, &self.has_end, &self.has_messages].iter().any(|has| has.load(Ordering::Acquire))
+        [&self.has_events, &self.has_alert, &self.has_messages].iter().any(|has| has.load(Ordering::Acquire))
     }
 
     pub(super) fn register(&self, id: u64, waiter: Arc<Waiter>) {
         self.waiters.lock().readers.insert(id, waiter);
-        self.listeners.came();
+    }
+
+    /// One registration stands for another number of subscribers.
+    pub(super) fn recount(&self, former: u64, now: u64) {
+        for count in [&self.subscribers, &self.listeners.subscribers] {
+            count.fetch_add(now, Ordering::Relaxed);
+            count.fetch_sub(former, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn make_absent(&self, id: u64) {
+        self.event_waiters.lock().remove(&id);
         let mut waiters = self.waiters.lock();
         let reader = waiters.readers.remove_entry(&id);
         waiters.absent.extend(reader);
@@ -312,7 +328,7 @@ impl Feed {
 
     /// Takes one delivery for each subscriber from the room's budget for signals. Returns whether there were enough.
     pub(super) fn admit_signal(&self, deliveries: Rate) -> bool {
-        let subscribers = self.waiters.lock().len() as u64;
+        let subscribers = self.subscribers.load(Ordering::Relaxed);
         self.state.lock().signals.take(deliveries, subscribers, Instant::now()).is_ok()
     }
 
@@ -320,10 +336,9 @@ impl Feed {
     pub(super) fn unregister(&self, id: u64) -> bool {
         self.event_waiters.lock().remove(&id);
         let mut waiters = self.waiters.lock();
-        if waiters.readers.remove(&id).or_else(|| waiters.absent.remove(&id)).is_some() {
-            self.listeners.went();
-        }
-        waiters.len() == 0
+        waiters.readers.remove(&id);
+        waiters.absent.remove(&id);
+        waiters.readers.is_empty() && waiters.absent.is_empty()
     }
 
     /// Whether the caller must put the feed on the hub's list.
@@ -353,14 +368,6 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn came(&self) {
-        self.subscribers.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn went(&self) {
-        self.subscribers.fetch_sub(1, Ordering::Relaxed);
-    }
-
     /// Adds `messages` × `subscribers` deliveries.
     pub(crate) fn delivered(&self, messages: u64, to: u64) {
         self.deliveries.fetch_add(messages.saturating_mul(to), Ordering::Relaxed);

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use roomkeeper_protocol::{Error, Member, PresenceOk, PresencePush, Push};
 use roomkeeper_types::{Epoch, RoomName, Timestamp, UserId};
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::event::SharedPush;
@@ -25,7 +26,7 @@ const CHANGES_MAX: usize = 1024;
 const PAUSE_PER_MEMBER: Duration = Duration::from_micros(100);
 
 /// A user on a device.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct MemberId {
     pub(crate) user: UserId,
     pub(crate) device: Option<String>,

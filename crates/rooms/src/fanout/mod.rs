@@ -5,8 +5,7 @@
 //! page of the log if it lags too far. So a slow subscriber costs only a position, and is never dropped for being
 //! slow.
 //!
-//! A node has one hub for its own rooms, filled by the apply threads, and one for each mirror of another owner, filled
-//! by that mirror.
+//! A node has one hub for its own rooms, filled by the apply threads, and one for each of its mirrors, filled by that mirror.
 //!
 //! Subscribers of a deleted room get the rest of its feed, and then `deleted`. Their further commands are answered
 //! `not_found` or `recreated`.
@@ -104,13 +103,30 @@ impl Hub {
         Arc::new(Self { counts: others.counts.clone(), ..Self::default() })
     }
 
-    /// Wakes subscribers until it is dropped. One task for all feeds, as a wake from within the runtime costs a tenth
-    /// of one from the apply thread, and batches that arrive in between share it. `clock` says how old messages are.
+    /// A hub that counts its subscriptions with another one, but not its feeds: the other hub may have the same rooms.
+    pub(crate) fn counting_subscriptions_with(others: &Self) -> Arc<Self> {
+        let counts = FanOut { subscriptions: others.counts.subscriptions.clone(), ..FanOut::default() };
+        Arc::new(Self { counts, ..Self::default() })
+    }
+
+    /// Wakes subscribers and announces members until it is dropped. `clock` says how old messages are.
     pub async fn run(&self, clock: Clock) {
+        let announcing = async {
+            let mut look = tokio::time::interval(presence::LOOK_EVERY);
+            look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            loop {
+                look.tick().await;
+                self.announce_members(Instant::now());
+            }
+        };
+        tokio::join!(self.wake_subscribers(clock), announcing);
+    }
+
+    /// Wakes subscribers until it is dropped. One task for all feeds, as a wake from within the runtime costs a tenth
+    /// of one from the apply thread, and batches that arrive in between share it.
+    pub(crate) async fn wake_subscribers(&self, clock: Clock) {
         let mut sweep = tokio::time::interval(SWEEP_EVERY);
         sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut look = tokio::time::interval(presence::LOOK_EVERY);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut passes = Passes::default();
         loop {
             tokio::select! {
@@ -118,7 +134,6 @@ impl Hub {
                 // Resumes once the woken tasks have had their turn.
                 () = tokio::task::yield_now(), if !passes.is_empty() => passes.step(self),
                 _ = sweep.tick() => self.sweep(Instant::now(), clock.now()),
-                _ = look.tick() => self.announce_members(Instant::now()),
             }
         }
     }
@@ -140,16 +155,16 @@ impl Hub {
         });
         let feed = feed.clone();
         feed.register(id, waiter);
+        feed.recount(0, 1);
         self.counts.subscriptions.inc();
         drop(feeds);
         let retention_changes = feed.retention_changes.load(Ordering::Acquire);
-        Subscriber { hub: self.clone(), feed, id, retention_changes, grant: None }
+        Subscriber { hub: self.clone(), feed, id, retention_changes, grant: None, stands_for: None }
     }
 
     fn unsubscribe(&self, feed: &Feed, id: u64) {
         // Under the lock of `subscribe`, so that no subscriber joins a feed that is being removed.
         let mut feeds = self.stripe(feed.life).lock();
-        self.counts.subscriptions.dec();
         if feed.unregister(id) && feeds.remove(&feed.life).is_some() {
             self.counts.feeds.dec();
         }
@@ -198,6 +213,21 @@ impl Hub {
         if let Some(feed) = self.feed(life) {
             feed.mark_events();
             self.mark_dirty(&feed);
+        }
+    }
+
+    /// Wakes all subscribers of a life, also those without credit.
+    pub(crate) fn alert(&self, life: LifeId) {
+        if let Some(feed) = self.feed(life) {
+            feed.alert();
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Drops a life's batches, because a redaction of them may go unnoticed for a while. Subscribers that need them read the log.
+    pub(crate) fn drop_batches(&self, life: LifeId) {
+        if let Some(feed) = self.feed(life) {
+            feed.drop_batches();
         }
     }
 
@@ -312,6 +342,8 @@ pub(crate) struct Subscriber {
     /// The feed's count when it subscribed.
     retention_changes: u64,
     grant: Option<Arc<GrantWatch>>,
+    /// If it is a mirror, the subscribers at that mirror's node.
+    stands_for: Option<u64>,
 }
 
 impl Subscriber {
@@ -346,7 +378,16 @@ impl Subscriber {
         self.feed.watch_grant(watch)
     }
 
-    /// Stops waking it for messages, because its client gets them from another node.
+    /// Makes a mirror count as so many subscribers, for the room's budget of signals and the shard's load.
+    pub(crate) fn stand_for(&mut self, subscribers: u64) {
+        let former = self.stands_for.replace(subscribers);
+        if former.is_none() {
+            self.hub.counts.subscriptions.dec();
+        }
+        self.feed.recount(former.unwrap_or(1), subscribers);
+    }
+
+    /// Stops waking it for messages and events, because its client gets them from a node of format 4.
     pub(crate) fn make_absent(&self) {
         self.feed.make_absent(self.id);
     }
@@ -394,6 +435,7 @@ impl Drop for Subscriber {
         if let Some(watch) = &self.grant {
             self.feed.unwatch_grant(watch);
         }
+        self.stand_for(0);
         self.hub.unsubscribe(&self.feed, self.id);
     }
 }

@@ -1,4 +1,4 @@
-//! The members of another node's room, as its owner has told this node.
+//! The members of a mirrored room, as its owners have told this node.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Roster {
         let shared = self.last.as_ref()?;
         let Push::Presence(last) = shared.push() else { return None };
         if !last.settled {
-            return (told == Told::Nothing).then(|| (shared.clone(), Told::Unsettled));
+            return (told != Told::Unsettled).then(|| (shared.clone(), Told::Unsettled));
         }
         let newcomer = newcomer.filter(|_| !matches!(told, Told::Until(_)));
         let push = match (told, &self.members) {

@@ -5,6 +5,7 @@ mod create;
 mod cursors;
 mod grants;
 mod holds;
+mod join;
 mod limits;
 mod list;
 mod manage;
@@ -39,9 +40,9 @@ pub(crate) use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
 pub(crate) use holds::open_holds;
+pub(crate) use join::Start;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
-pub(crate) use read::Span;
 pub use transfer::StepOutcome;
 pub use write::publish_of;
 

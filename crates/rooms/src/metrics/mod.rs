@@ -184,8 +184,7 @@ impl Metrics {
         registry.register("relays", "Requests and sockets relayed to a room's owner", self.relays.clone());
         let help = "Pages read from the log for subscribers that lag behind the messages in memory";
         registry.register("log_pages", help, self.log_pages.clone());
-        let help =
-            "Times that this node continued a client's subscription and views of one room under a new owner";
+        let help = "Times that this node continued a client's subscription, or its views of one room, under a new owner";
         registry.register("resumptions", help, self.resumptions.clone());
         let help = "Times that this node could not continue a client's subscription or views under a new owner, and told the client to join again";
         registry.register("resumptions_failed", help, self.resumptions_failed.clone());

@@ -1,39 +1,57 @@
-//! Rooms of other nodes that clients of this one are subscribed to.
+//! This node's copies of the rooms that its clients are subscribed to, whichever node owns them.
 //!
-//! A node has one mirror of each owner that it needs, with its own channel. The mirror joins each room once, however many clients want it, and
-//! fills a feed of this node, from which they are served like subscribers of its own rooms. Clients that are too far
-//! behind for the feed read pages of the owner's log over the same channel.
+//! A node has one **mirror** of each shard that it needs, with one stream to the shard's owner, also if it is the owner itself. The stream
+//! brings each message, signal and change of presence once, and fills a feed from which the node's subscribers pull. The mirror outlasts
+//! its stream: it tells the next owner where each feed ends, so a feed has no gaps, and a subscription needs no request of its own.
 //!
-//! The mirror always reads, and a full feed drops its oldest batches. So a slow client holds up neither the mirror nor the
-//! owner.
+//! The mirror always reads, and a full feed drops its oldest batches. Clients that are too far behind read pages of the log over the same
+//! stream. So a slow client holds up neither the mirror nor the owner.
 //!
-//! The owner decides where a subscriber begins, in its reply to the client's own join. Only recent answers prove that the owner is still
-//! the owner: a node that was paused finds outdated messages in its sockets.
+//! - `wire`: the requests and reports on the stream. [`feeder`](crate::feeder) is the owner's end.
+//! - `follower` keeps the stream, and `rooms` decides what to ask and what a report means.
+//! - `followed`: one subscription's access to its room. `pages`: the pages that subscriptions wait for.
+//! - `lease`: whether an owner has answered recently. A node that was paused finds outdated messages in its sockets.
+//! - `released`: the mirrors of a cluster that does not have format 5 yet.
 
-mod mirror;
+mod followed;
+mod follower;
+mod lease;
 mod pages;
+pub(crate) mod released;
 mod rooms;
 #[cfg(test)]
-mod rooms_tests;
+mod rooms_test;
+pub(crate) mod wire;
 
 use std::collections::HashMap;
+use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_relay::{Carrier, Peers};
-use roomkeeper_types::{LifeId, NodeId, Offset, RoomName};
-use tokio::sync::oneshot;
-use tokio::sync::oneshot::error::TryRecvError;
+use prometheus_client::metrics::counter::Counter;
+use roomkeeper_relay::{Peers, RelayError};
+use roomkeeper_types::ShardId;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::mirror::Mirror;
-use self::pages::PageReply;
-use self::rooms::Following;
-use crate::fanout::{Batch, Hub, Newcomer, SharedPush, Subscriber, Told, Waiter};
-use crate::host::{Host, Owner};
-use crate::router::Router;
+use crate::fanout::{Hub, Waiter};
+use crate::host::{Host, Owner, Tenure};
+use crate::router::{Router, route_after};
+use follower::Follower;
+use lease::Probes;
+use wire::{JoinAsk, Refusal};
+
+pub(crate) use followed::Followed;
+pub(crate) use follower::{Joined, LocalFeeder};
+pub(crate) use pages::{Page, PageAsk, Reading};
+
+/// A node of the cluster accepts a stream at once or is not there.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What mirrors, and the followers of summaries, need of their node.
 #[derive(Clone)]
@@ -48,46 +66,29 @@ pub(crate) struct Node {
     pub(crate) stop: CancellationToken,
 }
 
-/// This node's mirrors of other owners.
-pub(crate) struct Mirrors {
-    node: Node,
-    nodes: Mutex<HashMap<(NodeId, Carrier), Arc<Mirror>>>,
-}
-
-impl Mirrors {
-    pub(crate) fn new(node: Node) -> Self {
-        Self { node, nodes: Mutex::default() }
-    }
-
-    /// Follows a room for a subscriber, which misses nothing from its position on.
-    pub(crate) fn follow(
+impl Node {
+    /// Exchanges frames with a shard's owner under `path`. They end when the shard has a newer owner, as this one may have died
+    /// silently. `None`: it cannot be reached.
+    pub(crate) async fn open_stream(
         &self,
         owner: &Owner,
-        carrier: Carrier,
-        room: &RoomName,
-        life: LifeId,
-        waiter: &Arc<Waiter>,
-    ) -> (Followed, Subscriber) {
-        self.with_mirror(owner, carrier, |mirror| mirror.follow(room, life, waiter.clone()))
-    }
-
-    /// Resolves when the owner cannot be reached, or gives no sign of life.
-    pub(crate) async fn lost(&self, owner: &Owner) {
-        let watch = self.with_mirror(owner, self.node.peers.carrier(), Mirror::watch);
-        watch.lost().await;
-    }
-
-    /// Calls `act` with the mirror of an owner, and with a new one if it returns `None`, as the mirror has ended.
-    fn with_mirror<T>(&self, owner: &Owner, carrier: Carrier, act: impl Fn(&Arc<Mirror>) -> Option<T>) -> T {
-        let mut nodes = self.nodes.lock();
-        loop {
-            let mirror = nodes
-                .entry((owner.node, carrier))
-                .or_insert_with(|| Mirror::open(&self.node, owner.clone(), carrier));
-            if let Some(done) = act(mirror) {
-                return done;
+        path: &str,
+        outgoing: BoxStream<'static, Bytes>,
+    ) -> Option<BoxStream<'static, io::Result<Bytes>>> {
+        let host = self.host.clone();
+        let Tenure { shard, epoch } = owner.tenure();
+        let mut overtaken = Box::pin(async move { route_after(host.as_ref(), shard, epoch).await });
+        let path = format!("{path}/{}", shard.0);
+        let opened = tokio::select! {
+            opened = timeout(OPEN_TIMEOUT, self.peers.exchange_frames(owner, &path, outgoing)) => opened,
+            () = &mut overtaken => return None,
+        };
+        match opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned()))) {
+            Ok(frames) => Some(frames.take_until(overtaken).boxed()),
+            Err(error) => {
+                tracing::debug!(node = owner.node.0, path, %error, "cannot follow a shard");
+                None
             }
-            nodes.remove(&(owner.node, carrier));
         }
     }
 }
@@ -103,120 +104,74 @@ pub(crate) enum Readiness {
     Doubtful,
 }
 
-/// A part of a log.
-pub(crate) enum Page {
-    /// These messages.
-    Here(Batch),
-    /// Not here yet. The subscription is woken when it is.
-    NotYet,
-    /// Deleted by retention. The first offset that is kept.
-    Trimmed(Offset),
-    /// Deleted with the room.
-    Gone,
-    /// The ownership is in doubt. Ask again soon.
-    Doubtful,
+/// A client's join on its way to a mirror.
+pub(crate) struct NewJoin {
+    pub(crate) ask: JoinAsk,
+    /// Wakes the subscription for messages.
+    pub(crate) waiter: Arc<Waiter>,
+    /// Whether the subscription stops with the present owner, because its client must hear of each move.
+    pub(crate) is_bound: bool,
+    /// How long subscriptions wait for an owner.
+    pub(crate) hold: Duration,
 }
 
-/// Which part of a log to read, both offsets inclusive. A page may end before `to`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PageAsk {
-    pub(crate) life: LifeId,
-    pub(crate) from: Offset,
-    pub(crate) to: Offset,
+/// This node's mirrors.
+pub(crate) struct Mirrors {
+    node: Node,
+    shards: Mutex<HashMap<ShardId, Arc<Follower>>>,
+    probes: Arc<Probes>,
+    /// Counts the subscriptions that could not be continued under a new owner.
+    failures: Counter,
+    pub(crate) released: released::Mirrors,
 }
 
-/// A subscriber's share in a room that this node follows. Dropping it leaves the room.
-pub(crate) struct Followed {
-    mirror: Arc<Mirror>,
-    following: Arc<Following>,
-}
-
-/// A page of the owner's log that a subscription waits for.
-pub(crate) struct Reading {
-    from: Offset,
-    reply: oneshot::Receiver<PageReply>,
-}
-
-impl Followed {
-    pub(crate) fn new(mirror: Arc<Mirror>, following: Arc<Following>) -> Self {
-        Self { mirror, following }
-    }
-
-    /// Whether messages may be handed out now.
-    pub(crate) fn readiness(&self) -> Readiness {
-        if self.is_lost() {
-            Readiness::Doubtful
-        } else if !self.following.is_settled() {
-            Readiness::NotYet
-        } else if self.mirror.is_alive() {
-            Readiness::Ready
-        } else {
-            Readiness::Doubtful
+impl Mirrors {
+    pub(crate) fn new(node: Node, failures: Counter) -> Self {
+        Self {
+            shards: Mutex::default(),
+            probes: Probes::new(node.clone()),
+            failures,
+            released: released::Mirrors::new(node.clone()),
+            node,
         }
     }
 
-    /// Resolves when the owner sends the room's messages and events, or has said that the life is over.
-    pub(crate) async fn established(&self) {
-        self.following.established.cancelled().await;
-    }
-
-    /// The next presence push for a subscriber.
-    pub(crate) fn presence(
-        &self,
-        told: Told,
-        newcomer: Option<&Newcomer>,
-    ) -> Option<(Arc<SharedPush>, Told)> {
-        self.following.roster.lock().tell(told, newcomer)
-    }
-
-    /// Whether the ownership or the mirror is lost.
-    pub(crate) fn is_lost(&self) -> bool {
-        self.following.lost().is_cancelled()
-    }
-
-    /// Resolves when it is.
-    pub(crate) async fn lost(&self) {
-        self.following.lost().cancelled().await;
-    }
-
-    /// Takes a page of the owner's log, or asks for it and wakes `waiter` when it has arrived. `reading` keeps the
-    /// page that the subscription waits for between two calls.
+    /// Joins a room of a shard at its owner. `feeder` serves the shard while this node owns it.
     ///
     /// # Errors
-    /// It cannot be read.
-    pub(crate) fn page(
+    /// The owner has refused the join, or was lost.
+    pub(crate) async fn join(
         &self,
-        ask: PageAsk,
-        waiter: &Arc<Waiter>,
-        reading: &mut Option<Reading>,
-    ) -> Result<Page, Error> {
-        let mut read = match reading.take().filter(|reading| reading.from == ask.from) {
-            Some(read) => read,
-            None => {
-                let reply = self.mirror.page(&self.following, ask.from, ask.to, waiter.clone());
-                Reading { from: ask.from, reply }
+        shard: ShardId,
+        mut join: NewJoin,
+        feeder: impl Fn() -> LocalFeeder,
+    ) -> Result<Joined, Refusal> {
+        let hold = join.hold;
+        let start = || {
+            Follower::start(
+                self.node.clone(),
+                self.probes.clone(),
+                self.failures.clone(),
+                shard,
+                feeder(),
+                hold,
+            )
+        };
+        let reply = {
+            let mut shards = self.shards.lock();
+            loop {
+                match shards.entry(shard).or_insert_with(start).join(join) {
+                    Ok(reply) => break reply,
+                    Err(refused) => join = *refused,
+                }
+                shards.remove(&shard);
             }
         };
-        match read.reply.try_recv() {
-            Err(TryRecvError::Empty) => {
-                *reading = Some(read);
-                Ok(Page::NotYet)
-            }
-            Ok(Ok(Some(batch))) => Ok(Page::Here(batch)),
-            // The mirror has ended, or the owner does not answer. The subscription ends, or asks again.
-            Err(TryRecvError::Closed) | Ok(Ok(None)) => Ok(Page::Doubtful),
-            Ok(Err(error)) => match (error.code, error.first) {
-                (ErrorCode::NotFound | ErrorCode::Recreated, _) => Ok(Page::Gone),
-                (ErrorCode::Unavailable | ErrorCode::Timeout, _) => Ok(Page::Doubtful),
-                (ErrorCode::Trimmed, Some(first)) => Ok(Page::Trimmed(Offset(first))),
-                _ => Err(error),
-            },
-        }
+        reply.await.unwrap_or_else(|_| Err(Refusal::moved()))
     }
-}
 
-impl Drop for Followed {
-    fn drop(&mut self) {
-        self.mirror.release(&self.following);
+    /// Resolves when the owner cannot be reached, or gives no sign of life.
+    pub(crate) async fn lost(&self, owner: &Owner) {
+        self.probes.watch(owner).ended().await;
     }
 }

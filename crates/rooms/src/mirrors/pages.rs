@@ -4,15 +4,72 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use roomkeeper_protocol::Error;
+use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{LifeId, Offset, RoomName};
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 
-use super::PageAsk;
 use crate::fanout::{Batch, Waiter};
 
 /// Most pages requested at once. Bounds their memory (about 256 KiB each), and lets the owner go on reading the mirror.
 const IN_FLIGHT_MAX: usize = 8;
+
+/// A part of a log.
+pub(crate) enum Page {
+    /// These messages.
+    Here(Batch),
+    /// Not here yet. The subscription is woken when it is.
+    NotYet,
+    /// Deleted by retention. The first offset that is kept.
+    Trimmed(Offset),
+    /// Deleted with the room.
+    Gone,
+    /// The ownership is in doubt. Ask again soon.
+    Doubtful,
+}
+
+/// Which part of a log to read, both offsets inclusive. A page may end before `to`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PageAsk {
+    pub(crate) life: LifeId,
+    pub(crate) from: Offset,
+    pub(crate) to: Offset,
+}
+
+/// The page that a subscription waits for between two turns, if any.
+#[derive(Default)]
+pub(crate) struct Reading(Option<(Offset, oneshot::Receiver<PageReply>)>);
+
+impl Reading {
+    /// Takes the page that begins at `from`, or calls `ask` for it.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub(super) fn take(
+        &mut self,
+        from: Offset,
+        ask: impl FnOnce() -> oneshot::Receiver<PageReply>,
+    ) -> Result<Page, Error> {
+        let awaited = self.0.take().filter(|(start, _)| *start == from);
+        let mut reply = awaited.map_or_else(ask, |(_, reply)| reply);
+        match reply.try_recv() {
+            Err(TryRecvError::Empty) => {
+                self.0 = Some((from, reply));
+                Ok(Page::NotYet)
+            }
+            Ok(Ok(Some(batch))) => Ok(Page::Here(batch)),
+            // The stream has ended, or the owner does not answer. The subscription ends, or asks again.
+            Err(TryRecvError::Closed) | Ok(Ok(None)) => Ok(Page::Doubtful),
+            Ok(Err(error)) => match (error.code, error.first) {
+                (ErrorCode::NotFound | ErrorCode::Recreated, _) => Ok(Page::Gone),
+                (ErrorCode::Unavailable | ErrorCode::Timeout, _) => Ok(Page::Doubtful),
+                (ErrorCode::Trimmed, Some(first)) => Ok(Page::Trimmed(Offset(first))),
+                _ => Err(error),
+            },
+        }
+    }
+}
 
 /// A page of a log: `None` where there is nothing.
 pub(crate) type PageReply = Result<Option<Batch>, Error>;
@@ -69,8 +126,9 @@ impl Pages {
         if self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
-        let (life, from) = self.queue.pop_front()?;
-        let wanted = self.queued.remove(&(life, from))?;
+        let mut queued = std::iter::from_fn(|| self.queued.remove_entry(&self.queue.pop_front()?));
+        let ((life, from), wanted) =
+            queued.find(|(_, wanted)| wanted.readers.iter().any(|(reader, _)| !reader.is_closed()))?;
         self.requests += 1;
         let ask = PageAsk { life, from, to: wanted.to };
         let request = PageRequest { number: self.requests, room: wanted.room.clone(), ask };
@@ -88,7 +146,7 @@ impl Pages {
         }
     }
 
-    /// The mirror has ended.
+    /// The stream has ended.
     pub(crate) fn give_up(&mut self) {
         let Self { queued, in_flight, .. } = std::mem::take(self);
         for wanted in queued.into_values().chain(in_flight.into_values()) {
@@ -157,6 +215,14 @@ mod tests {
         let next = pages.next_ask().map(|request| request.ask.from);
         assert_eq!(next, Some(Offset(9)));
         assert!(pages.next_ask().is_none());
+    }
+
+    #[test]
+    fn page_whose_readers_are_gone_is_not_asked_for() {
+        let mut pages = Pages::default();
+        drop(want(&mut pages, 1));
+        let _stays = want(&mut pages, 2);
+        assert_eq!(pages.next_ask().unwrap().ask.from, Offset(2));
     }
 
     #[test]

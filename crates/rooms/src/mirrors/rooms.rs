@@ -1,326 +1,408 @@
-//! The rooms that a mirror follows, as a plain state machine: events come in, requests to the owner come out.
+//! The rooms of one mirror, as a state machine: joins and reports come in, requests to the owner come out. Does no I/O, and reads no clock.
+//!
+//! While there is a stream, only the owner begins and ends a feed, so both ends agree on them whatever is on its way.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode, JoinOk, Push};
-use roomkeeper_types::{Epoch, LifeId, Offset, RoomName, ShardId};
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use prometheus_client::metrics::counter::Counter;
+use roomkeeper_protocol::{JoinOk, Push};
+use roomkeeper_types::{Action, LifeId, Offset, RoomName, UserId};
 
-use crate::fanout::{Batch, Hub, Roster, SharedPush};
+use super::pages::{PageRequest, Pages};
+use super::wire::{Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
+use crate::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes};
 
-/// What a mirror follows.
-pub(crate) struct FollowedRooms {
-    hub: Arc<Hub>,
-    rooms: HashMap<RoomName, Room>,
-    /// Rooms of which a life is perhaps to be joined; each at most once.
-    due: VecDeque<RoomName>,
-    /// Rooms that may be unused, and since when; each at most once.
-    idle: VecDeque<(Instant, RoomName)>,
-    /// The ownerships of the followed rooms.
-    owned: HashMap<ShardId, Epoch>,
-    /// Those of them that nobody watches yet.
-    unwatched: Vec<(ShardId, Epoch)>,
-}
+/// Most members of one [`Change`], which bounds its size.
+pub(super) const CHANGED_MAX: usize = 500;
 
-/// A room by its name. While it is deleted and created again, clients may need two of its lives for a moment.
-#[derive(Default)]
-struct Room {
-    lives: Vec<Life>,
-    /// Whose messages the owner sends.
-    joined: Option<LifeId>,
-    /// The life whose join is on its way. One at a time, so that messages after the reply belong to that life.
-    asked: Option<LifeId>,
-    is_due: bool,
-    /// When the last follower left.
-    idle_since: Option<Instant>,
-    is_idle: bool,
-}
+/// Tells whether the present stream's owner is still the owner, as far as this node can know.
+pub(super) type IsCurrent = Arc<dyn Fn() -> bool + Send + Sync>;
 
-struct Life {
-    following: Arc<Following>,
-    /// Every message below it is in the owner's log.
-    next: Offset,
-    /// The ownership that the owner joined it in.
-    epoch: Option<Epoch>,
-}
-
-/// One life of a room as it is followed, shared with its followers.
-pub(crate) struct Following {
-    pub(crate) room: RoomName,
-    pub(crate) life: LifeId,
-    /// Whether the owner sends its messages, or has said that the life is over.
-    settled: AtomicBool,
-    /// Cancelled after `settled` is set, when the feed knows where the mirror begins.
-    pub(super) established: CancellationToken,
-    /// Kept here, because the feed ends with its last subscriber, before the owner is left.
+/// One life of a room as it is followed, shared with its subscriptions.
+pub(super) struct Following {
+    pub(super) feed: FeedId,
+    pub(super) room: RoomName,
+    pub(super) life: LifeId,
+    pub(super) status: ArcSwap<Status>,
     pub(super) roster: Mutex<Roster>,
-    /// The ownership is over, or the way to the owner.
-    lost: CancellationToken,
-    /// Changed under the lock that is over [`FollowedRooms`].
-    followers: AtomicUsize,
 }
 
-/// What is to be asked of the owner.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Ask {
-    Join(RoomName, LifeId),
-    Leave(RoomName),
+pub(super) enum Status {
+    /// A stream fills the feed.
+    Live {
+        is_current: IsCurrent,
+        /// Counts the mirror's streams.
+        stream: u64,
+        /// For subscriptions that began on an earlier stream.
+        resumed: Option<Arc<SharedPush>>,
+    },
+    /// The feed waits for the next stream.
+    Paused,
+    Ended(End),
 }
 
-impl Following {
-    /// Whether the feed may be looked at.
-    pub(crate) fn is_settled(&self) -> bool {
-        self.settled.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn lost(&self) -> &CancellationToken {
-        &self.lost
-    }
-
-    fn is_wanted(&self) -> bool {
-        self.followers.load(Ordering::Relaxed) > 0
-    }
+/// A join that the owner has accepted. [`MirroredRooms::release`] must follow.
+pub(super) struct Accepted {
+    pub(super) ok: JoinOk,
+    pub(super) following: Arc<Following>,
+    pub(super) stream: u64,
+    pub(super) subscriber: Subscriber,
+    /// Set if a later owner has no place for the member.
+    pub(super) is_evicted: Arc<AtomicBool>,
 }
 
-impl Room {
-    fn is_wanted(&self) -> bool {
-        self.lives.iter().any(|life| life.following.is_wanted())
-    }
-
-    fn life(&mut self, id: LifeId) -> Option<&mut Life> {
-        self.lives.iter_mut().find(|life| life.following.life == id)
-    }
-
-    fn take(&mut self, id: LifeId) -> Option<Life> {
-        let at = self.lives.iter().position(|life| life.following.life == id)?;
-        Some(self.lives.swap_remove(at))
-    }
+/// The end of a request that a client waits for.
+pub(super) enum Answer {
+    Join(JoinId, Result<Box<Accepted>, Refusal>),
+    /// To the oldest ping without one.
+    Pong,
 }
 
-impl FollowedRooms {
-    pub(crate) fn new(hub: Arc<Hub>) -> Self {
+pub(super) struct MirroredRooms {
+    hub: Arc<Hub>,
+    failures: Counter,
+    rooms: HashMap<FeedId, Room>,
+    /// `None` between two streams.
+    is_current: Option<IsCurrent>,
+    streams: u64,
+    /// Feeds that the present stream's owner has not heard of.
+    unresumed: Vec<FeedId>,
+    /// Feeds whose subscribers have changed; each at most once.
+    changed: VecDeque<FeedId>,
+    /// Joins and pings. Each has a command that waits for it.
+    queued: VecDeque<Request>,
+    joining: HashMap<JoinId, Joining>,
+    joins: u64,
+    pub(super) pages: Pages,
+}
+
+struct Joining {
+    member: Option<MemberId>,
+    waiter: Arc<Waiter>,
+}
+
+struct Room {
+    following: Arc<Following>,
+    /// The first offset that the feed lacks.
+    next: Offset,
+    retain_ms: Option<u64>,
+    subscribers: u64,
+    /// See [`Change::joins`].
+    joins: u64,
+    members: HashMap<JoinId, Member>,
+    /// Members of whom the owner has yet to hear whether they are here.
+    untold: BTreeSet<JoinId>,
+    is_changed: bool,
+}
+
+/// A subscription that counts in the room's presence.
+struct Member {
+    id: MemberId,
+    attendance: Attendance,
+    /// If the user needs a grant: the offset from which a revocation applies to this subscription.
+    granted_from: Option<Offset>,
+    is_evicted: Arc<AtomicBool>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Attendance {
+    Away,
+    Here,
+    /// It had a place under the former owner, and loses its subscription without one.
+    Returning,
+}
+
+impl MirroredRooms {
+    /// `hub` has the feeds. `failures` counts the subscriptions that cannot be resumed.
+    pub(super) fn new(hub: Arc<Hub>, failures: Counter) -> Self {
         Self {
             hub,
+            failures,
             rooms: HashMap::new(),
-            due: VecDeque::new(),
-            idle: VecDeque::new(),
-            owned: HashMap::new(),
-            unwatched: Vec::new(),
+            is_current: None,
+            streams: 0,
+            unresumed: Vec::new(),
+            changed: VecDeque::new(),
+            queued: VecDeque::new(),
+            joining: HashMap::new(),
+            joins: 0,
+            pages: Pages::default(),
         }
     }
 
-    /// Whether nothing is followed, and nothing has to be asked or answered for that.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.rooms.is_empty()
+    /// How many lives are followed.
+    pub(super) fn feeds(&self) -> usize {
+        self.rooms.len()
     }
 
-    /// Adds a follower of a life. Returns how far its log is known to reach.
-    pub(crate) fn follow(&mut self, name: &RoomName, id: LifeId) -> (Arc<Following>, Offset) {
-        let room = self.rooms.entry(name.clone()).or_default();
-        room.idle_since = None;
-        let known = room.lives.iter().position(|life| life.following.life == id);
-        let at = known.unwrap_or_else(|| {
-            let following = Following {
-                room: name.clone(),
-                life: id,
-                settled: AtomicBool::new(false),
-                established: CancellationToken::new(),
-                roster: Mutex::default(),
-                lost: CancellationToken::new(),
-                followers: AtomicUsize::new(0),
-            };
-            room.lives.push(Life { following: Arc::new(following), next: Offset::default(), epoch: None });
-            room.lives.len() - 1
-        });
-        let life = &room.lives[at];
-        life.following.followers.fetch_add(1, Ordering::Relaxed);
-        let followed = (life.following.clone(), life.next);
-        self.list_due(name);
-        followed
+    pub(super) fn join(&mut self, ask: JoinAsk, waiter: Arc<Waiter>) -> JoinId {
+        self.joins += 1;
+        let join = JoinId(self.joins);
+        self.joining.insert(join, Joining { member: ask.member.clone(), waiter });
+        self.queued.push_back(Request::Join(join, Box::new(ask)));
+        join
     }
 
-    /// A follower has left.
-    pub(crate) fn release(&mut self, following: &Following, now: Instant) {
-        following.followers.fetch_sub(1, Ordering::Relaxed);
-        self.list_idle(&following.room, now);
+    /// Forgets a join that was not sent, because its client has stopped waiting.
+    pub(super) fn abandon(&mut self, join: JoinId) {
+        self.joining.remove(&join);
     }
 
-    /// The next thing to ask. A room that has had no follower for `linger` is left.
-    pub(crate) fn next_ask(&mut self, now: Instant, linger: Duration) -> Option<Ask> {
-        while let Some(name) = self.due.pop_front() {
-            let Some(room) = self.rooms.get_mut(&name) else { continue };
-            room.is_due = false;
-            let wanted = |life: &&Life| life.epoch.is_none() && life.following.is_wanted();
-            let id = room.lives.iter().find(wanted).map(|life| life.following.life);
-            // If a join is on its way, its reply puts the room on the list again.
-            if let Some(id) = id.filter(|_| room.asked.is_none()) {
-                room.asked = Some(id);
-                return Some(Ask::Join(name, id));
-            }
+    /// The ping follows all changes so far.
+    pub(super) fn ping(&mut self) {
+        self.queued.push_back(Request::Ping);
+    }
+
+    /// A subscription has ended.
+    pub(super) fn release(&mut self, feed: FeedId, join: JoinId) {
+        self.end_membership(feed, join);
+        let Some(room) = self.rooms.get_mut(&feed) else { return };
+        room.subscribers = room.subscribers.checked_sub(1).expect("a subscription ends once");
+        self.note_change(feed);
+    }
+
+    /// Takes a subscription out of presence for good. Returns whether it was a member.
+    pub(super) fn end_membership(&mut self, feed: FeedId, join: JoinId) -> bool {
+        let Some(room) = self.rooms.get_mut(&feed) else { return false };
+        let was_member = room.members.remove(&join).is_some();
+        if was_member {
+            room.untold.insert(join);
+            self.note_change(feed);
         }
-        while self.idle.front().is_some_and(|(since, _)| *since + linger <= now) {
-            let Some((listed, name)) = self.idle.pop_front() else { break };
-            let Some(room) = self.rooms.get_mut(&name) else { continue };
-            room.is_idle = false;
-            if room.is_wanted() || room.asked.is_some() {
-                continue;
+        was_member
+    }
+
+    /// A client's heartbeat says whether it is here. Returns whether that is news.
+    pub(super) fn set_here(&mut self, feed: FeedId, join: JoinId, is_here: bool) -> bool {
+        let Some(room) = self.rooms.get_mut(&feed) else { return false };
+        let is_news = |member: &&mut Member| (member.attendance != Attendance::Away) != is_here;
+        let Some(member) = room.members.get_mut(&join).filter(is_news) else { return false };
+        member.attendance = if is_here { Attendance::Here } else { Attendance::Away };
+        room.untold.insert(join);
+        self.note_change(feed);
+        true
+    }
+
+    fn note_change(&mut self, feed: FeedId) {
+        if self.rooms.get_mut(&feed).is_some_and(|room| !std::mem::replace(&mut room.is_changed, true)) {
+            self.changed.push_back(feed);
+        }
+    }
+
+    /// A stream begins. Its owner knows nothing of this node.
+    pub(super) fn begin(&mut self, is_current: IsCurrent) {
+        assert!(self.is_current.replace(is_current).is_none(), "a mirror has one stream at a time");
+        self.streams += 1;
+        self.changed.clear();
+        self.rooms.retain(|_, room| room.subscribers > 0);
+        for room in self.rooms.values_mut() {
+            room.joins = 0;
+            room.untold.clear();
+            for (join, member) in room.members.iter_mut().filter(|(_, it)| it.attendance != Attendance::Away)
+            {
+                member.attendance = Attendance::Returning;
+                room.untold.insert(*join);
             }
-            if room.idle_since.is_some_and(|since| since > listed) {
-                // A follower came and went meanwhile.
-                self.list_idle(&name, now);
-            } else if self.rooms.remove(&name).is_some_and(|room| room.joined.is_some()) {
-                return Some(Ask::Leave(name));
+            // Its changes wait for its resumption.
+            room.is_changed = true;
+        }
+        self.unresumed = self.rooms.keys().copied().collect();
+    }
+
+    /// The stream has ended, or could not be opened. No join or ping so far gets an answer.
+    pub(super) fn interrupt(&mut self) {
+        self.queued.clear();
+        self.joining.clear();
+        self.pages.give_up();
+        if self.is_current.take().is_none() {
+            return;
+        }
+        let paused = Arc::new(Status::Paused);
+        for Room { following, .. } in self.rooms.values() {
+            following.status.store(paused.clone());
+            self.hub.drop_batches(following.life);
+        }
+    }
+
+    /// The shard has had no owner for too long.
+    pub(super) fn orphan(&mut self) {
+        assert!(self.is_current.is_none(), "only the owner ends a feed of its stream");
+        let feeds: Vec<_> = self.rooms.keys().copied().collect();
+        feeds.into_iter().for_each(|feed| self.end(feed, End::Dropped));
+    }
+
+    /// The next request on the present stream.
+    pub(super) fn next_request(&mut self) -> Option<Request> {
+        self.is_current.as_ref()?;
+        while let Some(feed) = self.changed.pop_front() {
+            let Some(room) = self.rooms.get_mut(&feed) else { continue };
+            let change = room.take_change();
+            self.changed.extend(room.is_changed.then_some(feed));
+            return Some(Request::Change(change));
+        }
+        if let Some(feed) = self.unresumed.pop() {
+            let room = self.rooms.get_mut(&feed).expect("the owner ends no feed that it has not heard of");
+            room.is_changed = !room.untold.is_empty();
+            self.changed.extend(room.is_changed.then_some(feed));
+            return Some(Request::Resume(Resume {
+                feed,
+                room: room.following.room.clone(),
+                life: room.following.life,
+                next: room.next,
+                retain_ms: room.retain_ms,
+                subscribers: room.subscribers,
+            }));
+        }
+        let page = |PageRequest { number, ask, .. }| Request::Page(number, ask);
+        self.queued.pop_front().or_else(|| self.pages.next_ask().map(page))
+    }
+
+    /// Applies the present stream's next report.
+    pub(super) fn apply(&mut self, report: Report) -> Option<Answer> {
+        match report {
+            Report::Joined { join, feed, ok, is_member } => {
+                let mut joining = self.joining.remove(&join)?;
+                joining.member.take_if(|_| !is_member);
+                let accepted = self.accept(feed, join, joining, *ok).ok_or_else(Refusal::moved);
+                return Some(Answer::Join(join, accepted));
+            }
+            Report::Refused { join, refusal } => {
+                self.joining.remove(&join)?;
+                return Some(Answer::Join(join, Err(refusal)));
+            }
+            Report::Pong => return Some(Answer::Pong),
+            Report::Resumed { feed, owner, epoch } => {
+                let following = &self.rooms.get(&feed)?.following;
+                let resumed = SharedPush::new(Push::Resumed { room: following.room.clone(), owner, epoch });
+                following.status.store(Arc::new(self.live(Some(resumed))));
+                self.hub.alert(following.life);
+            }
+            Report::Push { feed, push } => self.push(feed, push?),
+            Report::Full { feed, member } => {
+                let room = self.rooms.get_mut(&feed)?;
+                let member = room.members.get_mut(&member)?;
+                if std::mem::replace(&mut member.attendance, Attendance::Away) == Attendance::Returning {
+                    member.is_evicted.store(true, Ordering::Release);
+                    self.failures.inc();
+                    self.hub.alert(room.following.life);
+                }
+            }
+            Report::Ended { feed, end } => self.end(feed, end),
+            Report::Page { number, push, error } => {
+                self.pages.answered(number, &error.map_or_else(|| Ok(push.and_then(Batch::mirrored)), Err));
             }
         }
         None
     }
 
-    /// When [`FollowedRooms::next_ask`] may have something by itself.
-    pub(crate) fn next_idle(&self) -> Option<Instant> {
-        self.idle.front().map(|(since, _)| *since)
+    fn live(&self, resumed: Option<Arc<SharedPush>>) -> Status {
+        let is_current = self.is_current.clone().expect("a report comes over a stream");
+        Status::Live { is_current, stream: self.streams, resumed }
     }
 
-    /// The reply to a join.
-    pub(crate) fn joined(&mut self, name: &RoomName, id: LifeId, reply: Result<JoinOk, Error>, now: Instant) {
-        let Some(room) = self.rooms.get_mut(name) else { return };
-        room.asked = None;
-        match reply {
-            Ok(ok) => {
-                // Messages from here on belong to this life. An earlier one is over.
-                let former = room.joined.replace(id).filter(|former| *former != id);
-                if let Some(life) = room.life(id) {
-                    life.next = life.next.max(ok.next);
-                    life.epoch = Some(ok.epoch);
-                    life.following.settled.store(true, Ordering::Release);
-                    self.hub.reached(id, life.next);
-                    life.following.established.cancel();
-                    self.watch(id.shard, ok.epoch);
+    fn accept(&mut self, feed: FeedId, join: JoinId, joining: Joining, ok: JoinOk) -> Option<Box<Accepted>> {
+        if feed.0 == join.0 {
+            let status = ArcSwap::from_pointee(self.live(None));
+            let following =
+                Following { feed, room: ok.room.clone(), life: ok.life, status, roster: Mutex::default() };
+            self.rooms.insert(feed, Room::new(following, &ok));
+        }
+        let room = self.rooms.get_mut(&feed)?;
+        room.subscribers += 1;
+        room.joins += 1;
+        let is_evicted = Arc::<AtomicBool>::default();
+        if let Some(id) = joining.member {
+            let granted_from = ok.actions.map(|_| ok.next);
+            let member =
+                Member { id, attendance: Attendance::Here, granted_from, is_evicted: is_evicted.clone() };
+            room.members.insert(join, member);
+        }
+        let subscriber = self.hub.subscribe(&ok.room, ok.life, joining.waiter);
+        subscriber.reached(room.next.max(ok.next));
+        let following = room.following.clone();
+        Some(Box::new(Accepted { ok, following, stream: self.streams, subscriber, is_evicted }))
+    }
+
+    fn push(&mut self, feed: FeedId, push: Arc<SharedPush>) {
+        let Some(room) = self.rooms.get_mut(&feed) else { return };
+        let life = room.following.life;
+        match push.push() {
+            Push::Messages { .. } => {
+                let Some(batch) = Batch::mirrored(push) else { return };
+                assert_eq!(batch.first(), room.next, "a feed has no gaps, or it could miss a revocation");
+                room.next = batch.last().next();
+                if room.remove_revoked(&batch) {
+                    self.note_change(feed);
                 }
-                if let Some(former) = former {
-                    self.end(name, former);
-                }
+                self.hub.put(life, batch);
             }
-            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::Recreated) => {
-                self.end(name, id);
+            Push::Presence(_) => {
+                room.following.roster.lock().apply(push);
+                self.hub.wake_listeners(life);
             }
-            Err(error) => {
-                tracing::info!(room = %name, %error, "an owner does not let its room be followed");
-                self.lose(name, id);
+            _ => self.hub.tell(life, push),
+        }
+    }
+
+    fn end(&mut self, feed: FeedId, end: End) {
+        let Some(Room { following, subscribers, .. }) = self.rooms.remove(&feed) else { return };
+        if matches!(*following.status.swap(Arc::new(Status::Ended(end))), Status::Paused) {
+            self.failures.inc_by(subscribers);
+        }
+        match end {
+            End::Deleted => self.hub.end(following.life),
+            End::Dropped => {
+                self.hub.drop_batches(following.life);
+                self.hub.alert(following.life);
             }
         }
-        self.list_due(name);
-        self.list_idle(name, now);
     }
+}
 
-    /// Messages came.
-    pub(crate) fn messages(&mut self, name: &RoomName, batch: Batch) {
-        let Some(room) = self.rooms.get_mut(name) else { return };
-        let Some(life) = room.joined.and_then(|id| room.life(id)) else { return };
-        life.next = life.next.max(batch.last().next());
-        self.hub.put(life.following.life, batch);
-    }
-
-    /// A signal or a change of presence came.
-    pub(crate) fn event(&mut self, name: &RoomName, event: Arc<SharedPush>) {
-        let Some(room) = self.rooms.get_mut(name) else { return };
-        let Some(Life { following, .. }) = room.joined.and_then(|id| room.life(id)) else { return };
-        if matches!(event.push(), Push::Presence(_)) {
-            following.roster.lock().apply(event);
-            self.hub.wake_listeners(following.life);
-        } else {
-            self.hub.tell(following.life, event);
+impl Room {
+    fn new(following: Following, ok: &JoinOk) -> Self {
+        Self {
+            following: Arc::new(following),
+            next: ok.next,
+            retain_ms: ok.retain_ms,
+            subscribers: 0,
+            joins: 0,
+            members: HashMap::new(),
+            untold: BTreeSet::new(),
+            is_changed: false,
         }
     }
 
-    /// The room has moved away from the owner. A join on its way gets its own reply.
-    pub(crate) fn moved(&mut self, name: &RoomName, now: Instant) {
-        let joined = self.rooms.get_mut(name).and_then(|room| room.joined.take());
-        if let Some(id) = joined {
-            self.lose(name, id);
-            self.list_idle(name, now);
+    fn take_change(&mut self) -> Change {
+        let mut entered = Vec::new();
+        let mut left = Vec::new();
+        for join in std::iter::from_fn(|| self.untold.pop_first()).take(CHANGED_MAX) {
+            match self.members.get(&join).filter(|member| member.attendance != Attendance::Away) {
+                Some(member) => entered.push((join, member.id.clone())),
+                None => left.push(join),
+            }
         }
+        self.is_changed = !self.untold.is_empty();
+        Change { feed: self.following.feed, subscribers: self.subscribers, joins: self.joins, entered, left }
     }
 
-    /// The owner says that a life is over.
-    pub(crate) fn deleted(&mut self, name: &RoomName, id: LifeId, now: Instant) {
-        self.end(name, id);
-        self.list_idle(name, now);
-    }
-
-    /// Ownerships to watch from now on.
-    pub(crate) fn unwatched(&mut self) -> Vec<(ShardId, Epoch)> {
-        std::mem::take(&mut self.unwatched)
-    }
-
-    /// The shard has a newer owner: this one may have died silently.
-    pub(crate) fn overtaken(&mut self, shard: ShardId, epoch: Epoch, now: Instant) {
-        if self.owned.get(&shard) == Some(&epoch) {
-            self.owned.remove(&shard);
+    /// Ends the memberships that the batch revokes, as their clients may not be reading. Returns whether there were any.
+    fn remove_revoked(&mut self, batch: &Batch) -> bool {
+        let revocations = grant_changes(batch).filter(|change| !change.actions.has(Action::Subscribe));
+        let revoked: HashMap<&UserId, Offset> =
+            revocations.map(|change| (change.user, change.offset)).collect();
+        if revoked.is_empty() {
+            return false;
         }
-        let of_epoch = |life: &Life| {
-            life.following.life.shard == shard && life.epoch.is_some_and(|joined| joined <= epoch)
+        let is_revoked = |member: &Member| {
+            member.granted_from.zip(revoked.get(&member.id.user)).is_some_and(|(from, at)| from <= *at)
         };
-        let lost: Vec<(RoomName, LifeId)> = (self.rooms.iter())
-            .flat_map(|(name, room)| room.lives.iter().map(move |life| (name, life)))
-            .filter(|(_, life)| of_epoch(life))
-            .map(|(name, life)| (name.clone(), life.following.life))
-            .collect();
-        for (name, id) in lost {
-            self.lose(&name, id);
-            self.list_idle(&name, now);
-        }
-    }
-
-    /// The mirror has ended.
-    pub(crate) fn lose_all(&mut self) {
-        let lives = self.rooms.drain().flat_map(|(_, room)| room.lives);
-        lives.for_each(|life| life.following.lost.cancel());
-        self.due.clear();
-        self.idle.clear();
-    }
-
-    fn watch(&mut self, shard: ShardId, epoch: Epoch) {
-        if self.owned.get(&shard).is_none_or(|watched| *watched < epoch) {
-            self.owned.insert(shard, epoch);
-            self.unwatched.push((shard, epoch));
-        }
-    }
-
-    fn lose(&mut self, name: &RoomName, id: LifeId) {
-        let life = self.rooms.get_mut(name).and_then(|room| room.take(id));
-        if let Some(life) = life {
-            life.following.lost.cancel();
-        }
-    }
-
-    /// The life is over. Its followers get the rest of the feed.
-    fn end(&mut self, name: &RoomName, id: LifeId) {
-        let life = self.rooms.get_mut(name).and_then(|room| room.take(id));
-        if let Some(life) = life {
-            life.following.settled.store(true, Ordering::Release);
-            self.hub.end(id);
-            life.following.established.cancel();
-        }
-    }
-
-    fn list_due(&mut self, name: &RoomName) {
-        if let Some(room) = self.rooms.get_mut(name)
-            && !std::mem::replace(&mut room.is_due, true)
-        {
-            self.due.push_back(name.clone());
-        }
-    }
-
-    fn list_idle(&mut self, name: &RoomName, now: Instant) {
-        let Some(room) = self.rooms.get_mut(name).filter(|room| !room.is_wanted()) else { return };
-        let since = *room.idle_since.get_or_insert(now);
-        if !std::mem::replace(&mut room.is_idle, true) {
-            self.idle.push_back((since, name.clone()));
-        }
+        let before = self.members.len();
+        self.untold.extend(self.members.extract_if(|_, member| is_revoked(member)).map(|(join, _)| join));
+        self.members.len() < before
     }
 }

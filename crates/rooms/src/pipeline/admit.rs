@@ -129,20 +129,16 @@ impl Pipeline {
     }
 }
 
-/// Waits until the node may repeat a client's join and watches of one room. They run one after the other, so they take one slot.
+/// Waits until the node may repeat a client's watches of one room. They run one after the other, so they take one slot.
 ///
 /// # Errors
 /// `rate_limited` with a delay.
-pub(super) async fn admit_resumption(
-    client: &Client,
-    room: &RoomName,
-    priority: Priority,
-) -> Result<Option<Slot>, Error> {
+pub(super) async fn admit_resumption(client: &Client, room: &RoomName) -> Result<Option<Slot>, Error> {
     let mut deadline = Deadline::of_command(&client.rooms.config(), Instant::now());
     let Some(queue) = client.rooms.read_queue(room, deadline).await else { return Ok(None) };
     let entering = async {
         let _queued = client.reads.joins.acquire().await;
-        queue.enter(priority).await
+        queue.enter(Priority::Low).await
     };
     deadline.queue(entering).await.map(Some).ok_or_else(|| queue.refuse().into())
 }

@@ -14,8 +14,8 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
 use roomkeeper_protocol::{
-    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, Limits, Push, Reply,
-    ReplySize, Seen,
+    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
+    Reply, ReplySize, Seen,
 };
 use roomkeeper_relay::Carrier;
 use roomkeeper_types::{RoomName, UserId};
@@ -25,14 +25,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::admit::ReadShare;
 use super::watches::{NewValue, Watches};
+use super::window::Responder;
 use crate::app_runtime::{CurrentReader, ViewId};
 use crate::errors;
-use crate::fanout::{Ready, SharedPush};
+use crate::fanout::{MemberId, Ready, SharedPush};
 use crate::limits::{Charge, Exceeded, Meter, Peer, PublishAllowance, REPLY_BYTES, reply_size};
 use crate::local::LocalRoom;
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
-use crate::subscription::{Attachment, Grant, Subscription};
+use crate::subscription::{Grant, Recipient, Subscription};
 use crate::visibility::Reader;
 
 /// Units of work that one connection may have in flight; see [`Client::admit`].
@@ -57,10 +58,6 @@ pub(crate) enum Outgoing {
     View(Arc<ViewId>),
     /// Serves a subscription, in place of an earlier one to the same room.
     Subscribe(Box<Subscription>),
-    /// Continues the room's subscription with the messages of a new owner.
-    Reattach(Box<Attachment>),
-    /// Continues it with the messages and events of this join at a new owner.
-    Resume(Box<Subscription>),
     /// Ends the room's subscription.
     Unsubscribe(RoomName),
     /// The client's rights have changed: ends the subscriptions that it may not have any more.
@@ -375,6 +372,11 @@ impl Client {
         self.who.lock().device().map(str::to_owned)
     }
 
+    /// The client's name in presence.
+    pub(super) fn member(&self) -> MemberId {
+        MemberId { user: self.user(), device: self.device() }
+    }
+
     /// The identity under which commands run.
     #[must_use]
     pub fn identity(&self) -> Identity {
@@ -483,9 +485,16 @@ impl Client {
         self.send(Outgoing::Close(code, reason.into()));
     }
 
-    /// A fresh id for a subscription.
-    pub(crate) fn next_subscription(&self) -> u64 {
-        self.subscriptions.fetch_add(1, Ordering::Relaxed)
+    /// For a new subscription of the client.
+    pub(super) fn new_recipient(&self) -> Recipient {
+        Recipient { id: self.subscriptions.fetch_add(1, Ordering::Relaxed), ready: self.ready.clone() }
+    }
+
+    /// Answers a join. Only messages of the new subscription follow the reply.
+    pub(super) fn subscribe(&self, responder: Responder, ok: JoinOk, subscription: Subscription) {
+        self.send(Outgoing::Unsubscribe(ok.room.clone()));
+        responder.answer(Ok(Reply::Join(ok)));
+        self.send(Outgoing::Subscribe(Box::new(subscription)));
     }
 
     /// Adds to the queue. No effect once the deliveries are dropped.

@@ -43,7 +43,7 @@ impl Pipeline {
         if !self.receives_from_upstream() || self.client.rooms.host.has_format_2() {
             return;
         }
-        let room = RoomRef { room: None, life: self.life };
+        let room = RoomRef { room: None, life: self.life() };
         let ask = Command::Grants(Grants { room, after: None, limit: Some(1) });
         let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
         // A room with grants lists the client's own, or refuses it.

@@ -4,12 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{Command, Push, RoomRef, Watch, decode_summary_args_json};
+use roomkeeper_protocol::{Push, Watch, decode_summary_args_json};
 use roomkeeper_types::{LifeId, RoomName, ShardId};
 use tokio::time::{sleep, timeout_at};
 
 use super::client::{Client, Outgoing};
-use super::upstream::Upstream;
 use super::views::first_value;
 use super::watches::NewValue;
 use super::{Pipeline, Responder};
@@ -36,12 +35,7 @@ impl Pipeline {
 
     /// Answers with a summary's value.
     pub(super) async fn begin_line(&mut self, watch: &Watch, mut responder: Responder, deadline: Deadline) {
-        if let Some(Upstream::Remote(upstream)) = &mut self.upstream
-            && (upstream.awaits_reply() || upstream.awaits_view())
-        {
-            // The line takes another way to the owner, and must not overtake a `create` or a `grant`. Any answer shows that they are done.
-            drop(upstream.call(Command::Life(RoomRef::default())).await);
-        }
+        self.await_earlier_commands().await;
         let client = self.client.clone();
         let view = ViewId::new(&self.room, watch);
         loop {

@@ -6,19 +6,22 @@
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `admit`: how reads wait.
-//! - `requests`: all other commands. `views`, `lines`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
+//! - `requests`: all other commands. `joins`: the subscription. `released`: relayed joins before format 5.
+//! - `views`, `lines`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
-//! - `resumption`, `resume`: continuing a subscription and its views under the next owner.
+//! - `resumption`, `resume`: continuing views under the next owner.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
 
 mod admit;
 mod client;
 mod deliveries;
 mod exemption;
+mod joins;
 mod lines;
 mod moves;
 mod multiplexer;
 mod relays;
+mod released;
 mod remote;
 mod requests;
 mod resume;
@@ -34,7 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef, Seen};
+use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
@@ -44,12 +47,12 @@ use crate::customers::{Denial, Reservation};
 use crate::errors;
 use crate::limits::{Exceeded, Publisher, Turn, needs_turn};
 use crate::local::LocalRoom;
-use crate::subscription::DeliveredFrom;
 use admit::Urgent;
 use client::Outgoing;
 use exemption::Exemption;
+use joins::{Joined, Served};
 use relays::RelayPool;
-use resume::{Resumable, Resuming, Waited};
+use resume::{Resuming, Waited};
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 
@@ -91,18 +94,10 @@ pub(crate) struct Pipeline {
     client: Arc<Client>,
     /// Where the room's commands go. `None`: the next command looks for the owner.
     upstream: Option<Upstream>,
-    /// Whether the client is subscribed. That outlasts the upstream during a resumption.
-    joined: bool,
-    /// The client's last join, if the node can repeat it.
-    resumable: Option<Resumable>,
-    /// Set while the subscription or a view has yet to reach the next owner.
+    /// `None` until the client joins, and after it has left.
+    joined: Option<Joined>,
+    /// Set while a view has yet to reach the next owner.
     resuming: Option<Box<Resuming>>,
-    /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
-    life: Option<LifeId>,
-    /// The first offset delivered to the client, counting earlier owners.
-    handed: Option<DeliveredFrom>,
-    /// Whether the client joined with credit.
-    has_credit: bool,
     window: Arc<Window>,
     /// Whether the client was told that the window is fenced.
     fence_told: bool,
@@ -135,12 +130,8 @@ impl Pipeline {
             room,
             client,
             upstream: None,
-            joined: false,
-            resumable: None,
+            joined: None,
             resuming: None,
-            life: None,
-            handed: None,
-            has_credit: false,
             window: Arc::default(),
             fence_told: false,
             relays,
@@ -159,24 +150,24 @@ impl Pipeline {
         &self.room
     }
 
-    /// Whether the pipeline can end without losing anything.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.life.is_none() && self.is_unused()
+    /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
+    fn life(&self) -> Option<LifeId> {
+        self.joined.as_ref().map(|joined| joined.delivered.life)
     }
 
-    /// Whether the client has joined the room, under this owner or a former one, or watches a view through the upstream.
-    fn is_subscribed(&self) -> bool {
-        self.life.is_some() || self.receives_from_upstream()
-    }
-
-    /// Whether the client expects messages, or the values of a view that needs an upstream.
+    /// Whether the client has a subscription or a view that depends on the upstream.
     fn receives_from_upstream(&self) -> bool {
-        self.joined || self.resuming.is_some() || self.client.watches.has_upstream(&self.room)
+        let is_joined_there = match self.served() {
+            Some(Served::Upstream) => true,
+            Some(Served::Mirror(_)) => self.client.is_bound,
+            None => false,
+        };
+        is_joined_there || self.resuming.is_some() || self.client.watches.has_upstream(&self.room)
     }
 
     /// Whether the client expects messages or the values of a view.
     fn receives(&self) -> bool {
-        self.joined || self.resuming.is_some() || self.client.watches.has(&self.room)
+        self.served().is_some() || self.resuming.is_some() || self.client.watches.has(&self.room)
     }
 
     /// Whether a rate limit still refuses its publishes.
@@ -196,9 +187,14 @@ impl Pipeline {
         }
     }
 
-    /// Whether the client is not joined, and nothing that it sent depends on the upstream.
+    /// Whether nothing that the client sent or expects depends on the upstream, so that the pipeline can end.
     fn is_unused(&self) -> bool {
         self.window.is_clear() && !self.receives_from_upstream()
+    }
+
+    /// Whether another node has yet to answer a command, which a later join must not overtake.
+    fn awaits_reply(&self) -> bool {
+        matches!(&self.upstream, Some(Upstream::Remote(upstream)) if upstream.awaits_reply())
     }
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
@@ -218,18 +214,6 @@ impl Pipeline {
         if self.is_over() { self.let_go().await } else { Flow::On }
     }
 
-    /// Passes on what the client says it has received. A client that has not joined misses nothing.
-    pub(crate) async fn beat(&mut self, seen: Seen) {
-        if let Some(resumable) = &mut self.resumable {
-            resumable.is_here = seen.here;
-        }
-        if self.joined
-            && let Some(upstream) = &mut self.upstream
-        {
-            Box::pin(upstream.beat(&self.client, &self.room, seen)).await;
-        }
-    }
-
     /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says
     /// why.
     pub(crate) fn forbid(&mut self) {
@@ -237,7 +221,7 @@ impl Pipeline {
             return;
         }
         self.end_subscriptions();
-        (self.life, self.handed) = (None, None);
+        self.joined = None;
         if !self.client.is_relay {
             // The relaying node has checked the token itself.
             self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
@@ -260,7 +244,9 @@ impl Pipeline {
 
     /// Ends the subscription and the views at this node, and returns the views.
     fn unsubscribe(&mut self) -> Vec<Arc<ViewId>> {
-        self.joined = false;
+        if let Some(joined) = &mut self.joined {
+            joined.served = None;
+        }
         self.resuming = None;
         self.client.send(Outgoing::Unsubscribe(self.room.clone()));
         self.client.watches.end_all(&self.room)
@@ -398,7 +384,7 @@ impl Pipeline {
             Ok(turn) => turn,
             Err(exceeded) => return responder.answer(Err(exceeded.into())),
         };
-        let life = publish.room.life.or(self.life);
+        let life = publish.room.life.or(self.life());
         let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
         let reservation = match self.admit_customer(&publish, responder.taken()).await {
             Ok(reservation) => reservation,

@@ -1,7 +1,7 @@
 //! How a pipeline finds its room's owner, and goes on when the room moves.
 //!
 //! Publishes in flight go to the next owner from here, in their order: a planned move costs no publish its outcome. A multiplexed client's
-//! subscription and views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a little
+//! views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a little
 //! longer for commands that it sent before it heard of the move.
 
 use std::time::Duration;
@@ -44,6 +44,7 @@ impl Pipeline {
         deadline: Deadline,
     ) -> impl Future<Output = Result<Upstream, Error>> + use<> {
         let (client, relays, room) = (self.client.clone(), self.relays.clone(), self.room.clone());
+        let shard = self.life().map(|life| life.shard);
         async move {
             let (rooms, relays, room) = (&client.rooms, &relays, &room);
             let local = |room, _| async move { Ok::<_, Error>(Upstream::Local(LocalUpstream::new(room))) };
@@ -56,8 +57,13 @@ impl Pipeline {
                     }
                 }
             };
-            let call =
-                Call { is_relayed: client.is_relay, is_repeatable: true, stale, ..Call::new(room, deadline) };
+            let call = Call {
+                is_relayed: client.is_relay,
+                is_repeatable: true,
+                stale,
+                shard,
+                ..Call::new(room, deadline)
+            };
             rooms.call(call, local, remote).await.map_err(|error| match error {
                 CallError::Failed(failure) => failure.error,
                 CallError::Misdirected(route) => {
@@ -141,7 +147,7 @@ const STOPPING: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(50);
 
 impl Pipeline {
-    /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the subscription or tells the client where to
+    /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the views or tells the client where to
     /// go on, and hands publishes in flight to the next owner, or answers them. [`Flow::End`]: the client must be
     /// closed.
     pub(crate) async fn lose(&mut self) -> Flow {
@@ -191,9 +197,9 @@ impl Pipeline {
         }
         upstream.abandon();
         if let Upstream::Remote(upstream) = &upstream
-            && self.window.is_fenced()
+            && (in_flight || self.window.is_fenced())
         {
-            // The client may start afresh with a leave, which does not reach the owner.
+            // That node takes no more publishes of the room before a leave, and may own it again. No join of the client reaches it.
             upstream.begin_anew();
         }
         if self.client.is_bound {

@@ -15,14 +15,15 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::admit::Urgent;
-use super::client::Client;
+use super::client::{Client, Outgoing};
 use super::exemption::Exemption;
+use super::joins::Joined;
 use super::relays::RelayPool;
 use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::metrics::Limit;
 
-/// A pipeline without a subscription or an app's view ends after this long without a command. A backend may publish to any number of rooms.
+/// A pipeline that nothing depends on ends after this long without a command. A backend may publish to any number of rooms.
 const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// The pipelines of a client that uses many rooms.
@@ -52,10 +53,17 @@ struct Shared {
     /// Whether a heartbeat is waiting. At most one waits.
     has_beat: AtomicBool,
     /// Held to send a command and to close the queue, so that an ending pipeline never gets a command that its successor could overtake.
-    gate: Mutex<()>,
+    /// An ended pipeline leaves the client's join here.
+    gate: Mutex<Option<Joined>>,
 }
 
 impl PipelineHandle {
+    /// Whether the pipeline runs, or the client has joined its room.
+    fn is_in_use(&self) -> bool {
+        // In this order, because the pipeline stores the join before it closes its queue.
+        !self.work.is_closed() || self.shared.gate.lock().is_some()
+    }
+
     /// Returns the command if the pipeline has ended.
     fn send(&self, command: Work) -> Result<(), Work> {
         let _gate = self.shared.gate.lock();
@@ -102,13 +110,14 @@ impl Multiplexer {
                 Err(work) => work,
             },
         };
-        self.rooms.remove(&room);
+        let joined = self.rooms.remove(&room).and_then(|ended| ended.shared.gate.lock().take());
         // A relaying node limits its clients itself; its mirror has the rooms of all of them.
         let is_full = matches!(work, Work::Command(_))
+            && joined.is_none()
             && self.client.is_measured_here()
             && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
         if is_full || self.rooms.len() >= self.prune_at {
-            self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
+            self.rooms.retain(|_, pipeline| pipeline.is_in_use());
             self.prune_at = 2 * self.rooms.len();
         }
         if is_full && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
@@ -121,7 +130,10 @@ impl Multiplexer {
             return;
         }
         let (sender, receiver) = mpsc::unbounded();
-        let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
+        let pipeline = Pipeline {
+            joined,
+            ..Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone())
+        };
         let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
         let urgent = pipeline.urgent.clone();
         let handle =
@@ -136,18 +148,21 @@ impl Multiplexer {
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
     /// as only commands subscribe.
     pub(crate) fn forbid(&mut self) {
+        let mut ended = self.client.watches.recheck_lines();
         for (room, pipeline) in &mut self.rooms {
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
-                // A pipeline that has ended is not joined.
-                drop(pipeline.work.unbounded_send(Work::Forbidden));
+                match pipeline.send(Work::Forbidden) {
+                    Ok(()) => ended.remove(room),
+                    Err(_) => ended.insert(room.clone()),
+                };
             }
             if pipeline.exemption.note_token(&self.client, room) {
                 drop(pipeline.work.unbounded_send(Work::Recheck));
             }
         }
-        // These may have outlasted their pipelines.
-        for room in self.client.watches.recheck_lines() {
+        // A line or a subscription may have outlasted its pipeline.
+        for room in ended {
             if !self.client.may_receive(&room) {
                 self.dispatch(room, Work::Forbidden);
             }
@@ -156,13 +171,19 @@ impl Multiplexer {
 
     /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets the next one.
     pub(crate) fn beat(&self, heartbeat: Heartbeat) {
+        self.relays.close_unused(Instant::now());
         for (room, seen) in heartbeat.rooms {
-            // A room without a pipeline is not joined: nothing can be missing.
-            if let Some(pipeline) = room.and_then(|room| self.rooms.get(&room))
-                && !pipeline.shared.has_beat.swap(true, Ordering::AcqRel)
-            {
-                // A pipeline that has ended is not joined either.
-                drop(pipeline.work.unbounded_send(Work::Beat(Box::new(seen))));
+            // A room without a handle is not joined: nothing can be missing.
+            let Some((room, pipeline)) = room.and_then(|room| self.rooms.get_key_value(&room)) else {
+                continue;
+            };
+            if pipeline.shared.has_beat.swap(true, Ordering::AcqRel) {
+                continue;
+            }
+            if let Err(Work::Beat(seen)) = pipeline.send(Work::Beat(Box::new(seen))) {
+                // The subscription has outlasted its pipeline. The heartbeat's units bound these entries.
+                pipeline.shared.has_beat.store(false, Ordering::Release);
+                self.client.send(Outgoing::Beat(room.clone(), seen));
             }
         }
     }
@@ -199,7 +220,7 @@ async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<W
 /// Serves a pipeline until its queue is closed and empty.
 async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) {
     loop {
-        let may_end = !pipeline.is_subscribed();
+        let may_end = !pipeline.receives_from_upstream();
         // Unbiased: a busy client must not hold up the timeout of an earlier publish.
         tokio::select! {
             next = cooperative(work.next()) => match next {
@@ -211,7 +232,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                     // Boxed, because an idle pipeline's task is as large as its largest future.
                     let handling = Box::pin(pipeline.handle(next.0, next.1));
                     handling.await;
-                    if leaves && end_if_idle(pipeline, work, shared) {
+                    if leaves && pipeline.joined.is_none() && end_if_idle(pipeline, work, shared) {
                         return;
                     }
                 }
@@ -241,10 +262,11 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
 
 /// Closes the queue if nothing is lost by that. Returns whether it did.
 fn end_if_idle(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) -> bool {
-    let _gate = shared.gate.lock();
+    let mut gate = shared.gate.lock();
     let (queued, _) = work.size_hint();
-    let ends = queued == 0 && pipeline.is_idle();
+    let ends = queued == 0 && pipeline.is_unused() && !pipeline.awaits_reply();
     if ends {
+        *gate = pipeline.joined.take();
         pipeline.release();
         work.close();
     }

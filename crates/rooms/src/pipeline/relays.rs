@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::Behalf;
@@ -12,6 +13,7 @@ use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
 use roomkeeper_types::{NodeId, RoomName};
 use tokio::sync::{Notify, OnceCell, Semaphore};
+use tokio::time::Instant;
 
 use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
@@ -23,11 +25,28 @@ use crate::metrics::RelayKind;
 
 /// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
 const PUSHES_MAX: usize = 64;
+/// How long a channel stays open without an upstream.
+const UNUSED_MAX: Duration = Duration::from_secs(10);
 
 /// A client's channels: one to each node it needs.
 pub(crate) struct RelayPool {
     client: Arc<Client>,
-    nodes: Mutex<HashMap<NodeId, Arc<OnceCell<Arc<Relay>>>>>,
+    nodes: Mutex<HashMap<NodeId, Pooled>>,
+}
+
+#[derive(Default)]
+struct Pooled {
+    cell: Arc<OnceCell<Arc<Relay>>>,
+    unused_since: Option<Instant>,
+}
+
+impl Pooled {
+    /// Whether the channel is being opened, has an upstream, or owes a reply.
+    fn is_used(&self) -> bool {
+        let is_used =
+            |relay: &Arc<Relay>| Arc::strong_count(relay) > 1 || Arc::strong_count(&relay.asked) > 1;
+        Arc::strong_count(&self.cell) > 1 || self.cell.get().is_some_and(is_used)
+    }
 }
 
 impl RelayPool {
@@ -48,11 +67,19 @@ impl RelayPool {
     /// The cell of the node's channel, emptied if the channel has ended.
     fn cell(&self, node: NodeId) -> Arc<OnceCell<Arc<Relay>>> {
         let mut nodes = self.nodes.lock();
-        let cell = nodes.entry(node).or_default();
+        let Pooled { cell, unused_since } = nodes.entry(node).or_default();
+        *unused_since = None;
         if cell.get().is_some_and(|relay| relay.channel.is_gone()) {
             *cell = Arc::default();
         }
         cell.clone()
+    }
+
+    /// Closes the channels that were unused at an earlier call, long enough ago, and have been ever since.
+    pub(super) fn close_unused(&self, now: Instant) {
+        self.nodes.lock().retain(|_, pooled| {
+            pooled.is_used() || now < *pooled.unused_since.get_or_insert(now) + UNUSED_MAX
+        });
     }
 }
 
@@ -62,6 +89,8 @@ pub(crate) struct Relay {
     node: NodeId,
     pub(super) channel: Channel,
     pub(crate) rooms: Arc<RelayedRooms>,
+    /// Shared with each command that may outlast its upstream, until the owner has answered it.
+    pub(super) asked: Arc<()>,
     /// The last change of the client's rights that the owner knows of.
     vouched: AtomicU64,
     /// Held while the owner is told, so that it hears of changes in order.
@@ -85,8 +114,15 @@ impl Relay {
         let peers = &client.rooms.peers;
         let channel = Channel::open(peers, peers.carrier(), owner, behalf, hello, rooms.clone()).await?;
         client.rooms.metrics.relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
-        let (client, vouched, vouching) = (client.clone(), AtomicU64::new(changes), Default::default());
-        Ok(Arc::new(Self { client, node: owner.node, channel, rooms, vouched, vouching }))
+        Ok(Arc::new(Self {
+            client: client.clone(),
+            node: owner.node,
+            channel,
+            rooms,
+            asked: Arc::default(),
+            vouched: AtomicU64::new(changes),
+            vouching: tokio::sync::Mutex::default(),
+        }))
     }
 
     /// Sends a command. `done` gets the reply, or `unavailable` if the channel ends first. Waits while too many are

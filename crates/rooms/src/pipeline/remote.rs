@@ -1,18 +1,13 @@
 //! The upstream of a room that another node owns.
 //!
 //! Each client has its own channel to each owner that it needs. The channel carries the client's commands in order, and brings back
-//! replies and views. The owner decides where the subscription begins but grants it no credit: messages, signals and presence reach this
-//! node once, through its mirror, and fan out from here. A client that reads held messages gets everything over its own channel, because
-//! a held message must arrive before its confirmation and two channels keep no common order. In a mixed cluster, signals and presence
-//! come over each client's channel too.
+//! replies and views. It brings messages only to the reader of a range or of held messages.
 
-use std::future::pending;
 use std::sync::Arc;
 
-use roomkeeper_auth::Identity;
+use futures::future::OptionFuture;
 use roomkeeper_protocol::{
-    Command, Error, ErrorCode, From, Heartbeat, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, RoomRef,
-    Seen, Watch,
+    Command, Error, ErrorCode, Heartbeat, Join, JoinOk, OwnerHint, Publish, Reply, RoomRef, Seen, Watch,
 };
 use roomkeeper_relay::{Carrier, Done};
 use roomkeeper_types::{LifeId, NodeId, RoomName};
@@ -21,35 +16,35 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{Client, Outgoing};
+use super::joins::{Begun, Joining, Served, is_served_by_owner};
 use super::relays::{Relay, RelayState, RelayedRoom};
-use super::upstream::Start;
 use super::watches::Attempt;
 use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
 use crate::errors;
-use crate::fanout::{MemberId, Newcomer, Waiter};
 use crate::host::{Owner, Tenure};
-
-use crate::mirrors::Followed;
-use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, Source, Subscription};
+use crate::subscription::DeliveredFrom;
 
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// Whether a relayed client gets everything over its own channel. The owner must serve a range, because the membership ends with it.
-pub(super) fn is_served_by_owner(join: &Join, is_linked: bool) -> bool {
-    join.isolation == Isolation::Uncommitted || (is_linked && matches!(join.from, From::Range(..)))
+/// What the owner sends over the channel of a client that has joined there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Service {
+    Everything,
+    Events,
+    Nothing,
 }
 
 /// A client's upstream for a room that another node owns.
 pub(crate) struct RemoteUpstream {
-    client: Arc<Client>,
-    relay: Arc<Relay>,
+    pub(super) client: Arc<Client>,
+    pub(super) relay: Arc<Relay>,
     room: RoomName,
-    owner: Owner,
+    pub(super) owner: Owner,
     state: Arc<RelayedRoom>,
-    /// The room's messages, while the client is subscribed.
-    followed: Option<Arc<Followed>>,
+    /// Cancelled when a mirror loses this owner, if the client's subscription ends with that.
+    pub(super) messages_lost: Option<CancellationToken>,
     /// Whether the owner was last told that the client is present.
     here: bool,
     /// Cancelled when the room has a newer owner, as this one may have died silently.
@@ -72,7 +67,7 @@ impl RemoteUpstream {
             room,
             owner,
             state,
-            followed: None,
+            messages_lost: None,
             here: true,
             overtaken,
             asked_views: Arc::default(),
@@ -101,7 +96,7 @@ impl RemoteUpstream {
         !self.is_over
             && !self.relay.is_gone()
             && !matches!(*self.state.get(), RelayState::Moved(_))
-            && self.followed.as_ref().is_none_or(|followed| !followed.is_lost())
+            && !self.messages_lost.as_ref().is_some_and(CancellationToken::is_cancelled)
     }
 
     /// Resolves when it is lost.
@@ -109,16 +104,11 @@ impl RemoteUpstream {
         if self.is_over {
             return;
         }
-        let messages_lost = async {
-            match &self.followed {
-                Some(followed) => followed.lost().await,
-                None => pending().await,
-            }
-        };
+        let messages_lost = OptionFuture::from(self.messages_lost.as_ref().map(CancellationToken::cancelled));
         tokio::select! {
             // The owner says so, or its channel has ended.
             () = self.state.lost() => {}
-            () = messages_lost => {}
+            Some(()) = messages_lost => {}
             () = self.overtaken.cancelled() => {}
         }
         self.is_over = true;
@@ -132,31 +122,39 @@ impl RemoteUpstream {
         }
     }
 
-    /// Joins and answers, as [`LocalUpstream::join`](super::upstream::LocalUpstream::join).
-    pub(crate) async fn join(
+    /// Joins over the client's channel, and answers.
+    pub(super) async fn join(
+        &mut self,
+        join: &Join,
+        past: Option<DeliveredFrom>,
+        responder: Responder,
+    ) -> Joining<Begun> {
+        if !is_served_by_owner(join, self.relay.channel.carrier() == Carrier::Link) {
+            return self.join_released(join, past, responder).await;
+        }
+        let joined = self.relay_join(join.clone(), Service::Everything, responder).await?;
+        Ok(joined.map(|(ok, _)| Begun::new(&ok, Served::Upstream)))
+    }
+
+    /// Sends a join. If pushes follow its reply on the channel, the reply is passed on where it arrives. Otherwise the responder comes back.
+    pub(super) async fn relay_join(
         &mut self,
         join: Join,
-        start: Start,
+        service: Service,
         responder: Responder,
-    ) -> Result<Option<DeliveredFrom>, Responder> {
-        let is_linked = self.relay.channel.carrier() == Carrier::Link;
-        let whole = is_served_by_owner(&join, is_linked);
-        let has_local_events = !whole && is_linked;
+    ) -> Joining<(JoinOk, Option<Responder>)> {
         let (joined, outcome) = oneshot::channel();
-        let (client, rooms, room) = (self.client.clone(), self.relay.rooms.clone(), self.room.clone());
-        let is_new = matches!(start, Start::New { .. });
+        let client = self.client.clone();
+        let rooms = self.relay.rooms.clone();
         let done = move |reply: Result<Reply, Error>| {
             let outcome = match reply {
                 Ok(Reply::Join(ok)) => {
-                    rooms.set(&room, RelayState::Joined { whole });
-                    if is_new {
-                        // Only messages of the new subscription follow the reply.
-                        client.send(Outgoing::Unsubscribe(room));
-                    }
-                    if has_local_events {
+                    rooms.set(&ok.room, RelayState::Joined { whole: service == Service::Everything });
+                    // Only messages of the new subscription follow the reply.
+                    client.send(Outgoing::Unsubscribe(ok.room.clone()));
+                    if service == Service::Nothing {
                         Ok((ok, Some(responder)))
                     } else {
-                        // Passed on where it arrives, before the pushes that follow it.
                         responder.answer(Ok(Reply::Join(ok.clone())));
                         Ok((ok, None))
                     }
@@ -167,80 +165,32 @@ impl RemoteUpstream {
             // If the receiver is dropped, the client is gone.
             drop(joined.send(outcome));
         };
-        let credit = if whole { join.credit } else { Some(0) };
-        let relayed = Join { room: self.named(join.room.life), credit, ..join.clone() };
-        // Read first: if the owner sees a token that needs no grant, the subscription must know that.
-        let identity = self.client.identity();
-        self.relay.call(Command::Join(relayed), Box::new(done)).await;
-        let (ok, unanswered) = match outcome.await {
-            Ok(Ok(joined)) => joined,
+        self.relay.call(self.name(Command::Join(join)), Box::new(done)).await;
+        match outcome.await {
+            Ok(Ok(joined)) => {
+                self.here = true;
+                self.messages_lost = None;
+                Ok(Some(joined))
+            }
             // The owner sent `moved` before its reply.
             Ok(Err((error, responder))) if error.code == ErrorCode::Unavailable && !self.is_current() => {
-                return Err(responder);
+                Err(responder)
             }
             Ok(Err((error, responder))) => {
                 responder.answer(Err(error));
-                return Ok(None);
+                Ok(None)
             }
             // The responder has answered as it was dropped.
-            Err(_) => return Ok(None),
-        };
-        self.here = true;
-        let delivered = DeliveredFrom { life: ok.life, from: ok.from };
-        if whole {
-            self.followed = None;
-        } else {
-            self.subscribe(&join, start, ok, &identity, unanswered).await?;
+            Err(_) => Ok(None),
         }
-        Ok(Some(delivered))
     }
 
-    /// Serves the client, which the owner has joined, from this node's mirror. If the join is still unanswered, the mirror brings events
-    /// too, and the client misses none that is sent after the reply. Returns the responder if the upstream is lost before that.
-    async fn subscribe(
-        &mut self,
-        join: &Join,
-        start: Start,
-        ok: JoinOk,
-        identity: &Identity,
-        unanswered: Option<Responder>,
-    ) -> Result<(), Responder> {
-        let id = self.client.next_subscription();
-        let waiter = Waiter::new(id, self.client.ready.clone());
-        let carrier = self.relay.channel.carrier();
-        let (followed, subscriber) =
-            self.client.rooms.mirrors.follow(&self.owner, carrier, &ok.room, ok.life, &waiter);
-        subscriber.reached(ok.next);
-        let followed = Arc::new(followed);
-        self.followed = Some(followed.clone());
-        let mut answering = None;
-        if let Some(responder) = unanswered {
-            tokio::select! {
-                biased;
-                () = followed.established() => {}
-                () = self.lost() => return Err(responder),
-            }
-            let member = MemberId { user: identity.user().clone(), device: self.client.device() };
-            let newcomer = Box::new(Newcomer { id: member, count: ok.members });
-            let events = Events::new(&subscriber, Waiter::new(id, self.client.ready.clone()), join.isolation)
-                .with_presence(Attendance::Relayed(Some(newcomer)), join.presence == Some(true));
-            answering = Some((responder, events));
+    /// The client reads a mirror from now on. The upstream is lost with `messages_lost`.
+    pub(super) fn replace_subscription(&mut self, messages_lost: Option<CancellationToken>) {
+        if matches!(*self.state.get(), RelayState::Joined { .. }) {
+            self.unsubscribe();
         }
-        let to = match join.from {
-            From::Range(_, to) => Some(to),
-            _ => None,
-        };
-        let source = Source::Remote(followed, None);
-        let credit = join.credit.map(|ahead| Credit::new(ahead, ok.from, join.consumer.clone()));
-        let mut subscription = Subscription::new(id, subscriber, waiter, source, (&ok, to), identity)
-            .with_credit(credit)
-            .skipping_items(join.skip_items);
-        if let Some((responder, events)) = answering {
-            subscription = subscription.with_events(events, &ok);
-            responder.answer(Ok(Reply::Join(ok)));
-        }
-        self.client.send(start.serve(subscription));
-        Ok(())
+        self.messages_lost = messages_lost;
     }
 
     /// Whether the owner sends the client's messages over the client's own channel.
@@ -266,10 +216,9 @@ impl RemoteUpstream {
         }
     }
 
-    /// Ends the subscription, and answers.
+    /// Ends the subscription at the owner, and answers.
     pub(crate) async fn leave(&mut self, responder: Responder) {
-        self.followed = None;
-        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
+        self.messages_lost = None;
         self.ask(Command::Leave(RoomRef::default()), responder).await;
     }
 
@@ -314,7 +263,7 @@ impl RemoteUpstream {
 
     /// Ends the subscription but keeps the upstream.
     pub(crate) fn unsubscribe(&mut self) {
-        self.followed = None;
+        self.messages_lost = None;
         // The client must not get what is already on its way.
         self.relay.rooms.set(&self.room, RelayState::Idle);
         self.relay.leave(self.named(None));
@@ -322,7 +271,7 @@ impl RemoteUpstream {
 
     /// Ends the subscription, if there is one. The client is told that the room has moved.
     pub(crate) fn abandon(&mut self) {
-        self.followed = None;
+        self.messages_lost = None;
         let was_joined = self.relay.rooms.remove(&self.room);
         if was_joined && !self.relay.is_gone() {
             self.relay.leave(self.named(None));
@@ -374,7 +323,7 @@ impl RemoteUpstream {
     /// Sends any other command. `responder` gets its reply.
     pub(crate) async fn ask(&mut self, command: Command, responder: Responder) {
         let command = self.name(command);
-        let asked = self.asked.clone();
+        let asked = (self.asked.clone(), self.relay.asked.clone());
         let done = move |reply| {
             drop(asked);
             responder.answer(reply);
@@ -385,6 +334,20 @@ impl RemoteUpstream {
     /// Whether the owner has yet to answer such a command.
     pub(crate) fn awaits_reply(&self) -> bool {
         Arc::strong_count(&self.asked) > 1
+    }
+
+    /// Waits until the owner has answered the client's earlier commands and watches, or is lost.
+    pub(super) async fn await_replies(&mut self) {
+        if !self.awaits_reply() && !self.awaits_view() {
+            return;
+        }
+        // Any answer shows that they are done.
+        let (done, answered) = oneshot::channel();
+        self.send(Command::Life(self.named(None)), Box::new(move |reply| drop(done.send(reply)))).await;
+        tokio::select! {
+            _ = answered => {}
+            () = self.lost() => {}
+        }
     }
 
     /// Names the room in a command, as the channel to the owner is not bound to one.

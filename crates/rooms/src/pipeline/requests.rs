@@ -1,22 +1,16 @@
 //! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, or is queued in order
 //! at the relay.
 
-use std::sync::Arc;
-
 use roomkeeper_identity::is_of_another;
-use roomkeeper_protocol::{Command, Credit, Effect, Error, Join, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, Reply};
 use tokio::time::Instant;
 
 use super::Pipeline;
-use super::client::Outgoing;
-use super::resume::Resumable;
-use super::resumption::Ask;
-use super::upstream::{Start, Upstream};
+use super::upstream::Upstream;
 use super::window::Responder;
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::errors;
-use crate::subscription::{DeliveredFrom, Grant};
 
 /// The responder of a command that the upstream could not serve, and that goes to the room's next owner.
 pub(super) type Unanswered = Option<Responder>;
@@ -47,7 +41,7 @@ impl Pipeline {
         if !matches!(command, Command::Join(_))
             && let Some(room) = command.room_mut()
         {
-            room.life = room.life.or(self.life);
+            room.life = room.life.or(self.life());
         }
         if let Command::Commit(commit) = &command
             && !is_of_another(commit, &self.client.user())
@@ -59,11 +53,15 @@ impl Pipeline {
         {
             return self.begin_line(watch, responder, deadline).await;
         }
+        if let Command::Join(join) = &command
+            && self.is_mirrored(join)
+            && !self.client.is_bound
+        {
+            return self.join_anywhere(join, responder, deadline).await;
+        }
         if matches!(command, Command::Join(_) | Command::Watch(_)) {
             self.exemption.note_token(&self.client, &self.room);
         }
-        // A client that joins again without having been sent away starts afresh.
-        let past = self.handed.filter(|_| !self.joined);
         let mut stale = None;
         loop {
             if self.leaving.is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
@@ -74,9 +72,9 @@ impl Pipeline {
                 return responder.answer(Err(error));
             }
             let unanswered = match command.clone() {
-                Command::Join(join) => self.join(join, past, responder).await,
+                Command::Join(join) => self.join(&join, responder, deadline).await,
                 Command::Watch(watch) => {
-                    self.forget(&Ask::Watch(ViewId::new(&self.room, &watch)));
+                    self.forget(&ViewId::new(&self.room, &watch));
                     self.begin_view(watch, responder).await
                 }
                 other => self.execute(other, responder, deadline).await,
@@ -87,39 +85,6 @@ impl Pipeline {
             }
             (responder, stale) = (unanswered, self.upstream.as_ref().map(Upstream::tenure));
             Box::pin(self.lose()).await;
-        }
-    }
-
-    async fn join(&mut self, join: Join, past: Option<DeliveredFrom>, responder: Responder) -> Unanswered {
-        let has_credit = join.credit.is_some();
-        let alive = Arc::new(());
-        let resumable = Resumable::of(&join, &alive);
-        let joined = self.join_upstream(join, Start::New { past, alive }, responder).await;
-        let DeliveredFrom { life, from } = match joined {
-            Ok(joined) => joined?,
-            Err(unanswered) => return Some(unanswered),
-        };
-        let past = past.filter(|past| past.life == life);
-        self.handed = Some(DeliveredFrom { life, from: past.map_or(from, |past| past.from.min(from)) });
-        (self.joined, self.life, self.has_credit) = (true, Some(life), has_credit);
-        self.resumable = resumable;
-        self.forget(&Ask::Join);
-        self.window.reopen();
-        self.fence_told = false;
-        None
-    }
-
-    /// As [`LocalUpstream::join`](super::upstream::LocalUpstream::join).
-    pub(super) async fn join_upstream(
-        &mut self,
-        join: Join,
-        start: Start,
-        responder: Responder,
-    ) -> Result<Option<DeliveredFrom>, Responder> {
-        match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream.join(&self.client, join, start, responder).await,
-            Some(Upstream::Remote(upstream)) => upstream.join(join, start, responder).await,
-            None => Err(responder),
         }
     }
 
@@ -172,49 +137,10 @@ impl Pipeline {
         None
     }
 
-    async fn leave(&mut self, responder: Responder) {
-        let joined = std::mem::take(&mut self.joined);
-        self.forget(&Ask::Join);
-        // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
-        let starts_afresh =
-            self.life.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
-        (self.life, self.handed) = (None, None);
-        // A relaying node keeps its client's order itself.
-        if starts_afresh || self.client.is_relay {
-            self.window.reopen();
-            self.fence_told = false;
+    /// A mirror and a line take other ways to the owner, and must not overtake a `create` or a `grant` on the client's channel.
+    pub(super) async fn await_earlier_commands(&mut self) {
+        if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
+            upstream.await_replies().await;
         }
-        match &mut self.upstream {
-            Some(Upstream::Remote(upstream)) if joined => upstream.leave(responder).await,
-            _ => {
-                self.client.send(Outgoing::Unsubscribe(self.room.clone()));
-                responder.answer(Ok(Reply::Leave));
-            }
-        }
-    }
-
-    /// Adds credit where the client's messages come from: at this node, unless the owner sends them to this client
-    /// alone.
-    async fn credit(&mut self, credit: Credit, responder: Responder) {
-        if !self.joined && self.life.is_some() {
-            // The command crossed `moved` in transit, which is not the client's mistake. The next join has its own credit.
-            return responder.answer(Ok(Reply::Credit));
-        }
-        let refusal = match (credit.room.life, self.life) {
-            _ if !self.joined => Some(Error::bad_request("credit: join the room first")),
-            (Some(meant), Some(joined)) if meant != joined => Some(errors::recreated(joined)),
-            _ if !self.has_credit => Some(Error::bad_request("credit: the room was joined without credit")),
-            _ => None,
-        };
-        if let Some(refusal) = refusal {
-            return responder.answer(Err(refusal));
-        }
-        if let Some(Upstream::Remote(upstream)) = &mut self.upstream
-            && upstream.is_served_whole()
-        {
-            return upstream.ask(Command::Credit(credit), responder).await;
-        }
-        responder.answer(Ok(Reply::Credit));
-        self.client.send(Outgoing::Grant(self.room.clone(), Grant::More(credit.more)));
     }
 }

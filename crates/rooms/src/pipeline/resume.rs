@@ -1,60 +1,31 @@
-//! Continues a multiplexed client's subscription and views under the room's next owner, so that the client sees only a pause.
+//! Continues a multiplexed client's views under the room's next owner, so that the client sees only a pause.
 //!
-//! 1. Once there is an owner, the subscription reads on from its position. That takes no request of its own: the node's mirror joins
-//!    the room once for all clients, and the log has each revocation that the client must not pass.
-//! 2. When the node admits it, the pipeline joins and watches in the client's name. That brings back signals, presence and views.
-//!
-//! The pipeline takes commands while it waits for either. [`Resumption`] decides what follows a failure.
+//! Once there is an owner and the node admits it, the pipeline watches in the client's name. It takes commands while it waits for either.
+//! [`Resumption`] decides what follows a failure.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{Command, Error, From, Isolation, Join, Push, Reply, RoomRef, Seen, Watch};
-use roomkeeper_relay::Carrier;
-use roomkeeper_types::{LifeId, Offset};
+use roomkeeper_protocol::{Command, Error, Push, Reply, RoomRef, Watch};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Pipeline;
 use super::admit::admit_resumption;
-use super::client::Outgoing;
-use super::resumption::{Ask, Failure, Resumption, Verdict};
-use super::upstream::{Start, Upstream};
+use super::joins::Served;
+use super::resumption::{Failure, Resumption, Verdict};
+use super::upstream::Upstream;
 use super::watches::NewValue;
 use super::window::Responder;
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::errors;
-use crate::fanout::Waiter;
 use crate::host::{Route, Tenure};
-use crate::limits::{Priority, Slot};
-use crate::local::LocalRoom;
-use crate::subscription::{Attachment, Source};
+use crate::limits::Slot;
 
 /// The pause after a refusal that names none.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
-
-/// What the node needs to repeat a client's join.
-pub(super) struct Resumable {
-    /// Lasts as long as the subscription, which a revocation or a trim ends without the pipeline.
-    alive: Weak<()>,
-    presence: Option<bool>,
-    /// As the last heartbeat said.
-    pub(super) is_here: bool,
-}
-
-impl Resumable {
-    /// `None` for a range and for a reader of held messages. Their owner keeps their position, and sends open holds with a join.
-    pub(super) fn of(join: &Join, alive: &Arc<()>) -> Option<Self> {
-        let is_resumable = join.isolation == Isolation::Committed && !matches!(join.from, From::Range(..));
-        is_resumable.then(|| Self { alive: Arc::downgrade(alive), presence: join.presence, is_here: true })
-    }
-
-    fn is_alive(&self) -> bool {
-        self.alive.strong_count() > 0
-    }
-}
 
 /// A resumption under way.
 pub(super) struct Resuming {
@@ -86,12 +57,12 @@ impl Resuming {
 }
 
 impl Pipeline {
-    /// Whether the client receives something through this lost upstream, and the node can continue all of it.
+    /// Whether the client receives something of the room, and all of it can outlast this upstream.
     pub(super) fn can_resume(&self, lost: &Upstream) -> bool {
         self.receives()
             && !self.client.is_bound
             && self.client.rooms.host.has_format_4()
-            && (!self.joined || self.resumable.as_ref().is_some_and(Resumable::is_alive))
+            && !matches!(self.served(), Some(Served::Upstream))
             // Its reply could follow a newer value.
             && !lost.awaits_view()
     }
@@ -100,25 +71,24 @@ impl Pipeline {
     pub(super) fn resume_after(&mut self, lost: &Upstream) {
         let now = Instant::now();
         let views = self.client.watches.release(&self.room);
-        let asks = self.joined.then_some(Ask::Join).into_iter().chain(views.iter().cloned().map(Ask::Watch));
         let mut resumption = match self.resuming.take() {
             Some(resuming) => resuming.resumption,
             None => Resumption::new(now, self.client.rooms.config().hold),
         };
-        // An answer of the lost owner may have ended the last view meanwhile.
-        if !self.joined && views.is_empty() && resumption.next().is_none() {
+        // The subscription and the lines continue by themselves.
+        if views.is_empty() && resumption.next().is_none() {
             return;
         }
-        let verdict = resumption.on_loss(asks, now);
+        let verdict = resumption.on_loss(views.iter().cloned(), now);
         lost.end_views(views);
         self.resuming = Some(Box::new(Resuming { resumption, tenure: lost.tenure(), wait: None }));
         self.follow(verdict);
     }
 
-    /// The client has replaced or ended this request itself, or the owner has answered it.
-    pub(super) fn forget(&mut self, ask: &Ask) {
+    /// The client has replaced or ended this view itself, or the owner has answered its watch.
+    pub(super) fn forget(&mut self, view: &ViewId) {
         if let Some(resuming) = &mut self.resuming {
-            resuming.resumption.forget(ask);
+            resuming.resumption.forget(view);
         }
         self.resuming.take_if(|resuming| resuming.resumption.next().is_none());
     }
@@ -131,11 +101,6 @@ impl Pipeline {
             Waited::Route(route) if matches!(*route, Route::Electing(_)) => Failure::NoOwner,
             Waited::Route(route) => {
                 resuming.tenure = route.tenure();
-                if let Some(life) = self.life.filter(|_| resuming.resumption.next() == Some(Ask::Join))
-                    && let Some(attachment) = self.attach(*route, life).await
-                {
-                    self.client.send(Outgoing::Reattach(Box::new(attachment)));
-                }
                 return self.follow(Verdict::Queue(Instant::now()));
             }
             Waited::Queue(admitted, time) => {
@@ -178,12 +143,10 @@ impl Pipeline {
             }),
             Verdict::Queue(at) => {
                 let room = self.room.clone();
-                let has_join = resuming.resumption.next() == Some(Ask::Join);
-                let priority = if has_join { Priority::Normal } else { Priority::Low };
                 let began = Instant::now();
                 self.client.rooms.spawn_for_client(async move {
                     sleep_until(at).await;
-                    let admitted = admit_resumption(&client, &room, priority).await;
+                    let admitted = admit_resumption(&client, &room).await;
                     Waited::Queue(Box::new(admitted), began.elapsed())
                 })
             }
@@ -197,61 +160,15 @@ impl Pipeline {
         resuming.wait = Some(AbortOnDropHandle::new(wait));
     }
 
-    /// The room's messages at this owner. `None`: the join will find out what is wrong.
-    async fn attach(&mut self, route: Route, life: LifeId) -> Option<Attachment> {
-        let rooms = self.client.rooms.clone();
-        let id = self.client.next_subscription();
-        let waiter = Waiter::new(id, self.client.ready.clone());
-        match route {
-            Route::Owned(owned) => {
-                let subscriber = rooms.hub.subscribe(&self.room, life, waiter.clone());
-                let room = LocalRoom::new(rooms, owned.clone(), self.room.clone());
-                // After the registration, so that the feed has all that these rows lack.
-                let info = room.find_in(&owned.view(), Some(life)).await.ok()??;
-                subscriber.reached(info.next);
-                Some(Attachment { id, subscriber, waiter, source: Source::Local(owned) })
-            }
-            Route::Elsewhere(owner) => {
-                let (followed, subscriber) =
-                    rooms.mirrors.follow(&owner, Carrier::Link, &self.room, life, &waiter);
-                Some(Attachment { id, subscriber, waiter, source: Source::Remote(Arc::new(followed), None) })
-            }
-            Route::Electing(_) => None,
-        }
-    }
-
     /// Makes the open requests, up to the first that fails.
     async fn ask_again(&mut self) -> Result<(), Error> {
         while let Some(resumption) = self.resuming.as_ref().map(|resuming| &resuming.resumption) {
-            let ask = resumption.next().expect("a resumption ends with its last request");
+            let view = resumption.next().expect("a resumption ends with its last request");
             let mut deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
             deadline.owner = deadline.owner.min(resumption.owner_due());
             self.ensure_upstream(None, deadline).await?;
-            match &ask {
-                Ask::Join => self.join_again().await?,
-                Ask::Watch(view) => self.watch_again(view.clone(), deadline).await?,
-            }
-            self.forget(&ask);
-        }
-        Ok(())
-    }
-
-    async fn join_again(&mut self) -> Result<(), Error> {
-        let resumable = self.resumable.as_ref().expect("only a resumable join is repeated");
-        let is_here = resumable.is_here;
-        let room = RoomRef { room: None, life: self.life };
-        // The subscription keeps its own position and credit.
-        let join = Join { room, from: From::Latest, presence: resumable.presence, ..Join::default() };
-        let (sender, reply) = oneshot::channel();
-        let responder = Responder::internal(self.client.clone(), move |reply| drop(sender.send(reply)));
-        // An unanswered responder says `unavailable` as it is dropped.
-        drop(self.join_upstream(join, Start::Resumed, responder).await);
-        let Reply::Join(ok) = self.reply(reply).await? else { return Err(errors::mixed_up()) };
-        if !is_here {
-            self.beat(Seen { here: false, seen: Vec::new(), upto: Some(Offset::MAX) }).await;
-        }
-        if self.resumable.as_ref().is_some_and(Resumable::is_alive) {
-            self.client.push(Push::Resumed { room: ok.room, owner: ok.owner, epoch: ok.epoch });
+            self.watch_again(view.clone(), deadline).await?;
+            self.forget(&view);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Decides how a client's subscription and views continue after their room has changed its owner. Does no I/O, and reads no clock.
+//! Decides how a client's views continue after their room has changed its owner. Does no I/O, and reads no clock.
 //!
 //! `resume` carries the decisions out. If a resumption is given up, the client is told `moved`, and asks again by itself.
 
@@ -18,20 +18,12 @@ const RETRY: Duration = Duration::from_millis(100);
 /// The longest that a resumption lasts, however busy the node is.
 const DURATION_MAX: Duration = Duration::from_secs(60);
 
-/// The requests that a node still has to repeat for one client in one room.
+/// The watches that a node still has to repeat for one client in one room.
 pub(super) struct Resumption {
-    has_join: bool,
     views: HashSet<Arc<ViewId>>,
     /// When an owner must have answered. Time in the node's own queue does not count.
     owner_due: Instant,
     ends: Instant,
-}
-
-/// One request to the new owner.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Ask {
-    Join,
-    Watch(Arc<ViewId>),
 }
 
 /// Why an attempt has failed.
@@ -59,33 +51,25 @@ pub(super) enum Verdict {
 impl Resumption {
     /// For a room that has lost its owner now. `hold` is how long commands wait for an owner.
     pub(super) fn new(now: Instant, hold: Duration) -> Self {
-        Self { has_join: false, views: HashSet::new(), owner_due: now + hold, ends: now + DURATION_MAX }
+        Self { views: HashSet::new(), owner_due: now + hold, ends: now + DURATION_MAX }
     }
 
-    /// The owner is lost, so these requests have to be repeated too. A second loss extends no deadline.
-    pub(super) fn on_loss(&mut self, asks: impl IntoIterator<Item = Ask>, now: Instant) -> Verdict {
-        for ask in asks {
-            match ask {
-                Ask::Join => self.has_join = true,
-                Ask::Watch(view) => drop(self.views.insert(view)),
-            }
-        }
+    /// The owner is lost, so these views have to be watched again too. A second loss extends no deadline.
+    pub(super) fn on_loss(&mut self, views: impl IntoIterator<Item = Arc<ViewId>>, now: Instant) -> Verdict {
+        self.views.extend(views);
         assert!(self.next().is_some(), "a resumption has something to resume");
         // The former owner gets the other half of the time.
         self.find_owner(now, ELECTION_MAX.min(self.owner_due.saturating_duration_since(now) / 2))
     }
 
-    /// The next request. The join goes first, because a view may be about its messages.
-    pub(super) fn next(&self) -> Option<Ask> {
-        if self.has_join { Some(Ask::Join) } else { self.views.iter().next().cloned().map(Ask::Watch) }
+    /// The view that is watched next.
+    pub(super) fn next(&self) -> Option<Arc<ViewId>> {
+        self.views.iter().next().cloned()
     }
 
-    /// The owner has answered the request, or the client has replaced or ended it.
-    pub(super) fn forget(&mut self, ask: &Ask) {
-        match ask {
-            Ask::Join => self.has_join = false,
-            Ask::Watch(view) => drop(self.views.remove(view)),
-        }
+    /// The owner has answered the watch, or the client has replaced or ended it.
+    pub(super) fn forget(&mut self, view: &ViewId) {
+        self.views.remove(view);
     }
 
     /// When an owner must have answered.
@@ -120,17 +104,17 @@ mod tests {
 
     const HOLD: Duration = Duration::from_secs(5);
 
-    fn watch(view: &str) -> Ask {
-        Ask::Watch(Arc::new(ViewId { room: "a".parse().unwrap(), view: view.to_owned(), args: None }))
+    fn watch(view: &str) -> Arc<ViewId> {
+        Arc::new(ViewId { room: "a".parse().unwrap(), view: view.to_owned(), args: None })
     }
 
     fn error(code: ErrorCode) -> Failure {
         Failure::Error(Error::new(code, ""))
     }
 
-    fn joined(now: Instant) -> Resumption {
+    fn watching(now: Instant) -> Resumption {
         let mut resumption = Resumption::new(now, HOLD);
-        assert_eq!(resumption.on_loss([Ask::Join], now), Verdict::FindOwner(now + ELECTION_MAX));
+        assert_eq!(resumption.on_loss([watch("a")], now), Verdict::FindOwner(now + ELECTION_MAX));
         resumption
     }
 
@@ -138,21 +122,20 @@ mod tests {
     fn second_loss_adds_the_answered_requests_to_the_open_ones() {
         let now = Instant::now();
         let mut resumption = Resumption::new(now, HOLD);
-        resumption.on_loss([watch("open"), Ask::Join], now);
-        assert_eq!(resumption.next(), Some(Ask::Join));
-        resumption.forget(&Ask::Join);
-        resumption.on_loss([Ask::Join], now);
-        for ask in [Ask::Join, watch("open")] {
-            assert_eq!(resumption.next(), Some(ask.clone()));
-            resumption.forget(&ask);
-        }
+        resumption.on_loss([watch("open"), watch("answered")], now);
+        resumption.forget(&watch("answered"));
+        assert_eq!(resumption.next(), Some(watch("open")));
+        resumption.on_loss([watch("answered")], now);
+        resumption.forget(&watch("open"));
+        assert_eq!(resumption.next(), Some(watch("answered")));
+        resumption.forget(&watch("answered"));
         assert_eq!(resumption.next(), None);
     }
 
     #[test]
     fn only_an_unknown_outcome_is_retried_and_only_until_the_owner_is_due() {
         let now = Instant::now();
-        let mut resumption = joined(now);
+        let mut resumption = watching(now);
         for code in [ErrorCode::Unavailable, ErrorCode::Timeout] {
             assert_eq!(resumption.on_failure(&error(code), now), Verdict::FindOwner(now + RETRY));
             assert_eq!(resumption.on_failure(&error(code), now + HOLD), Verdict::GiveUp);
@@ -162,13 +145,13 @@ mod tests {
             assert_eq!(resumption.on_failure(&error(code), now), Verdict::GiveUp);
         }
         assert_eq!(resumption.on_failure(&Failure::NoOwner, now), Verdict::GiveUp);
-        assert_eq!(resumption.on_loss([Ask::Join], now + HOLD), Verdict::GiveUp);
+        assert_eq!(resumption.on_loss([watch("a")], now + HOLD), Verdict::GiveUp);
     }
 
     #[test]
     fn time_in_the_queue_does_not_count_but_has_a_bound() {
         let now = Instant::now();
-        let mut resumption = joined(now);
+        let mut resumption = watching(now);
         resumption.on_queued(HOLD);
         let later = now + HOLD;
         assert_eq!(

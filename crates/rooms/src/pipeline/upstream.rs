@@ -3,24 +3,21 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, OptionFuture};
-use roomkeeper_protocol::{Command, Error, From, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
-use roomkeeper_room::CursorId;
-use roomkeeper_room::read::RoomInfo;
-use roomkeeper_types::{Access, Action, Offset, RoomName};
+use roomkeeper_protocol::{Command, Error, Join, JoinOk, OwnerHint, Publish, Reply};
 
-use super::client::{Client, Outgoing};
-use super::remote::{RemoteUpstream, is_served_by_owner};
+use super::client::Client;
+use super::joins::{Begun, Joining, Served, is_served_by_owner};
+use super::released;
+use super::remote::RemoteUpstream;
 use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::errors;
-use crate::fanout::{Full, MemberId, Membership, Subscriber, Waiter};
 use crate::host::{Completion, Tenure};
 use crate::limits::QueueShare;
-use crate::local::{LocalRoom, Span, open_holds};
+use crate::local::LocalRoom;
 use crate::metrics::ServedBy;
-use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, PAGE_BYTES, Source, Subscription};
-use crate::visibility::Reader;
+use crate::subscription::{DeliveredFrom, Opened, Subscription};
 
 /// Where a pipeline's commands go.
 pub(crate) enum Upstream {
@@ -28,31 +25,6 @@ pub(crate) enum Upstream {
     Local(LocalUpstream),
     /// Another one does.
     Remote(RemoteUpstream),
-}
-
-/// What a join is for.
-pub(crate) enum Start {
-    /// The client has asked for a subscription.
-    New {
-        /// Where an earlier subscription on this connection began.
-        past: Option<DeliveredFrom>,
-        /// Kept until the subscription ends.
-        alive: Arc<()>,
-    },
-    /// The node continues the client's subscription under a new owner.
-    Resumed,
-}
-
-impl Start {
-    /// Hands the result of the join to the client's deliveries.
-    pub(super) fn serve(self, subscription: Subscription) -> Outgoing {
-        match self {
-            Self::New { past, alive } => {
-                Outgoing::Subscribe(Box::new(subscription.with_past(past).keeping(alive)))
-            }
-            Self::Resumed => Outgoing::Resume(Box::new(subscription)),
-        }
-    }
 }
 
 impl Upstream {
@@ -93,14 +65,6 @@ impl Upstream {
         match self {
             Self::Local(upstream) => upstream.lost().await,
             Self::Remote(upstream) => upstream.lost().await,
-        }
-    }
-
-    /// Passes on what the client has received, and whether it is present.
-    pub(crate) async fn beat(&mut self, client: &Client, room: &RoomName, seen: Seen) {
-        match self {
-            Self::Local(_) => client.send(Outgoing::Beat(room.clone(), Box::new(seen))),
-            Self::Remote(upstream) => upstream.beat(seen).await,
         }
     }
 
@@ -178,26 +142,20 @@ impl LocalUpstream {
         }
     }
 
-    /// Joins and answers; the client's deliveries then serve the subscription. Returns from where it delivers, or `None` if the join was
-    /// refused. Returns the responder unanswered if the ownership is over, so that the next owner can be asked.
-    pub(crate) async fn join(
+    /// Joins and answers. The client's deliveries then serve the subscription.
+    pub(super) async fn join(
         &mut self,
-        client: &Arc<Client>,
-        join: Join,
-        start: Start,
+        client: &Client,
+        join: &Join,
+        past: Option<DeliveredFrom>,
         responder: Responder,
-    ) -> Result<Option<DeliveredFrom>, Responder> {
-        match subscribe(&self.room, client, &join).await {
+    ) -> Joining<Begun> {
+        match subscribe(&self.room, client, join).await {
             Ok(_) if !self.is_current() => Err(responder),
             Ok((ok, subscription)) => {
-                let handed = DeliveredFrom { life: ok.life, from: ok.from };
-                if matches!(start, Start::New { .. }) {
-                    // First, so that only messages of the new subscription follow the reply.
-                    client.send(Outgoing::Unsubscribe(self.room.name.clone()));
-                }
-                responder.answer(Ok(Reply::Join(ok)));
-                client.send(start.serve(subscription));
-                Ok(Some(handed))
+                let begun = Begun::new(&ok, Served::Upstream);
+                client.subscribe(responder, ok, subscription.with_past(past));
+                Ok(Some(begun))
             }
             Err(error) if self.has_moved(&error, true).await => Err(responder),
             Err(error) => {
@@ -244,136 +202,11 @@ impl LocalUpstream {
     }
 }
 
-/// What a subscriber gets from the room's owner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
-    /// Events, and messages as far as its credit goes.
-    Reader,
-    /// Nothing: it is another node's client, and that node's mirror serves it. The owner only counts it as a member.
-    Member,
-    /// Messages, signals and presence, for all clients of another node.
-    Mirror,
-    /// Messages for all clients of a node in a mixed cluster. Each of them is a `Reader` without credit.
-    ReleasedMirror,
-}
-
-impl Role {
-    fn of(client: &Client, join: &Join) -> Self {
-        if !client.is_relay || is_served_by_owner(join, client.is_linked) {
-            return Self::Reader;
-        }
-        // A node joins for a client without credit, and for its mirror without a limit.
-        match join.credit {
-            Some(_) if client.is_linked => Self::Member,
-            Some(_) => Self::Reader,
-            None if client.is_linked => Self::Mirror,
-            None => Self::ReleasedMirror,
-        }
-    }
-}
-
-async fn subscribe(
-    room: &LocalRoom,
-    client: &Arc<Client>,
-    join: &Join,
-) -> Result<(JoinOk, Subscription), Error> {
+async fn subscribe(room: &LocalRoom, client: &Client, join: &Join) -> Result<(JoinOk, Subscription), Error> {
     let identity = client.identity();
-    let life = match join.from {
-        // The client resumes, so it does not mean a new room.
-        From::Offset(from) | From::Range(from, _) if from > Offset::FIRST => {
-            room.info(join.room.life).await?.life
-        }
-        _ => room.open(&identity, join.room.life).await?.life,
-    };
-    let id = client.next_subscription();
-    let waiter = Waiter::new(id, client.ready.clone());
-    let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
-    let role = Role::of(client, join);
-    let event_waiter = || Waiter::new(id, client.ready.clone());
-    let mut events = match role {
-        Role::Reader | Role::Mirror => Some(Events::new(&subscriber, event_waiter(), join.isolation)),
-        Role::Member => {
-            subscriber.make_absent();
-            Some(Events::silent(event_waiter()))
-        }
-        Role::ReleasedMirror => None,
-    };
-    // `open` saw everything acked before the join. These rows have what was applied before the registration, and the
-    // feed has what is applied after it.
-    let view = room.owned.view();
-    let visible = room.visible_in(&view, &identity, &[Action::Subscribe], Some(life)).await?;
-    let info = &visible.info;
-    subscriber.reached(info.next);
-    let cursor = match &join.consumer {
-        Some(consumer) => {
-            let id = CursorId { user: client.user(), consumer: consumer.clone() };
-            Some(room.cursor_in(&view, info, &id).await?)
-        }
-        None => None,
-    };
-    let current = room.describe(&view, info.clone()).await?;
-    let committed = cursor.map(|cursor| cursor.committed);
-    let span = Span::of_consumer(join.from, info.first, info.next, committed)?;
-    // Clients are members unless they say otherwise, but hear of others only if they ask.
-    let attendance = match role {
-        _ if !info.options.presence => None,
-        Role::Reader | Role::Member if join.presence != Some(false) => {
-            let counted = Attendance::counted(&subscriber, enter_presence(room, info, client));
-            Some(counted.map_err(|full| errors::room_full(&full))?)
-        }
-        Role::Mirror => {
-            subscriber.count_members(room.counting(info));
-            Some(Attendance::Mirror)
-        }
-        Role::Reader | Role::Member | Role::ReleasedMirror => None,
-    };
-    if let Some(attendance) = attendance {
-        let is_wanted = role == Role::Mirror || join.presence == Some(true);
-        events = events.map(|events| events.with_presence(attendance, is_wanted));
+    let opened = Opened::of_join(room, &identity, join, &client.new_recipient()).await?;
+    if client.is_relay && !is_served_by_owner(join, client.is_linked) {
+        return released::serve(opened, client, join).await;
     }
-    let members = room.member_count(&visible);
-    let ok = JoinOk {
-        room: room.name.clone(),
-        owner: room.rooms.host.identity().node,
-        epoch: room.owned.epoch(),
-        life,
-        first: info.first,
-        next: info.next,
-        from: span.from,
-        since: (info.options.access == Access::Granted).then_some(visible.visibility.since.0),
-        actions: Reader::new(&identity, &room.name)
-            .needs_grant(info.options.access)
-            .then_some(visible.visibility.grant),
-        current: Some(Box::new(current)),
-        retain_ms: info.options.retain_ms,
-        members,
-        committed,
-        unread: cursor.map(|cursor| cursor.unread),
-    };
-    let source = Source::Local(room.owned.clone());
-    let credit = join.credit.map(|ahead| Credit::new(ahead, span.from, join.consumer.clone()));
-    let mut subscription = Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity)
-        .with_credit(credit)
-        .skipping_items(join.skip_items);
-    if let Some(mut events) = events {
-        if join.isolation == Isolation::Uncommitted {
-            let name = room.name.clone();
-            let read = move || open_holds(&view, (&name, life), None, PAGE_BYTES);
-            events.read_open(room.wait_for_rows(read).await?);
-        }
-        subscription = subscription.with_events(events, &ok);
-    }
-    Ok((ok, subscription))
-}
-
-/// Returns a function that makes the client a member of the room.
-fn enter_presence(
-    room: &LocalRoom,
-    info: &RoomInfo,
-    client: &Client,
-) -> impl Fn(&Subscriber) -> Result<Membership, Full> + Send + use<> {
-    let id = MemberId { user: client.user(), device: client.device() };
-    let max = info.options.max_members;
-    let (counting, now) = (room.counting(info), client.rooms.access.now());
-    move |subscriber| subscriber.enter(id.clone(), counting, now, max)
+    opened.serve_client(&identity, client.member(), join).await
 }

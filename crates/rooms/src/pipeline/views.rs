@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use super::client::Client;
 use super::requests::Unanswered;
-use super::resumption::Ask;
 use super::upstream::{LocalUpstream, Upstream};
 use super::watches::{Attempt, NewValue};
 use super::{Pipeline, Responder};
@@ -74,7 +73,7 @@ impl Pipeline {
         let view = ViewId::new(&self.room, watch);
         let is_upstream = self.client.watches.is_upstream(&view);
         self.client.watches.end(&view);
-        self.forget(&Ask::Watch(view.clone()));
+        self.forget(&view);
         if let Some(upstream) = self.upstream.as_ref().filter(|_| is_upstream) {
             upstream.end_views(vec![view]);
         }
@@ -113,7 +112,9 @@ impl LocalUpstream {
                 client.watch_summary(room.owned.shard(), view, life, first, Some(room.owned.clone()))?;
             Some(Box::new(line) as WatchGuard)
         } else {
-            let (to, its_view, owned) = (Arc::downgrade(client), view.clone(), room.owned.clone());
+            let to = Arc::downgrade(client);
+            let its_view = view.clone();
+            let owned = room.owned.clone();
             let show = move |event: Arc<SharedPush>| {
                 if let Some(client) = to.upgrade() {
                     client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });

@@ -1,17 +1,33 @@
 //! Charges a user for the pages of the log that its subscriptions read, as for `history`. A subscription waits instead of failing.
 
+use std::sync::Arc;
+
 use tokio::time::Instant;
 
-use super::PAGE_BYTES;
+use super::source::{PAGE_BYTES, PAGE_ITEMS};
 use crate::fanout::Batch;
-use crate::limits::{Charge, Limiter, Payer};
+use crate::limits::{Charge, Limiter, Payer, WorkAccounts};
 
 /// One subscription's account.
 pub(super) struct CatchUp {
     /// `None` for a mirror, whose node charges its own clients.
     payer: Option<Payer>,
-    /// Unread bytes for the page that is on its way.
-    reserved: Option<Box<Charge>>,
+    reserved: Option<Reserved>,
+}
+
+/// For the page that is on its way.
+struct Reserved {
+    bytes: Box<Charge>,
+    work: Arc<WorkAccounts>,
+}
+
+impl Drop for CatchUp {
+    /// The owner reads a page also if its subscription has ended meanwhile.
+    fn drop(&mut self) {
+        if let Some((payer, reserved)) = self.payer.as_ref().zip(self.reserved.as_ref()) {
+            reserved.work.charge_backlog(payer, PAGE_ITEMS, PAGE_BYTES);
+        }
+    }
 }
 
 impl CatchUp {
@@ -23,7 +39,8 @@ impl CatchUp {
     pub(super) fn reserve(&mut self, limiter: &Limiter) -> bool {
         let Some(payer) = &self.payer else { return true };
         if self.reserved.is_none() && limiter.work.read_debt(payer, Instant::now()).is_zero() {
-            self.reserved = limiter.reserve(&payer.user, PAGE_BYTES).map(Box::new);
+            let reserved = |bytes| Reserved { bytes: Box::new(bytes), work: limiter.work.clone() };
+            self.reserved = limiter.reserve(&payer.user, PAGE_BYTES).map(reserved);
         }
         self.reserved.is_some()
     }
@@ -31,7 +48,7 @@ impl CatchUp {
     /// Charges the work of a page that has arrived. Returns the charge for its bytes, to be dropped when they are written.
     pub(super) fn pay(&mut self, limiter: &Limiter, page: &Batch) -> Option<Box<Charge>> {
         limiter.work.charge_backlog(self.payer.as_ref()?, page.items().len(), page.bytes());
-        let mut charge = self.reserved.take()?;
+        let mut charge = self.reserved.take()?.bytes;
         charge.settle(page.bytes());
         Some(charge)
     }

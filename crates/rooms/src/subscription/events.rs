@@ -48,9 +48,9 @@ pub(crate) enum Attendance {
         /// Makes it a member again.
         enter: Box<Enter>,
     },
-    /// Another node counts it. `None` once the client has said that it is away.
+    /// The owner counts it for a mirror. `None` once the client has had its first list, or has said that it is away.
     Relayed(Option<Box<Newcomer>>),
-    /// It is another node's mirror, and no member.
+    /// It is a mirror, and no member.
     Mirror,
 }
 
@@ -95,14 +95,14 @@ impl Events {
         Self { waiter, signals: Some(numbers[EventKind::Signal as usize]), holds, presence: None }
     }
 
-    /// For a client that gets its events from another node's mirror, and is only a member here.
-    pub(crate) fn silent(waiter: Arc<Waiter>) -> Self {
-        Self { waiter, signals: None, holds: None, presence: None }
+    /// Keeps only the membership.
+    pub(super) fn silenced(self) -> Self {
+        let presence = self.presence.map(|presence| Presence { is_wanted: false, told: None, ..presence });
+        Self { signals: None, presence, ..self }
     }
 
     /// `is_wanted`: the subscriber asks to hear of the members, which [`Events::show_members`] allows.
     pub(crate) fn with_presence(self, attendance: Attendance, is_wanted: bool) -> Self {
-        let is_wanted = is_wanted && self.signals.is_some();
         Self { presence: Some(Presence { is_wanted, told: None, attendance }), ..self }
     }
 
@@ -165,14 +165,18 @@ impl Events {
             return Ok(Some(push));
         }
         if let Some(Presence { told: Some(told), attendance, .. }) = &mut self.presence {
-            let next = match (source, &*attendance) {
-                (Source::Remote(followed, _), Attendance::Relayed(newcomer)) => {
-                    followed.presence(*told, newcomer.as_deref())
-                }
-                _ => subscriber.presence(*told),
+            let newcomer = match attendance {
+                Attendance::Relayed(newcomer) => newcomer,
+                Attendance::Counted { .. } | Attendance::Mirror => &mut None,
+            };
+            let next = match source {
+                Source::Local(_) => subscriber.presence(*told),
+                Source::Mirrored(followed, _) => followed.presence(*told, newcomer.as_deref()),
+                Source::Released(followed, _) => followed.presence(*told, newcomer.as_deref()),
             };
             if let Some((event, until)) = next {
                 *told = until;
+                newcomer.take_if(|_| matches!(until, Told::Until(_)));
                 return Ok(Some(event));
             }
         }

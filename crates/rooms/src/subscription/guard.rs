@@ -4,12 +4,13 @@
 //! [`GrantWatch`](crate::fanout::GrantWatch).
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Item, JoinOk};
+use roomkeeper_protocol::{Item, JoinOk, Push};
 use roomkeeper_types::{Access, Action, Offset, RoomName, UserId};
 
-use crate::fanout::{Batch, grant_changes};
+use crate::fanout::{Batch, SharedPush, grant_changes};
 use crate::visibility::{Horizon, Reader};
 
 /// Why a subscriber may receive its room.
@@ -18,7 +19,7 @@ pub(super) enum Guard {
     Member { user: UserId, since: Horizon },
     /// It joined with a token that needs no grant.
     Exempt { access: Access, is_lost: bool },
-    /// It is another node's mirror. That node guards each of its clients.
+    /// It is a mirror, whose node guards each of its clients.
     Mirror { access: Access },
 }
 
@@ -67,6 +68,19 @@ impl Guard {
             }
         }
         None
+    }
+
+    /// The push of the batch's items at these offsets, as the subscriber gets them.
+    pub(super) fn select(
+        &self,
+        batch: Batch,
+        room: &RoomName,
+        offsets: RangeInclusive<Offset>,
+    ) -> Arc<SharedPush> {
+        match self.filter(&batch, offsets.clone()) {
+            Some(items) => SharedPush::new(Push::Messages { room: room.clone(), items }),
+            None => batch.into_push(room, *offsets.start(), *offsets.end()),
+        }
     }
 
     /// The batch's items at these offsets as the subscriber gets them. `None`: unchanged, so it can share the batch.

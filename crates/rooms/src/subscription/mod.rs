@@ -8,8 +8,9 @@ mod catch_up;
 mod credit;
 mod events;
 mod guard;
-mod resume;
+mod open;
 mod source;
+mod table;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, JoinOk, Push, Seen};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Action, LifeId, Offset, RoomName};
+use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
@@ -26,13 +27,14 @@ use crate::mirrors::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use catch_up::CatchUp;
-use events::HoldsMissed;
+use credit::Credit;
+use events::{Attendance, Events, HoldsMissed};
 use guard::Guard;
 
-pub(crate) use credit::{Credit, Grant};
-pub(crate) use events::{Attendance, Events};
-pub(crate) use resume::Attachment;
-pub(crate) use source::{PAGE_BYTES, Source};
+pub(crate) use credit::Grant;
+pub(crate) use open::{Opened, Position, PresenceRules, Recipient};
+pub(crate) use source::{PAGE_BYTES, Source, page_for_mirror};
+pub(crate) use table::{SUSPENDED_CHECK, Subscriptions};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
 const SYNC_RATE: u32 = 512 << 10;
@@ -40,8 +42,8 @@ const SYNC_RATE: u32 = 512 << 10;
 /// A position in a room's log.
 pub(crate) struct Subscription {
     pub(crate) id: SubscriptionId,
-    /// Whether it is queued for delivery.
-    pub(crate) is_due: bool,
+    /// Whether it is queued for a turn.
+    is_due: bool,
     subscriber: Subscriber,
     waiter: Arc<Waiter>,
     source: Source,
@@ -52,16 +54,14 @@ pub(crate) struct Subscription {
     /// The first offset that the client may read, and the room's next offset, when it joined.
     at_join: Range<Offset>,
     guard: Guard,
-    /// The retention that the client was told.
-    retain_ms: Option<u64>,
-    /// Whether the client was sent the item that ends its grant, or a new owner has another retention.
+    /// Whether the client was sent the item that ends its grant.
     must_rejoin: bool,
-    /// Tells the pipeline that the subscription has not ended.
-    _alive: Option<Arc<()>>,
     /// `None`: unlimited.
     credit: Option<Credit>,
     /// Whether the client wants only events. The position still moves, so that a revocation ends the subscription.
     skips_items: bool,
+    /// Whether its messages count as delivered. Those for this node's own mirror count when its subscribers take them.
+    counts_deliveries: bool,
     catch_up: CatchUp,
     heartbeats: HeartbeatState,
     /// The heartbeat that is being answered.
@@ -74,8 +74,6 @@ pub(crate) struct Subscription {
     watch: Option<Arc<GrantWatch>>,
     /// Offsets between the join and the start of `watch`. No event is sent until they are checked for changes of the grant.
     unchecked: Range<Offset>,
-    /// No event is sent before the position reaches this offset. A resumed join misses a revocation that a new grant has followed.
-    events_from: Offset,
     /// An event for a mirror, and the offset that the mirror must reach first.
     deferred: Option<(Offset, Arc<SharedPush>)>,
 }
@@ -103,6 +101,8 @@ pub(crate) enum Turn {
     Deleted,
     /// Nothing until the client joins again: its grant or the retention has changed.
     Rejoin,
+    /// Nothing until the client joins again: its mirror cannot continue it.
+    Dropped,
 }
 
 /// Why a subscription cannot continue.
@@ -139,11 +139,10 @@ impl Subscription {
             to,
             at_join: ok.first..ok.next,
             guard: Guard::new(identity, ok),
-            retain_ms: ok.retain_ms,
             must_rejoin: false,
-            _alive: None,
             credit: None,
             skips_items: false,
+            counts_deliveries: true,
             catch_up: CatchUp::new((!identity.is_of_node()).then(|| Payer::of(identity))),
             heartbeats: HeartbeatState::new(from),
             beat: None,
@@ -151,19 +150,24 @@ impl Subscription {
             events: None,
             watch: None,
             unchecked: from..from,
-            events_from: Offset::default(),
             deferred: None,
         }
     }
 
-    /// Limits the subscription by credit.
-    pub(crate) fn with_credit(self, credit: Option<Credit>) -> Self {
-        Self { credit, ..self }
+    /// For this node's own mirror.
+    pub(crate) fn count_no_deliveries(&mut self) {
+        self.counts_deliveries = false;
     }
 
-    /// Drops the items instead of delivering them, if set.
-    pub(crate) fn skipping_items(self, skips_items: bool) -> Self {
-        Self { skips_items, ..self }
+    /// For a client of a node of format 4, which gets everything from that node's mirror and is only a member here.
+    pub(crate) fn silenced(self) -> Self {
+        self.subscriber.make_absent();
+        Self { events: self.events.map(Events::silenced), ..self }
+    }
+
+    /// For the mirror of a node before format 4, whose clients get their events themselves.
+    pub(crate) fn without_events(self) -> Self {
+        Self { events: None, ..self }
     }
 
     /// For a client that received everything from `past` on over this connection before the room moved.
@@ -172,13 +176,8 @@ impl Subscription {
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }
     }
 
-    /// Keeps `alive` until the subscription ends.
-    pub(crate) fn keeping(self, alive: Arc<()>) -> Self {
-        Self { _alive: Some(alive), ..self }
-    }
-
     /// Also delivers events, as far as the grant in the reply to the join, and each change of it, allows.
-    pub(crate) fn with_events(mut self, mut events: Events, ok: &JoinOk) -> Self {
+    fn with_events(mut self, mut events: Events, ok: &JoinOk) -> Self {
         events.show_members(ok.actions.is_none_or(|actions| actions.has(Action::Presence)));
         if let (Guard::Member { user, .. }, Some(actions)) = (&self.guard, ok.actions) {
             let watch = GrantWatch::new(user.clone(), actions, ok.next, events.waiter().clone());
@@ -192,6 +191,9 @@ impl Subscription {
     pub(crate) fn beat(&mut self, seen: Seen, resumed: bool) {
         if let Some(events) = &mut self.events {
             events.note_here(&self.subscriber, seen.here);
+        }
+        if let Some(followed) = self.source.mirrored() {
+            followed.set_here(seen.here);
         }
         let mut beat = self.heartbeats.beat(self.position, seen, resumed);
         beat.go_on_at(self.at_join.start);
@@ -210,7 +212,7 @@ impl Subscription {
         self.guard.note_token(identity, self.subscriber.room());
     }
 
-    /// Whether the client joined without a check of its grant, and needs one now. It receives nothing until its pipeline makes it join again.
+    /// Whether the client joined without a check of its grant, and needs one now. It receives nothing until it has joined again.
     pub(crate) fn has_lost_exemption(&self) -> bool {
         self.guard.has_lost_exemption()
     }
@@ -218,6 +220,11 @@ impl Subscription {
     /// The room.
     pub(crate) fn room(&self) -> &RoomName {
         self.subscriber.room()
+    }
+
+    /// Its registration with the feed.
+    pub(crate) fn subscriber(&mut self) -> &mut Subscriber {
+        &mut self.subscriber
     }
 
     /// The life of the room.
@@ -243,6 +250,9 @@ impl Subscription {
     async fn next_turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
         if self.must_rejoin || self.subscriber.has_new_retention() {
             return Ok(Turn::Rejoin);
+        }
+        if let Some(turn) = self.follow_mirror(rooms) {
+            return Ok(turn);
         }
         if self.source.readiness() == Readiness::Doubtful || self.has_lost_exemption() {
             return Ok(Turn::Suspended);
@@ -305,6 +315,28 @@ impl Subscription {
         }
     }
 
+    /// Tells the client that its mirror has reached a new owner, or that it has to join again. The position and the guard stay, so the
+    /// guard meets each revocation that was stored during the change.
+    fn follow_mirror(&mut self, rooms: &Rooms) -> Option<Turn> {
+        let followed = self.source.mirrored()?;
+        if self.has_lost_exemption() {
+            return Some(Turn::Rejoin);
+        }
+        if followed.is_dropped() {
+            return Some(Turn::Dropped);
+        }
+        let resumed = followed.take_resumed()?;
+        rooms.metrics.resumptions.inc();
+        self.source.forget_page();
+        if sabotage::is(Bug::GapAfterResume) {
+            self.position = self.position.next();
+        }
+        if sabotage::is(Bug::RevocationMissedInFailover) {
+            self.guard = Guard::Exempt { access: Access::Token, is_lost: false };
+        }
+        Some(Turn::Push(resumed))
+    }
+
     /// Shows the watch the items that were appended before it began. `None`: it has seen them all.
     async fn check_grant(&mut self, rooms: &Rooms) -> Result<Option<Turn>, LogGap> {
         while let Some(watch) = self.watch.as_ref().filter(|_| !self.unchecked.is_empty()) {
@@ -338,9 +370,6 @@ impl Subscription {
 
     /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
     fn next_event(&mut self) -> Result<Option<Arc<SharedPush>>, LogGap> {
-        if self.position < self.events_from {
-            return Ok(None);
-        }
         let Some(events) = &mut self.events else { return Ok(None) };
         if matches!(self.guard, Guard::Mirror { .. }) {
             // The mirror's node must know all earlier revocations when it gets an event.
@@ -352,11 +381,14 @@ impl Subscription {
         }
         let event = events.next(&self.subscriber, &self.source)?;
         let is_sabotaged =
-            sabotage::is(Bug::SignalAfterRevocation) && matches!(self.source, Source::Remote(..));
+            sabotage::is(Bug::SignalAfterRevocation) && !matches!(self.source, Source::Local(_));
         let Some(watch) = self.watch.as_ref().filter(|_| !is_sabotaged) else { return Ok(event) };
         // After the event was taken, so that none which follows a revocation slips through.
         let Some(actions) = watch.actions() else {
             self.events = None;
+            if let Some(followed) = self.source.mirrored() {
+                followed.end_membership();
+            }
             return Ok(None);
         };
         let shows_members = actions.has(Action::Presence);
@@ -498,23 +530,18 @@ impl Subscription {
     fn take(&mut self, rooms: &Rooms, batch: Batch) -> Arc<SharedPush> {
         let (from, last) = (self.position, batch.last());
         let is_sabotaged =
-            sabotage::is(Bug::RelayIgnoresRevocation) && matches!(self.source, Source::Remote(..));
+            sabotage::is(Bug::RelayIgnoresRevocation) && !matches!(self.source, Source::Local(_));
         let end = self.guard.follow_grants(&batch, from.max(self.at_join.end)).filter(|_| !is_sabotaged);
         let to = self.until(end.unwrap_or(last));
         self.must_rejoin = end == Some(to);
         self.position = to.next();
         self.catch_up.release();
-        if !self.skips_items {
+        if self.counts_deliveries && !self.skips_items {
             rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
         }
-        if let Source::Remote(_, reading) = &mut self.source {
-            // A page that an earlier heartbeat left behind may hold content that this batch redacts.
-            *reading = None;
-        }
-        match self.guard.filter(&batch, from..=to) {
-            Some(items) => SharedPush::new(Push::Messages { room: self.subscriber.room().clone(), items }),
-            None => batch.into_push(self.subscriber.room(), from, to),
-        }
+        // A page that an earlier heartbeat left behind may hold content that this batch redacts.
+        self.source.forget_page();
+        self.guard.select(batch, self.subscriber.room(), from..=to)
     }
 
     /// The last offset up to `last` that the client may be sent.

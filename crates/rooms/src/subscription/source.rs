@@ -1,21 +1,22 @@
-//! Where a subscription reads: this node's rows, or the mirror to the room's owner.
+//! Where a subscription reads: this node's rows, or a mirror.
 
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Error, ErrorCode, Push};
 use roomkeeper_room::{HoldId, read};
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{Access, LifeId, RoomName};
 
+use super::guard::Guard;
 use crate::errors;
-use crate::fanout::{Batch, Waiter, to_protocol};
+use crate::fanout::{Batch, SharedPush, Waiter, to_protocol};
 use crate::host::{Owned, View};
-use crate::local::open_holds;
-use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading};
+use crate::local::{LocalRoom, open_holds};
+use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading, released};
 use crate::rooms::Rooms;
 use crate::visibility::Anchors;
 
 /// Most items of a page of the log.
-const PAGE_ITEMS: usize = 256;
+pub(super) const PAGE_ITEMS: usize = 256;
 /// Size from which a page takes no further item or hold. A slow client has at most one page on its way.
 pub(crate) const PAGE_BYTES: usize = 128 << 10;
 
@@ -23,8 +24,10 @@ pub(crate) const PAGE_BYTES: usize = 128 << 10;
 pub(crate) enum Source {
     /// This node owns the room, and reads its rows.
     Local(Owned),
-    /// Another node owns it, and this one follows it. With the page of the log that is on its way.
-    Remote(Arc<Followed>, Option<Reading>),
+    /// This node's mirror of the room's shard, whichever node owns that.
+    Mirrored(Arc<Followed>, Reading),
+    /// Its mirror of the room's owner, before format 5.
+    Released(Arc<released::Followed>, Reading),
 }
 
 impl Source {
@@ -33,7 +36,23 @@ impl Source {
         match self {
             Self::Local(owned) if owned.is_current() => Readiness::Ready,
             Self::Local(_) => Readiness::Doubtful,
-            Self::Remote(followed, _) => followed.readiness(),
+            Self::Mirrored(followed, _) => followed.readiness(),
+            Self::Released(followed, _) => followed.readiness(),
+        }
+    }
+
+    pub(super) fn mirrored(&self) -> Option<&Followed> {
+        match self {
+            Self::Mirrored(followed, _) => Some(followed),
+            Self::Local(_) | Self::Released(..) => None,
+        }
+    }
+
+    /// Drops a page that was asked for earlier.
+    pub(super) fn forget_page(&mut self) {
+        match self {
+            Self::Mirrored(_, reading) | Self::Released(_, reading) => *reading = Reading::default(),
+            Self::Local(_) => {}
         }
     }
 
@@ -92,31 +111,56 @@ impl Source {
         waiter: &Arc<Waiter>,
     ) -> Result<Page, Error> {
         match self {
-            Self::Remote(followed, reading) => followed.page(ask, waiter, reading),
-            Self::Local(owned) => {
-                let view = owned.view();
-                let read = move || {
-                    let items = read::history(&view, ask.life, ask.from, ask.to, PAGE_ITEMS, PAGE_BYTES)?;
-                    let is_whole = items.first().is_some_and(|item| item.offset == ask.from);
-                    // In the same view: whether something is missing because of retention, or because the life is
-                    // over.
-                    let kept = if is_whole { None } else { read::life(&view, ask.life)? };
-                    Ok((items, kept.map(|info| info.first).filter(|first| *first > ask.from)))
-                };
-                let read = tokio::select! {
-                    read = rooms.read_rows(read) => read,
-                    () = owned.lost() => return Ok(Page::Doubtful),
-                };
-                if !owned.is_current() || read.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout) {
-                    return Ok(Page::Doubtful);
-                }
-                let (items, trimmed_to) = read?;
-                if let Some(first) = trimmed_to {
-                    return Ok(Page::Trimmed(first));
-                }
-                let batch = Batch::new(room, items.into_iter().map(to_protocol).collect());
-                Ok(batch.map_or(Page::Gone, Page::Here))
-            }
+            Self::Local(owned) => read_page(rooms, owned, room, ask).await,
+            Self::Mirrored(followed, reading) => followed.page(ask, waiter, reading),
+            Self::Released(followed, reading) => followed.page(ask, waiter, reading),
         }
     }
+}
+
+async fn read_page(rooms: &Rooms, owned: &Owned, room: &RoomName, ask: PageAsk) -> Result<Page, Error> {
+    let view = owned.view();
+    let read = move || {
+        let items = read::history(&view, ask.life, ask.from, ask.to, PAGE_ITEMS, PAGE_BYTES)?;
+        let is_whole = items.first().is_some_and(|item| item.offset == ask.from);
+        // In the same view: whether something is missing because of retention, or because the life is over.
+        let kept = if is_whole { None } else { read::life(&view, ask.life)? };
+        Ok((items, kept.map(|info| info.first).filter(|first| *first > ask.from)))
+    };
+    let read = tokio::select! {
+        read = rooms.read_rows(read) => read,
+        () = owned.lost() => return Ok(Page::Doubtful),
+    };
+    if !owned.is_current() || read.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout) {
+        return Ok(Page::Doubtful);
+    }
+    let (items, trimmed_to) = read?;
+    if let Some(first) = trimmed_to {
+        return Ok(Page::Trimmed(first));
+    }
+    let batch = Batch::new(room, items.into_iter().map(to_protocol).collect());
+    Ok(batch.map_or(Page::Gone, Page::Here))
+}
+
+/// Reads a part of the log for a subscriber of a mirror. In a room with grants, the items have their anchors.
+///
+/// # Errors
+/// `trimmed`, `not_found`; `unavailable` while the ownership is in doubt; it cannot be read.
+pub(crate) async fn page_for_mirror(
+    room: &LocalRoom,
+    access: Access,
+    ask: PageAsk,
+) -> Result<Arc<SharedPush>, Error> {
+    let LocalRoom { rooms, owned, name, .. } = room;
+    let batch = match read_page(rooms, owned, name, ask).await? {
+        Page::Here(batch) => batch,
+        Page::Trimmed(first) => return Err(errors::trimmed(ask.from, first)),
+        Page::Gone => return Err(errors::not_found(name)),
+        Page::NotYet | Page::Doubtful => return Err(errors::no_owner()),
+    };
+    let guard = Guard::Mirror { access };
+    if guard.needs_anchors() && !Source::Local(owned.clone()).read_anchors(rooms, ask.life, &batch).await? {
+        return Err(errors::no_owner());
+    }
+    Ok(guard.select(batch.clone(), name, batch.first()..=batch.last()))
 }

@@ -9,25 +9,22 @@ use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedSender};
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
-use roomkeeper_relay::RelayError;
 use roomkeeper_relay::link::SUMMARIES_PATH;
 use roomkeeper_types::{RoomName, ShardId};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::lines::{Calls, LineId, Lines, NewLine};
 use super::reporter::Reporters;
 use super::schedule::{Due, Schedule};
 use super::wire::{self, Interest, Report, Request};
-use crate::host::{Route, Tenure};
+use crate::host::Route;
 use crate::mirrors::Node;
-use crate::router::{next_route, route_after};
+use crate::router::next_route;
 
 /// How often the task checks whether it still has lines.
 const UNUSED_CHECK: Duration = Duration::from_secs(10);
-/// A node of the cluster accepts a stream at once or is not there.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after an attempt that brought no report.
 const RETRY: Duration = Duration::from_millis(20);
 /// Most rooms that get a round while the lock is held.
@@ -177,23 +174,9 @@ impl Follower {
             Route::Electing(_) => return false,
             Route::Owned(owned) => self.reporters.serve(owned, outgoing.boxed()),
             Route::Elsewhere(owner) => {
-                let host = self.node.host.clone();
-                let Tenure { shard, epoch } = owner.tenure();
-                // The owner may have died silently.
-                let mut overtaken = Box::pin(async move { route_after(host.as_ref(), shard, epoch).await });
-                let path = format!("{SUMMARIES_PATH}/{}", shard.0);
-                let opening = self.node.peers.exchange_frames(&owner, &path, wire::encode(outgoing.boxed()));
-                let opened = tokio::select! {
-                    opened = timeout(OPEN_TIMEOUT, opening) => opened,
-                    () = &mut overtaken => return false,
-                };
-                match opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned()))) {
-                    Ok(frames) => wire::decode(frames).take_until(overtaken).boxed(),
-                    Err(error) => {
-                        tracing::debug!(node = owner.node.0, %error, "cannot follow a shard's summaries");
-                        return false;
-                    }
-                }
+                let opening = self.node.open_stream(&owner, SUMMARIES_PATH, wire::encode(outgoing.boxed()));
+                let Some(frames) = opening.await else { return false };
+                wire::decode(frames)
             }
         };
         self.serve(Stream { requests, reports }).await

@@ -4,7 +4,6 @@
 //! Both directions keep their order. So an answer reflects every change that an earlier report has named.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::ready;
 use std::io;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -19,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::limits::Payer;
+use crate::mirrors;
 use crate::visibility::Reader;
 
 /// What a node wants of one room.
@@ -154,14 +154,8 @@ pub(super) fn encode<T: Serialize + 'static>(values: BoxStream<'static, T>) -> B
     values.map(|value| serde_json::to_vec(&value).expect("its maps have names as keys").into()).boxed()
 }
 
-/// Ends at the first error, because a later frame depends on the missing one.
 pub(super) fn decode<T: DeserializeOwned + Send + 'static>(
     frames: BoxStream<'static, io::Result<Bytes>>,
 ) -> BoxStream<'static, T> {
-    let read = |frame: io::Result<Bytes>| {
-        let frame = frame.inspect_err(|error| tracing::debug!(%error, "a stream of summaries ended")).ok()?;
-        let value = serde_json::from_slice::<T>(&frame);
-        value.inspect_err(|error| tracing::error!(%error, "a frame of summaries is unreadable")).ok()
-    };
-    frames.scan((), move |(), frame| ready(read(frame))).boxed()
+    mirrors::wire::decode(frames, |frame| Ok(serde_json::from_slice(frame)?))
 }

@@ -1,7 +1,6 @@
 //! This node's channel to an owner, for the messages and events of all rooms there that its clients are subscribed to.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -20,20 +19,20 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::pages::{PageReply, PageRequest, Pages};
+use super::Followed;
 use super::rooms::{Ask, FollowedRooms, Following};
-use super::{Followed, Node, PageAsk};
 use crate::errors;
 use crate::fanout::{Batch, Hub, SharedPush, Subscriber, Waiter};
 use crate::host::{Host, Owner};
+use crate::mirrors::lease::{Lease, RENEW_EVERY};
+use crate::mirrors::pages::{PageReply, PageRequest, Pages};
+use crate::mirrors::{Node, PageAsk};
 use crate::router::{Router, route_after};
 
 /// How long a room is followed after its last subscriber left, as clients come back.
 const LINGER: Duration = Duration::from_secs(1);
 /// How long an unused mirror is kept.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
-/// How often the owner is asked something, so that its [`Lease`] lasts.
-const RENEW_EVERY: Duration = Duration::from_millis(500);
 /// Most items of a page of the log.
 const PAGE_ITEMS: u32 = 256;
 
@@ -47,40 +46,13 @@ pub(crate) struct Mirror {
     state: Mutex<State>,
     /// Notified when there may be something to ask the owner for.
     changed: Notify,
-    /// Cancelled when the mirror has ended.
-    ended: CancellationToken,
 }
 
 struct State {
     rooms: FollowedRooms,
     pages: Pages,
-    /// HTTP requests that wait for the owner's answer.
-    watches: usize,
     /// The mirror has ended, or is about to.
     is_over: bool,
-}
-
-impl State {
-    fn is_unused(&self) -> bool {
-        self.rooms.is_empty() && self.watches == 0
-    }
-}
-
-/// Keeps the owner watched for signs of life.
-pub(crate) struct Watch(Arc<Mirror>);
-
-impl Watch {
-    /// Resolves when the mirror has ended.
-    pub(crate) async fn lost(&self) {
-        self.0.ended.cancelled().await;
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.0.state.lock().watches -= 1;
-        self.0.changed.notify_one();
-    }
 }
 
 /// What the owner is asked for next.
@@ -93,12 +65,7 @@ impl Mirror {
     /// Opens a mirror. It can be used at once, and ends if the owner cannot be reached.
     pub(crate) fn open(node: &Node, owner: Owner, carrier: Carrier) -> Arc<Self> {
         let hub = Hub::counting_with(&node.hub);
-        let state = State {
-            rooms: FollowedRooms::new(hub.clone()),
-            pages: Pages::default(),
-            watches: 0,
-            is_over: false,
-        };
+        let state = State { rooms: FollowedRooms::new(hub.clone()), pages: Pages::default(), is_over: false };
         let mirror = Arc::new(Self {
             host: node.host.clone(),
             router: node.router.clone(),
@@ -106,7 +73,6 @@ impl Mirror {
             lease: Lease::default(),
             state: Mutex::new(state),
             changed: Notify::new(),
-            ended: CancellationToken::new(),
         });
         node.tasks.spawn(mirror.clone().run(node.clone(), owner, carrier));
         mirror
@@ -132,18 +98,6 @@ impl Mirror {
         drop(state);
         self.changed.notify_one();
         Some((Followed::new(self.clone(), following), subscriber))
-    }
-
-    /// Watches the owner. `None`: the mirror is over.
-    pub(crate) fn watch(self: &Arc<Self>) -> Option<Watch> {
-        let mut state = self.state.lock();
-        if state.is_over {
-            return None;
-        }
-        state.watches += 1;
-        drop(state);
-        self.changed.notify_one();
-        Some(Watch(self.clone()))
     }
 
     /// A subscriber has left.
@@ -184,7 +138,7 @@ impl Mirror {
                 () = self.serve(&node.stop, &channel) => {}
                 () = channel.gone() => {}
                 // Runs until the mirror ends.
-                () = self.hub.run(self.host.clock()) => {}
+                () = self.hub.wake_subscribers(self.host.clock()) => {}
             },
             Err(error) => tracing::info!(node = owner.node.0, %error, "cannot follow a node's rooms"),
         }
@@ -205,7 +159,7 @@ impl Mirror {
             }
             let (unwatched, next_idle) = {
                 let mut state = self.state.lock();
-                if state.is_unused() {
+                if state.rooms.is_empty() {
                     let since = *unused_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= unused_max {
                         state.is_over = true;
@@ -336,7 +290,6 @@ impl Listener for Mirror {
         state.is_over = true;
         state.rooms.lose_all();
         state.pages.give_up();
-        self.ended.cancel();
     }
 }
 
@@ -344,67 +297,5 @@ async fn until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,
         None => std::future::pending().await,
-    }
-}
-
-/// How long an answer counts after its question. An owner that hears no quorum for as long loses its rooms.
-const GOOD_FOR: Duration = Duration::from_millis(1_500);
-
-/// Until when another node counts as alive: some time after the last question that it answered was asked. Messages
-/// prove nothing, and neither does the time at which an answer is read, as this process may have been stopped
-/// meanwhile.
-pub(crate) struct Lease {
-    base: Instant,
-    /// Microseconds after `base`.
-    until: AtomicU64,
-}
-
-impl Default for Lease {
-    fn default() -> Self {
-        Self { base: Instant::now(), until: AtomicU64::new(0) }
-    }
-}
-
-impl Lease {
-    /// Notes an answer to something sent at `sent`.
-    pub(crate) fn answered(&self, sent: Instant) {
-        let until = (sent + GOOD_FOR).saturating_duration_since(self.base).as_micros();
-        self.until.fetch_max(u64::try_from(until).unwrap_or(u64::MAX), Ordering::AcqRel);
-    }
-
-    /// Whether the node counts as alive now.
-    pub(crate) fn is_valid(&self) -> bool {
-        self.base.elapsed() < Duration::from_micros(self.until.load(Ordering::Acquire))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ago(millis: u64) -> Instant {
-        Instant::now() - Duration::from_millis(millis)
-    }
-
-    #[test]
-    fn unanswered_probe_does_not_extend_the_lease() {
-        assert!(!Lease::default().is_valid());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn answer_counts_from_its_question() {
-        for (sent, ahead) in [(0, true), (1_000, true), (1_500, false), (60_000, false)] {
-            let lease = Lease { base: ago(100_000), until: AtomicU64::new(0) };
-            lease.answered(ago(sent));
-            assert_eq!(lease.is_valid(), ahead, "asked {sent} ms ago");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn answer_to_an_older_question_takes_nothing_back() {
-        let lease = Lease { base: ago(100_000), until: AtomicU64::new(0) };
-        lease.answered(ago(0));
-        lease.answered(ago(50_000));
-        assert!(lease.is_valid());
     }
 }

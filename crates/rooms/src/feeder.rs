@@ -1,0 +1,376 @@
+//! The owner's end of a [mirror](crate::mirrors)'s stream: answers the joins of that node's clients, and sends each of its rooms once.
+//!
+//! A mirrored room is one subscription here, with the number of its subscribers and the members among them. All of that ends with the stream.
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
+use roomkeeper_identity::node_identity;
+use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
+use roomkeeper_types::{Access, LifeId, RoomName, ShardId};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::task::coop::consume_budget;
+
+use crate::errors;
+use crate::fanout::{Membership, Ready, SharedPush};
+use crate::host::{Owned, Route};
+use crate::local::LocalRoom;
+use crate::mirrors::wire::{self, Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
+use crate::mirrors::{LocalFeeder, PageAsk};
+use crate::rooms::Rooms;
+use crate::subscription::{
+    Opened, Position, PresenceRules, Recipient, Subscription, Subscriptions, Turn, page_for_mirror,
+};
+
+/// Most frames that wait for the stream to another node.
+const FRAMES_MAX: usize = 16;
+
+impl Rooms {
+    /// Answers the frames of another node that mirrors a shard. The result ends with this node's ownership.
+    ///
+    /// # Errors
+    /// `unavailable`: this node does not own the shard.
+    pub fn feed_mirror(
+        self: &Arc<Self>,
+        shard: ShardId,
+        requests: BoxStream<'static, io::Result<Bytes>>,
+    ) -> Result<BoxStream<'static, Bytes>, Error> {
+        let Some(Route::Owned(owned)) = (shard.0 < self.host.shards().get()).then(|| self.host.route(shard))
+        else {
+            return Err(errors::not_owner(self.host.identity().node));
+        };
+        let reports = feed(self.clone(), owned, wire::decode(requests, Request::decode), Whose::OtherNode);
+        let mut frames = reports.map(Report::encode).take_until(self.stop.clone().cancelled_owned()).boxed();
+        let (sender, mut receiver) = mpsc::channel(FRAMES_MAX);
+        // A task, because a body that is not read stops anywhere, also in a read of anchors that other mirrors wait for.
+        self.spawn_for_client(async move {
+            let sending = async {
+                while let Some(frame) = frames.next().await
+                    && sender.send(frame).await.is_ok()
+                {}
+            };
+            tokio::select! {
+                () = sending => {}
+                () = sender.closed() => {}
+            }
+        });
+        Ok(stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+    }
+
+    /// Serves this node's own mirror of a shard.
+    pub(crate) fn local_feeder(self: &Arc<Self>) -> LocalFeeder {
+        let rooms = self.clone();
+        Box::new(move |owned, requests| feed(rooms.clone(), owned, requests, Whose::ThisNode))
+    }
+}
+
+/// Whose mirror is fed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Whose {
+    ThisNode,
+    OtherNode,
+}
+
+fn feed(
+    rooms: Arc<Rooms>,
+    owned: Owned,
+    requests: BoxStream<'static, Request>,
+    mirror: Whose,
+) -> BoxStream<'static, Report> {
+    let lost = owned.lost();
+    let ready = Arc::<Ready>::default();
+    let feeder = Feeder {
+        rooms,
+        owned,
+        mirror,
+        is_confirmed: false,
+        inputs: Inputs { requests, reads: JoinSet::new() },
+        subscriptions: Subscriptions::new(ready.clone()),
+        ready,
+        feeds: HashMap::new(),
+        lives: HashMap::new(),
+        reports: VecDeque::new(),
+    };
+    let next = |mut feeder: Box<Feeder>| async move { Some((feeder.next().await?, feeder)) };
+    stream::unfold(Box::new(feeder), next).take_until(lost).boxed()
+}
+
+struct Feeder {
+    rooms: Arc<Rooms>,
+    owned: Owned,
+    mirror: Whose,
+    /// Whether a quorum has confirmed the ownership since the stream began.
+    is_confirmed: bool,
+    inputs: Inputs,
+    /// Each has the number of its feed.
+    subscriptions: Subscriptions,
+    ready: Arc<Ready>,
+    feeds: HashMap<FeedId, Feed>,
+    lives: HashMap<LifeId, FeedId>,
+    /// The results of one input. No further one is taken before they are sent.
+    reports: VecDeque<Report>,
+}
+
+struct Inputs {
+    requests: BoxStream<'static, Request>,
+    /// Joins and pages, as many as the mirror's node has admitted. Tasks, so that none keeps a turn at the disk while the stream is not read.
+    reads: JoinSet<Input>,
+}
+
+enum Input {
+    Request(Request),
+    Joined(JoinId, Result<Box<Admitted>, Refusal>),
+    Page(u64, Result<Arc<SharedPush>, Error>),
+    /// The mirror is gone, or a task has failed.
+    End,
+}
+
+/// A join that has succeeded.
+struct Admitted {
+    ok: JoinOk,
+    /// Becomes the feed's subscription, unless the mirror has one.
+    opened: Opened,
+    membership: Option<Membership>,
+}
+
+/// One mirrored life.
+struct Feed {
+    room: RoomName,
+    life: LifeId,
+    access: Access,
+    retain_ms: Option<u64>,
+    /// As the last join has read them.
+    presence: Option<PresenceRules>,
+    subscribers: u64,
+    /// How many joins to it this stream has answered.
+    joins: u64,
+    members: HashMap<JoinId, Membership>,
+}
+
+impl Inputs {
+    /// Cancel-safe.
+    async fn next(&mut self) -> Input {
+        tokio::select! {
+            request = self.requests.next() => request.map_or(Input::End, Input::Request),
+            Some(read) = self.reads.join_next() => read.unwrap_or(Input::End),
+        }
+    }
+}
+
+impl Feeder {
+    /// The next report. Inputs and the turns of feeds alternate. `None` ends the stream.
+    async fn next(&mut self) -> Option<Report> {
+        loop {
+            if let Some(report) = self.reports.pop_front() {
+                return Some(report);
+            }
+            consume_budget().await;
+            let input = match self.subscriptions.next_due() {
+                Some(id) => {
+                    self.turn(FeedId(id)).await;
+                    self.inputs.next().now_or_never()
+                }
+                None => tokio::select! {
+                    input = self.inputs.next() => Some(input),
+                    () = self.subscriptions.wait() => None,
+                },
+            };
+            match input {
+                None => {}
+                Some(Input::End) => return None,
+                Some(Input::Request(Request::Resume(resume))) => {
+                    if let Err(error) = Box::pin(self.resume(resume)).await {
+                        tracing::info!(shard = %self.owned.shard(), %error, "cannot resume a mirror");
+                        return None;
+                    }
+                }
+                Some(Input::Request(Request::Join(join, ask))) => self.join(join, *ask),
+                Some(Input::Request(Request::Change(change))) => self.change(change),
+                Some(Input::Request(Request::Page(number, ask))) => self.page(number, ask),
+                Some(Input::Request(Request::Ping)) => self.reports.push_back(Report::Pong),
+                Some(Input::Joined(join, Ok(admitted))) => self.admit(join, *admitted),
+                Some(Input::Joined(join, Err(refusal))) => {
+                    self.reports.push_back(Report::Refused { join, refusal })
+                }
+                Some(Input::Page(number, page)) => self.reports.push_back(match page {
+                    Ok(push) => Report::Page { number, push: Some(push), error: None },
+                    Err(error) => Report::Page { number, push: None, error: Some(error) },
+                }),
+            }
+        }
+    }
+
+    async fn turn(&mut self, feed: FeedId) {
+        let Some(subscription) = self.subscriptions.get_mut(feed.0) else { return };
+        let turn = subscription.turn(&self.rooms).await;
+        self.subscriptions.requeue(feed.0, &turn);
+        match turn {
+            Ok(Turn::Push(push) | Turn::Page(push, _)) => {
+                self.reports.push_back(Report::Push { feed, push: Some(push) });
+            }
+            Ok(Turn::Wait | Turn::Suspended) => {}
+            Ok(Turn::Deleted) => self.end(feed, End::Deleted),
+            Ok(Turn::Rejoin | Turn::Dropped | Turn::Ended) => self.end(feed, End::Dropped),
+            Err(gap) => {
+                tracing::warn!(room = %self.feeds[&feed].room, %gap, "a mirror cannot go on");
+                self.end(feed, End::Dropped);
+            }
+        }
+    }
+
+    fn room(&self, name: RoomName) -> LocalRoom {
+        LocalRoom::new(self.rooms.clone(), self.owned.clone(), name)
+    }
+
+    /// Continues a feed that another stream has begun. One confirmation of the ownership serves all of them.
+    ///
+    /// # Errors
+    /// The ownership is in doubt, so the mirror has to ask again.
+    async fn resume(&mut self, resume: Resume) -> Result<(), Error> {
+        let Resume { feed, room, life, next, retain_ms, subscribers } = resume;
+        if !std::mem::replace(&mut self.is_confirmed, true) {
+            self.owned.read().await.map_err(|error| errors::unsubmitted(&error))?;
+        }
+        let room = self.room(room);
+        let owner = self.rooms.host.identity().node;
+        let position =
+            Position { life, from: From::Offset(next), consumer: None, isolation: Isolation::Committed };
+        let recipient = Recipient { id: feed.0, ready: self.ready.clone() };
+        match Opened::new(room.clone(), &node_identity(owner), position, &recipient).await {
+            Ok(opened) if opened.start.ok.retain_ms == retain_ms => {
+                self.reports.push_back(Report::Resumed { feed, owner, epoch: self.owned.epoch() });
+                self.begin(feed, Feed::of(&opened), opened.serve_mirror(next));
+                self.count(feed, subscribers);
+            }
+            Err(error) if error.code == ErrorCode::Unavailable && !room.is_elsewhere() => return Err(error),
+            // The room has another life or retention, its log no longer has the offset, or it cannot be read.
+            Ok(_) | Err(_) => self.reports.push_back(Report::Ended { feed, end: End::Dropped }),
+        }
+        Ok(())
+    }
+
+    fn join(&mut self, join: JoinId, ask: JoinAsk) {
+        let room = self.room(ask.room.clone());
+        let recipient = Recipient { id: join.0, ready: self.ready.clone() };
+        self.inputs.reads.spawn(async move {
+            let admitted = match read_join(&room, ask, &recipient).await {
+                // This node may have been paused since it read.
+                Ok(_) if !room.owned.is_current() => Err(Refusal::moved()),
+                // Its outdated retention would end the feed for everyone.
+                Ok(admitted) if admitted.opened.subscriber.has_new_retention() => Err(Refusal::moved()),
+                Ok(admitted) => Ok(Box::new(admitted)),
+                Err(error) => Err(Refusal { has_moved: room.has_moved(&error, true).await, error }),
+            };
+            Input::Joined(join, admitted)
+        });
+    }
+
+    fn admit(&mut self, join: JoinId, Admitted { ok, opened, membership }: Admitted) {
+        let known = self.lives.get(&ok.life).copied();
+        if let Some(outdated) = known.filter(|id| self.feeds[id].retain_ms != ok.retain_ms) {
+            self.end(outdated, End::Dropped);
+        }
+        let presence = opened.presence();
+        if !self.lives.contains_key(&ok.life) {
+            self.begin(FeedId(join.0), Feed::of(&opened), opened.serve_mirror(ok.next));
+        }
+        let id = self.lives[&ok.life];
+        let feed = self.feeds.get_mut(&id).expect("each life has its feed");
+        let is_member = membership.is_some();
+        feed.presence = presence;
+        feed.joins += 1;
+        feed.members.extend(membership.map(|membership| (join, membership)));
+        let subscribers = feed.subscribers + 1;
+        self.count(id, subscribers);
+        self.reports.push_back(Report::Joined { join, feed: id, ok: Box::new(ok), is_member });
+    }
+
+    fn change(&mut self, Change { feed: id, subscribers, joins, entered, left }: Change) {
+        // The mirror may not have heard of the feed's end yet.
+        let Some((feed, subscription)) = self.feeds.get_mut(&id).zip(self.subscriptions.get_mut(id.0)) else {
+            return;
+        };
+        left.iter().for_each(|join| drop(feed.members.remove(join)));
+        for (join, member) in entered {
+            let Some(rules) = feed.presence else { break };
+            match rules.enter(subscription.subscriber(), member, self.rooms.access.now()) {
+                Ok(membership) => drop(feed.members.insert(join, membership)),
+                Err(_) => self.reports.push_back(Report::Full { feed: id, member: join }),
+            }
+        }
+        match subscribers + feed.joins.saturating_sub(joins) {
+            0 => self.end(id, End::Dropped),
+            subscribers => self.count(id, subscribers),
+        }
+    }
+
+    fn page(&mut self, number: u64, ask: PageAsk) {
+        let feed = self.lives.get(&ask.life).map(|id| &self.feeds[id]);
+        let feed = feed.map(|feed| (self.room(feed.room.clone()), feed.access));
+        self.inputs.reads.spawn(async move {
+            let page = match feed {
+                Some((room, access)) => page_for_mirror(&room, access, ask).await,
+                // The subscription learns why the feed has ended.
+                None => Err(errors::no_owner()),
+            };
+            Input::Page(number, page)
+        });
+    }
+
+    fn begin(&mut self, id: FeedId, feed: Feed, mut subscription: Subscription) {
+        if self.mirror == Whose::ThisNode {
+            subscription.count_no_deliveries();
+        }
+        assert!(self.lives.insert(feed.life, id).is_none(), "a mirror follows a life once");
+        self.feeds.insert(id, feed);
+        self.subscriptions.insert(Box::new(subscription));
+    }
+
+    fn count(&mut self, id: FeedId, subscribers: u64) {
+        let found = self.feeds.get_mut(&id).zip(self.subscriptions.get_mut(id.0));
+        let (feed, subscription) = found.expect("only a feed has subscribers");
+        feed.subscribers = subscribers;
+        subscription.subscriber().stand_for(subscribers);
+    }
+
+    fn end(&mut self, id: FeedId, end: End) {
+        let feed = self.feeds.remove(&id).expect("a feed ends once");
+        self.lives.remove(&feed.life);
+        self.subscriptions.remove(id.0);
+        self.reports.push_back(Report::Ended { feed: id, end });
+    }
+}
+
+impl Feed {
+    fn of(opened: &Opened) -> Self {
+        let info = &opened.start.room.info;
+        Self {
+            room: info.room.clone(),
+            life: info.life,
+            access: info.options.access,
+            retain_ms: info.options.retain_ms,
+            presence: opened.presence(),
+            subscribers: 0,
+            joins: 0,
+            members: HashMap::new(),
+        }
+    }
+}
+
+async fn read_join(room: &LocalRoom, ask: JoinAsk, recipient: &Recipient) -> Result<Admitted, Error> {
+    let JoinAsk { life, from, consumer, identity, member, .. } = ask;
+    let life = room.life_to_join(&identity, life, from).await?;
+    let position = Position { life, from, consumer, isolation: Isolation::Committed };
+    let opened = Opened::new(room.clone(), &identity, position, recipient).await?;
+    let enter = |(rules, member): (PresenceRules, _)| {
+        rules.enter(&opened.subscriber, member, room.rooms.access.now())
+    };
+    let membership = opened.presence().zip(member).map(enter).transpose();
+    let membership = membership.map_err(|full| errors::room_full(&full))?;
+    Ok(Admitted { ok: opened.reply(), opened, membership })
+}

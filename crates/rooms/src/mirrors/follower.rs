@@ -1,0 +1,343 @@
+//! Keeps one mirror current, whichever node owns its shard. One task does so, over one stream at a time.
+
+use std::collections::{HashMap, VecDeque};
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use roomkeeper_protocol::JoinOk;
+use roomkeeper_relay::link::MIRRORS_PATH;
+use roomkeeper_types::ShardId;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use super::lease::{Lease, Probes, Watch};
+use super::rooms::{Accepted, Answer, IsCurrent, MirroredRooms};
+use super::wire::{self, JoinId, Refusal, Report, Request};
+use super::{Followed, NewJoin, Node, OPEN_TIMEOUT};
+use crate::fanout::{Hub, Subscriber};
+use crate::host::{Owned, Owner, Route};
+use crate::router::{next_route, route_after};
+
+/// How often the task checks whether it still has subscribers.
+const UNUSED_CHECK: Duration = Duration::from_secs(10);
+/// Pause after an attempt that brought no report.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// The owner's end of a stream, for a shard that this node owns.
+pub(crate) type LocalFeeder =
+    Box<dyn Fn(Owned, BoxStream<'static, Request>) -> BoxStream<'static, Report> + Send + Sync>;
+
+/// The result of a join.
+pub(crate) struct Joined {
+    pub(crate) ok: JoinOk,
+    pub(crate) followed: Followed,
+    /// Registered with the mirror's feed.
+    pub(crate) subscriber: Subscriber,
+}
+
+type JoinReply = Result<Joined, Refusal>;
+
+/// This node's mirror of one shard.
+pub(super) struct Follower {
+    node: Node,
+    shard: ShardId,
+    state: Mutex<State>,
+    /// Notified when there may be a request for the owner.
+    changed: Notify,
+}
+
+struct State {
+    rooms: MirroredRooms,
+    joins: HashMap<JoinId, Waiting>,
+    pings: VecDeque<oneshot::Sender<()>>,
+    /// Cancelled and replaced at the end of each stream.
+    interrupted: CancellationToken,
+    /// How long subscriptions wait for an owner.
+    hold: Duration,
+    /// Its share of the node's count of feeds. The node's own hub counts those of owned shards.
+    counted: i64,
+    /// The task has ended, or is about to.
+    is_over: bool,
+}
+
+impl State {
+    /// Skips joins whose clients have stopped waiting.
+    fn next_request(&mut self) -> Option<Request> {
+        loop {
+            match self.rooms.next_request()? {
+                Request::Join(join, _) if self.joins[&join].reply.is_closed() => {
+                    self.joins.remove(&join);
+                    self.rooms.abandon(join);
+                }
+                request => return Some(request),
+            }
+        }
+    }
+}
+
+struct Waiting {
+    reply: oneshot::Sender<JoinReply>,
+    is_bound: bool,
+}
+
+/// Whether a stream from another node is recent. It is while that node's lease lasts. After a lapse the stream may hold outdated
+/// reports, so it has to answer a ping of its own first.
+struct Recency {
+    watch: Watch,
+    /// The term of the node's lease in which the stream was opened or pinged.
+    term: AtomicU64,
+    /// From the stream's own pings.
+    lease: Lease,
+}
+
+impl Recency {
+    fn is_recent(&self) -> bool {
+        self.watch.term() == Some(self.term.load(Ordering::Acquire)) || self.lease.is_valid()
+    }
+}
+
+impl Follower {
+    pub(super) fn start(
+        node: Node,
+        probes: Arc<Probes>,
+        failures: Counter,
+        shard: ShardId,
+        feeder: LocalFeeder,
+        hold: Duration,
+    ) -> Arc<Self> {
+        let hub = Hub::counting_subscriptions_with(&node.hub);
+        let state = State {
+            rooms: MirroredRooms::new(hub.clone(), failures),
+            joins: HashMap::new(),
+            pings: VecDeque::new(),
+            interrupted: CancellationToken::new(),
+            hold,
+            counted: 0,
+            is_over: false,
+        };
+        let follower = Arc::new(Self { node, shard, state: Mutex::new(state), changed: Notify::new() });
+        follower.node.tasks.spawn(follower.clone().run(hub, probes, feeder));
+        follower
+    }
+
+    /// Queues a join, or returns it if the task has ended. The reply is dropped if the stream ends first.
+    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Box<NewJoin>> {
+        let mut state = self.state.lock();
+        if state.is_over {
+            return Err(Box::new(join));
+        }
+        let NewJoin { ask, waiter, is_bound, hold } = join;
+        let (reply, receiver) = oneshot::channel();
+        let join = state.rooms.join(ask, waiter);
+        state.joins.insert(join, Waiting { reply, is_bound });
+        state.hold = hold;
+        self.changed.notify_one();
+        Ok(receiver)
+    }
+
+    /// Changes the rooms. `change` returns whether the owner may have to hear of that.
+    pub(super) fn change(&self, change: impl FnOnce(&mut MirroredRooms) -> bool) -> bool {
+        let has_changed = change(&mut self.state.lock().rooms);
+        if has_changed {
+            self.changed.notify_one();
+        }
+        has_changed
+    }
+
+    /// Waits until the owner has applied all changes so far. Returns `false` if the stream ends first.
+    pub(super) async fn ping(&self) -> bool {
+        let (sender, pong) = oneshot::channel();
+        {
+            let mut state = self.state.lock();
+            if state.is_over {
+                return false;
+            }
+            state.rooms.ping();
+            state.pings.push_back(sender);
+        }
+        self.changed.notify_one();
+        pong.await.is_ok()
+    }
+
+    async fn run(self: Arc<Self>, hub: Arc<Hub>, probes: Arc<Probes>, feeder: LocalFeeder) {
+        tokio::select! {
+            never = self.follow(&probes, &feeder) => match never {},
+            () = hub.wake_subscribers(self.node.host.clock()) => {}
+            () = self.unused(&hub) => {}
+            () = self.node.stop.cancelled() => {}
+        }
+        self.state.lock().is_over = true;
+        self.interrupt();
+    }
+
+    async fn unused(&self, hub: &Hub) {
+        loop {
+            sleep(UNUSED_CHECK).await;
+            let mut state = self.state.lock();
+            // The subscribers of a feed that has ended may have yet to be woken.
+            state.is_over = state.rooms.feeds() == 0 && state.joins.is_empty() && hub.counts.feeds.get() == 0;
+            if state.is_over {
+                return;
+            }
+        }
+    }
+
+    /// Opens a stream to each owner in turn.
+    async fn follow(self: &Arc<Self>, probes: &Arc<Probes>, feeder: &LocalFeeder) -> Infallible {
+        let mut stale = None;
+        let mut unserved_since = Instant::now();
+        loop {
+            let owner_due = unserved_since + self.state.lock().hold;
+            let route = next_route(self.node.host.as_ref(), self.shard, stale, owner_due).await;
+            stale = Some(route.tenure().epoch);
+            let has_reported = match route {
+                Route::Owned(owned) => {
+                    let reports = feeder(owned.clone(), self.requests());
+                    self.serve(reports, Arc::new(move || owned.is_current()), Place::Here).await
+                }
+                Route::Elsewhere(owner) => self.follow_other(&owner, probes.watch(&owner), owner_due).await,
+                Route::Electing(_) => false,
+            };
+            self.interrupt();
+            if has_reported {
+                unserved_since = Instant::now();
+                continue;
+            }
+            if Instant::now() >= owner_due {
+                self.state.lock().rooms.orphan();
+                unserved_since = Instant::now();
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Runs until the stream to another node ends. Returns whether that node has sent a report.
+    async fn follow_other(self: &Arc<Self>, owner: &Owner, watch: Watch, due: Instant) -> bool {
+        let requests = self.requests().map(Request::encode).boxed();
+        // The stream has no report before its first request, which follows this term's beginning.
+        let opening =
+            async { tokio::join!(self.node.open_stream(owner, MIRRORS_PATH, requests), watch.term_after(0)) };
+        let (frames, term) = tokio::select! {
+            (frames, term) = opening => (frames, term),
+            () = watch.ended() => return false,
+            () = sleep_until(due.max(Instant::now() + OPEN_TIMEOUT)) => return false,
+            () = route_after(self.node.host.as_ref(), owner.shard, owner.epoch) => return false,
+        };
+        let Some(frames) = frames else { return false };
+        let recency = Arc::new(Recency { watch, term: AtomicU64::new(term), lease: Lease::default() });
+        let confirming = self.clone().confirm(recency.clone());
+        let reports = wire::decode(frames, Report::decode).take_until(confirming).boxed();
+        self.serve(reports, Arc::new(move || recency.is_recent()), Place::Elsewhere).await
+    }
+
+    /// Pings after each lapse of the owner's lease, until the owner gives no sign of life.
+    async fn confirm(self: Arc<Self>, recency: Arc<Recency>) {
+        let pinging = async {
+            loop {
+                let term = recency.watch.term_after(recency.term.load(Ordering::Acquire)).await;
+                let sent = Instant::now();
+                if !self.ping().await {
+                    return pending().await;
+                }
+                recency.lease.answered(sent);
+                recency.term.store(term, Ordering::Release);
+            }
+        };
+        tokio::select! {
+            () = pinging => {}
+            () = recency.watch.ended() => {}
+        }
+    }
+
+    /// Takes the next request only when the stream can carry it, so that changes merge meanwhile.
+    fn requests(self: &Arc<Self>) -> BoxStream<'static, Request> {
+        let next = |follower: Arc<Self>| async move {
+            loop {
+                let request = follower.state.lock().next_request();
+                match request {
+                    Some(request) => return Some((request, follower)),
+                    None => follower.changed.notified().await,
+                }
+            }
+        };
+        stream::unfold(self.clone(), next).boxed()
+    }
+
+    /// Applies reports until they end. Returns whether there was one.
+    async fn serve(
+        self: &Arc<Self>,
+        mut reports: BoxStream<'static, Report>,
+        is_current: IsCurrent,
+        owner: Place,
+    ) -> bool {
+        self.state.lock().rooms.begin(is_current);
+        self.changed.notify_one();
+        let mut has_reported = false;
+        while let Some(report) = reports.next().await {
+            has_reported = true;
+            self.apply(report, owner);
+            consume_budget().await;
+        }
+        has_reported
+    }
+
+    fn apply(self: &Arc<Self>, report: Report, owner: Place) {
+        // A page makes room for the next one, and a revocation ends memberships.
+        self.changed.notify_one();
+        let mut state = self.state.lock();
+        let answer = state.rooms.apply(report);
+        let feeds = if owner == Place::Here { 0 } else { state.rooms.feeds() };
+        self.count_feeds(&mut state, feeds);
+        match answer {
+            None => {}
+            // A receiver that is gone has stopped waiting.
+            Some(Answer::Pong) => drop(state.pings.pop_front().map(|ping| ping.send(()))),
+            Some(Answer::Join(join, result)) => {
+                let Waiting { reply, is_bound } = state.joins.remove(&join).expect("each join has a reply");
+                let stops = is_bound.then(|| state.interrupted.clone());
+                // If the client is gone, its subscription is released here, which takes the lock.
+                drop(state);
+                drop(reply.send(result.map(|accepted| {
+                    let Accepted { ok, following, stream, subscriber, is_evicted } = *accepted;
+                    let stream = AtomicU64::new(stream);
+                    let followed =
+                        Followed { follower: self.clone(), following, join, stream, is_evicted, stops };
+                    Joined { ok, followed, subscriber }
+                })));
+            }
+        }
+    }
+
+    fn interrupt(&self) {
+        let mut state = self.state.lock();
+        std::mem::take(&mut state.interrupted).cancel();
+        state.rooms.interrupt();
+        state.joins.clear();
+        state.pings.clear();
+        self.count_feeds(&mut state, 0);
+    }
+
+    fn count_feeds(&self, state: &mut State, feeds: usize) {
+        let feeds = i64::try_from(feeds).unwrap_or(i64::MAX);
+        let former = std::mem::replace(&mut state.counted, feeds);
+        if former != feeds {
+            self.node.hub.counts.feeds.inc_by(feeds - former);
+        }
+    }
+}
+
+/// Where a shard's owner is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Here,
+    Elsewhere,
+}

@@ -1,0 +1,108 @@
+//! The subscriptions of one client or mirror, and the order of their turns.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use super::{LogGap, Subscription, Turn};
+use crate::fanout::{Ready, SubscriptionId};
+
+/// Pause before a subscription whose ownership is in doubt is checked again. Usually that ownership is over.
+pub(crate) const SUSPENDED_CHECK: Duration = Duration::from_millis(100);
+
+pub(crate) struct Subscriptions {
+    ready: Arc<Ready>,
+    /// Boxed, because the table has spare slots.
+    all: HashMap<SubscriptionId, Box<Subscription>>,
+    /// Subscriptions that have something to send, in order. Each is here or in `suspended`, at most once.
+    due: VecDeque<SubscriptionId>,
+    /// Turns until newly woken subscriptions are added to `due`.
+    turns_left: usize,
+    woken: Vec<SubscriptionId>,
+    /// Subscriptions that wait for their ownership or for a budget, and when they are checked again.
+    suspended: Vec<SubscriptionId>,
+    suspended_until: Instant,
+}
+
+impl Subscriptions {
+    /// For subscriptions whose waiters use `ready`.
+    pub(crate) fn new(ready: Arc<Ready>) -> Self {
+        Self {
+            ready,
+            all: HashMap::new(),
+            due: VecDeque::new(),
+            turns_left: 0,
+            woken: Vec::new(),
+            suspended: Vec::new(),
+            suspended_until: Instant::now(),
+        }
+    }
+
+    pub(crate) fn insert(&mut self, subscription: Box<Subscription>) {
+        let id = subscription.id;
+        self.all.insert(id, subscription);
+        // Its waiters may have fired before it arrived, and they fire only once until its turn.
+        self.update(id, |_| {});
+    }
+
+    pub(crate) fn remove(&mut self, id: SubscriptionId) {
+        self.all.remove(&id);
+    }
+
+    pub(crate) fn get_mut(&mut self, id: SubscriptionId) -> Option<&mut Subscription> {
+        self.all.get_mut(&id).map(Box::as_mut)
+    }
+
+    /// Changes a subscription, and gives it a turn.
+    pub(crate) fn update(&mut self, id: SubscriptionId, change: impl FnOnce(&mut Subscription)) {
+        let Some(subscription) = self.all.get_mut(&id) else { return };
+        change(subscription);
+        if !std::mem::replace(&mut subscription.is_due, true) {
+            self.due.push_back(id);
+        }
+    }
+
+    /// Resolves when [`Subscriptions::next_due`] may have one again. Cancel-safe.
+    pub(crate) async fn wait(&mut self) {
+        tokio::select! {
+            biased;
+            () = self.ready.notified() => {}
+            () = sleep_until(self.suspended_until), if !self.suspended.is_empty() => {}
+        }
+    }
+
+    /// Whose turn it is. It may have ended since it was queued. Otherwise [`Subscriptions::requeue`] must follow.
+    pub(crate) fn next_due(&mut self) -> Option<SubscriptionId> {
+        if self.turns_left == 0 {
+            self.ready.take(&mut self.woken);
+            for at in 0..self.woken.len() {
+                self.update(self.woken[at], |_| {});
+            }
+            self.woken.clear();
+            if !self.suspended.is_empty() && Instant::now() >= self.suspended_until {
+                self.due.extend(self.suspended.drain(..));
+            }
+            self.turns_left = self.due.len();
+        }
+        self.turns_left = self.turns_left.saturating_sub(1);
+        self.due.pop_front()
+    }
+
+    /// Plans a subscription's next turn by the result of this one. The caller removes a subscription that has ended.
+    pub(crate) fn requeue(&mut self, id: SubscriptionId, turn: &Result<Turn, LogGap>) {
+        match turn {
+            Ok(Turn::Push(_) | Turn::Page(..)) => self.due.push_back(id),
+            Ok(Turn::Suspended) => {
+                if self.suspended.is_empty() {
+                    self.suspended_until = Instant::now() + SUSPENDED_CHECK;
+                }
+                self.suspended.push(id);
+            }
+            Ok(Turn::Wait | Turn::Ended | Turn::Deleted | Turn::Rejoin | Turn::Dropped) | Err(_) => {
+                self.get_mut(id).expect("it has just had its turn").is_due = false;
+            }
+        }
+    }
+}
