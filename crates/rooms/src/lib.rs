@@ -10,6 +10,7 @@
 
 // The operations.
 mod audit_writer;
+mod client;
 mod connection;
 mod feeder;
 mod import;
@@ -44,6 +45,7 @@ mod visibility;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline};
+pub use client::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
 pub use connection::{
     BACKGROUND_HEARTBEAT_MS, Connection, Ended, HEARTBEAT_MS, Received, Setup, SingleCommand, with_own_waker,
@@ -53,7 +55,6 @@ pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
-pub use pipeline::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
 pub use visibility::{Reader, Visibility};

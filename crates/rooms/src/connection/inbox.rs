@@ -7,8 +7,8 @@ use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
+use crate::client::{Claim, Client, Responder, units};
 use crate::limits::REPLY_BYTES;
-use crate::pipeline::{Claim, Client, Responder, units};
 
 /// The requests of one client.
 pub(super) struct Inbox<'c, S> {

@@ -26,9 +26,10 @@ use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHi
 use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
 use roomkeeper_types::{RoomName, Token};
 
+use crate::client::{Client, Deliveries, Refusal, Responder, Scope};
 use crate::draining::{Dismissal, Mobility};
 use crate::limits::Peer;
-use crate::pipeline::{Client, Deliveries, Flow, Multiplexer, Pipeline, Refusal, Responder, Scope};
+use crate::pipeline::{Flow, Multiplexer, Pipeline};
 use crate::rooms::Rooms;
 use inbox::Inbox;
 use target::Target;

@@ -13,7 +13,8 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 use crate::app_runtime::ViewId;
-use crate::pipeline::{Client, Multiplexer, Responder};
+use crate::client::{Client, Responder};
+use crate::pipeline::Multiplexer;
 
 /// How long the reply waits for the slowest room. Only the reply tells the client that the other rooms are unchanged.
 const WAIT_MAX: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use roomkeeper_protocol::{Hello, HelloOk};
 use roomkeeper_types::UserId;
 
-use crate::pipeline::Client;
+use crate::client::Client;
 
 /// Shortest and longest time between a client's heartbeats, milliseconds.
 pub const HEARTBEAT_MS: [u32; 2] = [3_500, 7_000];

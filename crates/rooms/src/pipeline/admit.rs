@@ -3,47 +3,23 @@
 //! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
 //! a join, or a bound client, whose connection is not read meanwhile.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::future::OptionFuture;
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
 use roomkeeper_types::RoomName;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::Pipeline;
-use super::client::{Client, READ_UNITS, UNITS_MAX};
-use super::window::Responder;
 use crate::call::Deadline;
+use crate::client::{Client, Responder};
 use crate::errors;
 use crate::limits::{Priority, Slot};
 
-/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
-const QUEUED_JOINS_MAX: usize = 32;
 /// How long a waiting read may hold up urgent commands.
 const HOLD_UP_MAX: Duration = Duration::from_secs(2);
-
-/// One connection's share of the queues.
-pub(super) struct ReadShare {
-    joins: Semaphore,
-    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
-    values: Arc<Semaphore>,
-}
-
-impl Default for ReadShare {
-    fn default() -> Self {
-        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
-    }
-}
-
-impl ReadShare {
-    async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
-        // It is never closed.
-        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
-    }
-}
 
 /// Counts the publishes and joins in a pipeline's queue.
 #[derive(Default)]

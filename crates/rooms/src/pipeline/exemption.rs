@@ -7,8 +7,8 @@ use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
 use super::Pipeline;
-use super::client::Client;
 use crate::call::Deadline;
+use crate::client::Client;
 
 /// Shared by a pipeline and whoever applies the client's new tokens.
 #[derive(Default)]

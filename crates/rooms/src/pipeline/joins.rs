@@ -9,11 +9,11 @@ use roomkeeper_protocol::{Command, Credit, Error, From, Isolation, Join, JoinOk,
 use roomkeeper_types::ShardId;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::client::Outgoing;
+use super::Pipeline;
 use super::requests::Unanswered;
 use super::upstream::Upstream;
-use super::{Pipeline, Responder};
 use crate::call::{Call, Deadline};
+use crate::client::{Outgoing, Responder};
 use crate::errors;
 use crate::host::Route;
 use crate::mirrors::wire::JoinAsk;

@@ -1,23 +1,18 @@
 //! Begins the watch of a summary. The [line](crate::summaries) lives at this node, and needs neither the pipeline nor an upstream
 //! once it has its first value.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{Push, Watch, decode_summary_args_json};
-use roomkeeper_types::{LifeId, RoomName, ShardId};
+use roomkeeper_protocol::Watch;
 use tokio::time::{sleep, timeout_at};
 
-use super::client::{Client, Outgoing};
+use super::Pipeline;
 use super::views::first_value;
-use super::watches::NewValue;
-use super::{Pipeline, Responder};
-use crate::app_runtime::{FirstValue, ViewId, Viewer};
+use crate::app_runtime::ViewId;
 use crate::call::Deadline;
+use crate::client::Responder;
 use crate::errors;
-use crate::fanout::SharedPush;
-use crate::host::{Owned, Route};
-use crate::summaries::{LineGuard, NewLine};
+use crate::host::Route;
 
 /// Pause before a watch is tried again.
 const RETRY: Duration = Duration::from_millis(20);
@@ -61,58 +56,6 @@ impl Pipeline {
             }
             responder = unanswered;
             sleep(RETRY).await;
-        }
-    }
-}
-
-impl Client {
-    /// Shows a summary to the client from now on. `None`: its arguments are bad, and `first` got the error. No value is written after
-    /// the end of `owned`.
-    pub(super) fn watch_summary(
-        self: &Arc<Self>,
-        shard: ShardId,
-        view: &Arc<ViewId>,
-        life: Option<LifeId>,
-        first: FirstValue,
-        owned: Option<Owned>,
-    ) -> Option<LineGuard> {
-        let args = match decode_summary_args_json(view.args.as_ref()) {
-            Ok(args) => args,
-            Err(error) => {
-                first(Err(error));
-                return None;
-            }
-        };
-        let client = Arc::downgrade(self);
-        let shown = view.clone();
-        let show = move |event: Arc<SharedPush>| {
-            if let Some(client) = client.upgrade() {
-                client.show(&shown, NewValue { event, owned: owned.clone() });
-            }
-        };
-        let client = Arc::downgrade(self);
-        let room = view.room.clone();
-        let orphaned = move || {
-            if let Some(client) = client.upgrade() {
-                client.end_lines(&room, shard);
-            }
-        };
-        let line = NewLine {
-            view: view.clone(),
-            args,
-            life,
-            visit: self.identity().visit(),
-            viewer: Viewer { reader: self.current_reader(view.room.clone()), first, show: Arc::new(show) },
-            orphaned: Arc::new(orphaned),
-        };
-        Some(self.rooms.summaries.watch(shard, line, self.rooms.config().hold))
-    }
-
-    /// Ends the client's lines in a room without an owner, and its subscription, because `moved` says both.
-    fn end_lines(&self, room: &RoomName, shard: ShardId) {
-        if self.watches.end_lines(room) {
-            self.send(Outgoing::Unsubscribe(room.clone()));
-            self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host.route(shard))));
         }
     }
 }

@@ -7,14 +7,12 @@
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `admit`: how reads wait.
 //! - `requests`: all other commands. `joins`: the subscription. `released`: relayed joins before format 5.
-//! - `views`, `lines`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
+//! - `views`, `lines`: how watches begin and end. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resumption`, `resume`: continuing views under the next owner.
-//! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
+//! - `multiplexer`: all pipelines of a client.
 
 mod admit;
-mod client;
-mod deliveries;
 mod exemption;
 mod joins;
 mod lines;
@@ -28,7 +26,6 @@ mod resume;
 mod resumption;
 mod upstream;
 mod views;
-mod watches;
 mod window;
 
 use std::future::pending;
@@ -43,12 +40,12 @@ use tokio::time::{Instant, Sleep, timeout_at};
 
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
+use crate::client::{Client, Outgoing, Responder};
 use crate::customers::{Denial, Reservation};
 use crate::errors;
 use crate::limits::{Exceeded, Publisher, Turn, needs_turn};
 use crate::local::LocalRoom;
 use admit::Urgent;
-use client::Outgoing;
 use exemption::Exemption;
 use joins::{Joined, Served};
 use relays::RelayPool;
@@ -56,11 +53,7 @@ use resume::{Resuming, Waited};
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 
-pub(crate) use client::units;
-pub use client::{Claim, Client, Refusal, Scope};
-pub use deliveries::{Deliveries, Delivery};
 pub(crate) use multiplexer::Multiplexer;
-pub(crate) use window::Responder;
 
 /// How long a client that this node disconnects waits for the outcomes in flight.
 const LAST_OUTCOMES: Duration = Duration::from_secs(2);

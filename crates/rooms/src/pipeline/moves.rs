@@ -12,11 +12,10 @@ use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::client::Client;
 use super::upstream::{LocalUpstream, Upstream};
-use super::window::Responder;
 use super::{Flow, Pipeline};
 use crate::call::{Call, CallError, Deadline};
+use crate::client::{Client, Responder};
 use crate::errors;
 use crate::host::{Owner, Tenure};
 use crate::local::check_proofs_enabled;

@@ -15,12 +15,11 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::admit::Urgent;
-use super::client::{Client, Outgoing};
 use super::exemption::Exemption;
 use super::joins::Joined;
 use super::relays::RelayPool;
-use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
+use crate::client::{Client, Outgoing, Responder};
 use crate::metrics::Limit;
 
 /// A pipeline that nothing depends on ends after this long without a command. A backend may publish to any number of rooms.

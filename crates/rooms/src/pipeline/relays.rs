@@ -15,10 +15,9 @@ use roomkeeper_types::{NodeId, RoomName};
 use tokio::sync::{Notify, OnceCell, Semaphore};
 use tokio::time::Instant;
 
-use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
-use super::watches::NewValue;
 use crate::app_runtime::ViewId;
+use crate::client::{Client, NewValue, Outgoing};
 use crate::fanout::SharedPush;
 use crate::host::Owner;
 use crate::metrics::RelayKind;

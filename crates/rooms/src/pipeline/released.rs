@@ -9,10 +9,9 @@ use std::sync::Arc;
 use roomkeeper_protocol::{Error, From, Join, JoinOk};
 use roomkeeper_relay::Carrier;
 
-use super::client::{Client, Outgoing};
 use super::joins::{Begun, Joining, Served};
 use super::remote::{RemoteUpstream, Service};
-use super::window::Responder;
+use crate::client::{Client, Outgoing, Responder};
 use crate::mirrors::Reading;
 use crate::subscription::{DeliveredFrom, Opened, Source, Subscription};
 

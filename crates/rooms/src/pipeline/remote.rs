@@ -15,12 +15,11 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::client::{Client, Outgoing};
 use super::joins::{Begun, Joining, Served, is_served_by_owner};
 use super::relays::{Relay, RelayState, RelayedRoom};
-use super::watches::Attempt;
-use super::window::{InFlight, Responder};
+use super::window::InFlight;
 use crate::app_runtime::ViewId;
+use crate::client::{Attempt, Client, Outgoing, Responder};
 use crate::errors;
 use crate::host::{Owner, Tenure};
 use crate::subscription::DeliveredFrom;

@@ -7,9 +7,9 @@ use tokio::time::Instant;
 
 use super::Pipeline;
 use super::upstream::Upstream;
-use super::window::Responder;
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
+use crate::client::Responder;
 use crate::errors;
 
 /// The responder of a command that the upstream could not serve, and that goes to the room's next owner.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, OptionFuture};
 use roomkeeper_protocol::{Command, Error, Join, JoinOk, OwnerHint, Publish, Reply};
 
-use super::client::Client;
 use super::joins::{Begun, Joining, Served, is_served_by_owner};
 use super::released;
 use super::remote::RemoteUpstream;
-use super::window::{InFlight, Responder};
+use super::window::InFlight;
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
+use crate::client::{Client, Responder};
 use crate::errors;
 use crate::host::{Completion, Tenure};
 use crate::limits::QueueShare;

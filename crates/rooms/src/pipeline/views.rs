@@ -9,12 +9,11 @@ use roomkeeper_types::LifeId;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::client::Client;
+use super::Pipeline;
 use super::requests::Unanswered;
 use super::upstream::{LocalUpstream, Upstream};
-use super::watches::{Attempt, NewValue};
-use super::{Pipeline, Responder};
 use crate::app_runtime::{FirstValue, ViewId, Viewer, WatchGuard};
+use crate::client::{Attempt, Client, NewValue, Responder};
 use crate::fanout::SharedPush;
 use crate::limits::Payer;
 use crate::metrics::Limit;

@@ -14,8 +14,8 @@ use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Pus
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::sleep;
 
-use super::client::{Claim, Client, Outgoing, Scope};
 use super::watches::Unwritten;
+use super::{Claim, Client, Outgoing, Scope};
 use crate::fanout::{SharedPush, SubscriptionId};
 use crate::limits::{Charge, Peer};
 use crate::rooms::Rooms;

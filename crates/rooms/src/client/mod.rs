@@ -1,4 +1,15 @@
-//! A connected client: its identity, the bound on its commands in flight, and the queue to its [`Deliveries`](super::Deliveries).
+//! A connected client: its identity, the bound on its commands in flight, and the queue to its [`Deliveries`].
+//!
+//! Nothing here depends on a pipeline, so a client that only listens needs none.
+//!
+//! - `responder`: the reply to one command.
+//! - `watches`, `lines`: the views that it watches.
+//! - `deliveries`: all that it receives, in order.
+
+mod deliveries;
+mod lines;
+mod responder;
+mod watches;
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -23,9 +34,6 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::admit::ReadShare;
-use super::watches::{NewValue, Watches};
-use super::window::Responder;
 use crate::app_runtime::{CurrentReader, ViewId};
 use crate::errors;
 use crate::fanout::{MemberId, Ready, SharedPush};
@@ -35,13 +43,20 @@ use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Recipient, Subscription};
 use crate::visibility::Reader;
+use watches::Watches;
+
+pub use deliveries::{Deliveries, Delivery};
+pub(crate) use responder::Responder;
+pub(crate) use watches::{Attempt, NewValue};
 
 /// Units of work that one connection may have in flight; see [`Client::admit`].
-pub(super) const UNITS_MAX: u32 = 1024;
+const UNITS_MAX: u32 = 1024;
 /// A command takes one unit, and one more for each of these bytes of its encoding.
 const UNIT_BYTES: usize = 4 << 10;
 /// Additional units of a command whose reply may be long, until the reply is made.
-pub(super) const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
+const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
+/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
+const QUEUED_JOINS_MAX: usize = 32;
 
 /// Longest time between two checks whether a token has expired.
 const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
@@ -76,7 +91,7 @@ pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
     /// A watch's units for its first value.
-    pub(super) value_units: Option<OwnedSemaphorePermit>,
+    value_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
     backlog: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
@@ -92,12 +107,12 @@ impl Claim {
     }
 
     /// Hands one unit to a part of the command.
-    pub(super) fn split_unit(&mut self) -> Self {
+    fn split_unit(&mut self) -> Self {
         Self { units: self.units.as_mut().and_then(|units| units.split(1)), ..Self::default() }
     }
 
     /// Adds the charge for a reply whose size is known by now.
-    pub(super) fn add_charge(&mut self, charge: Option<Charge>) {
+    fn add_charge(&mut self, charge: Option<Charge>) {
         self.charge = charge.map(Box::new);
     }
 
@@ -115,6 +130,26 @@ impl Claim {
             let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
             drop(units.split(surplus));
         }
+    }
+}
+
+/// One connection's share of the queues.
+pub(crate) struct ReadShare {
+    pub(crate) joins: Semaphore,
+    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
+    values: Arc<Semaphore>,
+}
+
+impl Default for ReadShare {
+    fn default() -> Self {
+        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
+    }
+}
+
+impl ReadShare {
+    pub(crate) async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
+        // It is never closed.
+        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
     }
 }
 
@@ -178,7 +213,7 @@ pub struct Client {
     units: Arc<Semaphore>,
     publishes: PublishAllowance,
     /// Its share of the queues for admission.
-    pub(super) reads: ReadShare,
+    pub(crate) reads: ReadShare,
     meter: Meter,
     peer: Option<Peer>,
     subscriptions: AtomicU64,
@@ -186,7 +221,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub(super) fn new(
+    fn new(
         rooms: Arc<Rooms>,
         principal: Principal,
         peer: Option<Peer>,
@@ -373,7 +408,7 @@ impl Client {
     }
 
     /// The client's name in presence.
-    pub(super) fn member(&self) -> MemberId {
+    pub(crate) fn member(&self) -> MemberId {
         MemberId { user: self.user(), device: self.device() }
     }
 
@@ -384,7 +419,7 @@ impl Client {
     }
 
     /// Follows the client's tokens without keeping the client alive.
-    pub(super) fn current_reader(&self, room: RoomName) -> CurrentReader {
+    pub(crate) fn current_reader(&self, room: RoomName) -> CurrentReader {
         let who = self.who.clone();
         Box::new(move || Reader::new(who.lock().identity(), &room))
     }
@@ -464,7 +499,7 @@ impl Client {
     }
 
     /// Whether the transport has ended, so that nothing reaches the client any more.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.out.is_closed()
     }
 
@@ -486,12 +521,12 @@ impl Client {
     }
 
     /// For a new subscription of the client.
-    pub(super) fn new_recipient(&self) -> Recipient {
+    pub(crate) fn new_recipient(&self) -> Recipient {
         Recipient { id: self.subscriptions.fetch_add(1, Ordering::Relaxed), ready: self.ready.clone() }
     }
 
     /// Answers a join. Only messages of the new subscription follow the reply.
-    pub(super) fn subscribe(&self, responder: Responder, ok: JoinOk, subscription: Subscription) {
+    pub(crate) fn subscribe(&self, responder: Responder, ok: JoinOk, subscription: Subscription) {
         self.send(Outgoing::Unsubscribe(ok.room.clone()));
         responder.answer(Ok(Reply::Join(ok)));
         self.send(Outgoing::Subscribe(Box::new(subscription)));
