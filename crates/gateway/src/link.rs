@@ -26,6 +26,7 @@ use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
 use roomkeeper_relay::Carrier;
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
+use roomkeeper_rooms::host::{Owned, Route};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup};
 use roomkeeper_types::ShardId;
@@ -33,7 +34,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::edge::Edge;
 use crate::http::credentials::{self, Caller, Credentials};
-use crate::http::response::Rejection;
+use crate::http::response::{Rejection, misdirected};
 use crate::metrics::ConnectionKind;
 use crate::routes;
 use crate::serve::hide_tokens;
@@ -183,7 +184,7 @@ pub(crate) async fn mirror(
     Path(shard): Path<ShardId>,
     request: Request,
 ) -> Result<Response, Rejection> {
-    Ok(exchange_frames(&edge, request, |requests| edge.rooms.feed_mirror(shard, requests))?)
+    Ok(exchange_frames(&edge, shard, request, |owned, requests| edge.rooms.feed_mirror(owned, requests))?)
 }
 
 /// `POST /v1/summaries/{shard}`: another node follows summaries of a shard.
@@ -192,23 +193,34 @@ pub(crate) async fn summaries(
     Path(shard): Path<ShardId>,
     request: Request,
 ) -> Result<Response, Rejection> {
-    Ok(exchange_frames(&edge, request, |requests| edge.rooms.report_summaries(shard, requests))?)
+    Ok(exchange_frames(&edge, shard, request, |owned, requests| {
+        edge.rooms.report_summaries(owned, requests)
+    })?)
 }
 
 /// The request's body has another node's requests, and the response's has this owner's reports.
 fn exchange_frames(
     edge: &Edge,
+    shard: ShardId,
     request: Request,
-    serve: impl FnOnce(BoxStream<'static, io::Result<Bytes>>) -> Result<BoxStream<'static, Bytes>, Error>,
+    serve: impl FnOnce(Owned, BoxStream<'static, io::Result<Bytes>>) -> BoxStream<'static, Bytes>,
 ) -> Result<Response, Error> {
     let (parts, body) = request.into_parts();
     vouched_for(&edge.rooms, &parts)?;
+    let host = edge.rooms.host.as_ref();
+    if shard.0 >= host.shards().get() {
+        return Err(Error::bad_request("shard: the cluster has no such shard"));
+    }
+    let owned = match host.route(shard) {
+        Route::Owned(owned) => owned,
+        elsewhere @ (Route::Elsewhere(_) | Route::Electing(_)) => return Ok(misdirected(host, &elsewhere)),
+    };
     let received = edge.metrics.bytes_received.clone();
     let requests =
         frames::decode(body.into_data_stream().map_err(io::Error::other)).inspect_ok(move |frame| {
             received.inc_by(frame.len() as u64);
         });
-    let reports = serve(requests.boxed())?;
+    let reports = serve(owned, requests.boxed());
     let sent = edge.metrics.bytes_sent.clone();
     Ok(Response::new(Body::from_stream(frames::chunks(reports).map(move |chunk| {
         sent.inc_by(chunk.len() as u64);

@@ -141,16 +141,14 @@ impl Peers {
         if response.status() != StatusCode::MISDIRECTED_REQUEST {
             return Ok(response);
         }
-        let body = read(response.into_body(), MISDIRECTED_BYTES).await?;
-        let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
-        Err(RelayError::Misdirected(owner))
+        Err(misdirected(response.into_body()).await)
     }
 
     /// Sends [frames](link::frames) to a path of another node, in this node's own name, and returns the frames of the response. Frames
     /// are sent only while the result is polled. It ends when either direction does.
     ///
     /// # Errors
-    /// The node cannot be reached, or refuses the request.
+    /// The node cannot be reached, refuses the request, or does not own the shard.
     pub async fn exchange_frames(
         &self,
         to: &Owner,
@@ -158,6 +156,15 @@ impl Peers {
         outgoing: BoxStream<'static, Bytes>,
     ) -> Relayed<BoxStream<'static, io::Result<Bytes>>> {
         link::exchange_frames(&self.links, to, path, outgoing).await
+    }
+}
+
+/// The error for the body of a `421`.
+pub(crate) async fn misdirected(body: ResponseBody) -> RelayError {
+    let parse = |body: Bytes| serde_json::from_slice::<Misdirected>(&body).map_err(unanswered);
+    match read(body, MISDIRECTED_BYTES).await.and_then(parse) {
+        Ok(Misdirected { owner, .. }) => RelayError::Misdirected(owner),
+        Err(error) => error,
     }
 }
 

@@ -11,14 +11,14 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
-use roomkeeper_types::{Access, LifeId, RoomName, ShardId};
+use roomkeeper_types::{Access, LifeId, RoomName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 
 use crate::errors;
 use crate::fanout::{Membership, Ready, SharedPush};
-use crate::host::{Owned, Route};
+use crate::host::Owned;
 use crate::local::LocalRoom;
 use crate::mirrors::wire::{self, Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
 use crate::mirrors::{LocalFeeder, PageAsk};
@@ -32,18 +32,11 @@ const FRAMES_MAX: usize = 16;
 
 impl Rooms {
     /// Answers the frames of another node that mirrors a shard. The result ends with this node's ownership.
-    ///
-    /// # Errors
-    /// `unavailable`: this node does not own the shard.
     pub fn feed_mirror(
         self: &Arc<Self>,
-        shard: ShardId,
+        owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Bytes>, Error> {
-        let Some(Route::Owned(owned)) = (shard.0 < self.host.shards().get()).then(|| self.host.route(shard))
-        else {
-            return Err(errors::not_owner(self.host.identity().node));
-        };
+    ) -> BoxStream<'static, Bytes> {
         let reports = feed(self.clone(), owned, wire::decode(requests, Request::decode), Whose::OtherNode);
         let mut frames = reports.map(Report::encode).take_until(self.stop.clone().cancelled_owned()).boxed();
         let (sender, mut receiver) = mpsc::channel(FRAMES_MAX);
@@ -59,7 +52,7 @@ impl Rooms {
                 () = sender.closed() => {}
             }
         });
-        Ok(stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+        stream::poll_fn(move |context| receiver.poll_recv(context)).boxed()
     }
 
     /// Serves this node's own mirror of a shard.

@@ -13,7 +13,7 @@ use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_relay::{Carrier, FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::{RoomName, ShardId};
+use roomkeeper_types::RoomName;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +26,7 @@ use crate::customers::{Customers, Exchange, LocalNode, Nodes};
 use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
-use crate::host::{Host, Route, Tenure};
+use crate::host::{Host, Owned, Route, Tenure};
 use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
 use crate::mirrors::{Mirrors, Node};
@@ -170,15 +170,12 @@ impl Rooms {
     }
 
     /// Answers the frames of another node that follows the summaries of a shard. The result ends with this node's ownership.
-    ///
-    /// # Errors
-    /// `unavailable`: this node does not own the shard.
     pub fn report_summaries(
         &self,
-        shard: ShardId,
+        owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Bytes>, Error> {
-        self.summaries.report(shard, requests)
+    ) -> BoxStream<'static, Bytes> {
+        self.summaries.report(owned, requests)
     }
 
     /// The current settings of the section `gateway`.

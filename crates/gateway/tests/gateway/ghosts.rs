@@ -73,15 +73,16 @@ async fn member_whose_client_went_before_its_node_heard_of_the_join_leaves() {
     let (mut bob, _) = Way::Session.join((&owner, &other), "a", "bob", told()).await;
     let gate = Gate::before(&owner.url).await;
     cluster.set_url(owner.id(), gate.url.clone());
+    // The stream that carries the joins is open.
+    let _hidden = Way::FarSession.join((&owner, &other), "a", "cat", json!({ "presence": false })).await;
     for way in [Way::FarSession, Way::FarProto] {
         let mut ann = way.open(&owner, &other, "a", "ann").await;
-        // There is a way to the owner.
-        ann.publish(Some("a"), json!(1)).await;
         gate.back.hold();
         ann.send("join", json!({ "room": "a" })).await;
         until(&mut bob, |presence| names(&presence["joined"]).contains("ann")).await;
         drop(ann);
-        until(&mut bob, |presence| names(&presence["left"]).contains("ann")).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
         gate.back.let_go();
+        until(&mut bob, |presence| names(&presence["left"]).contains("ann")).await;
     }
 }

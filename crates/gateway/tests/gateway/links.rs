@@ -57,17 +57,18 @@ async fn subscriber_has_a_channel_only_while_it_sends_commands_and_keeps_its_joi
     ann.ok("join", json!({ "room": "a", "credit": 1 })).await;
     // The one that is left probes the owner.
     let channels = || owner.scrape().value("connections{kind=\"channel\"}");
-    for offset in 1..=2 {
-        assert_eq!((channels(), owner.scrape().value("subscriptions")), (1.0, 0.0));
-        assert_eq!(ann.publish(Some("a"), json!(1)).await, offset);
-        assert_eq!((ann.offsets(1).await, channels()), (vec![offset], 2.0));
-        for _ in 0..5 {
-            sleep(Duration::from_secs(4)).await;
-            ann.ok("heartbeat", json!({ "rooms": { "a": { "upto": offset, "here": offset == 1 } } })).await;
-        }
-        ann.ok("credit", json!({ "room": "a", "more": 1 })).await;
+    assert_eq!((channels(), owner.scrape().value("subscriptions")), (1.0, 0.0));
+    assert_eq!(ann.publish(Some("a"), json!(1)).await, 1);
+    assert_eq!((ann.offsets(1).await, channels()), (vec![1], 2.0));
+    for pause in [3_500, 10_100] {
+        sleep(Duration::from_millis(pause)).await;
+        ann.ok("heartbeat", json!({ "rooms": { "a": { "upto": 1, "here": false } } })).await;
     }
+    until_channels(&owner, 1.0).await;
     assert_eq!(owner.rest().get("/v1/rooms/a").await.body["members"], 0);
+    ann.ok("credit", json!({ "room": "a", "more": 1 })).await;
+    assert_eq!(ann.publish(Some("a"), json!(2)).await, 2);
+    assert_eq!(ann.offsets(1).await, [2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,6 +28,7 @@ use super::{CHANNEL_PATH, Lane, Links};
 use crate::connect::Destination;
 use crate::exchange::{Exchange, Listener, Queue};
 use crate::outcome::{RelayError, Relayed, ResponseBody, unanswered, unsent};
+use crate::peers::misdirected;
 
 /// How long the owner has to read the last commands of a channel that was dropped.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,7 +54,11 @@ pub(crate) async fn call(
             || (error.is_go_away() && error.is_remote() && error.reason() == Some(Reason::NO_ERROR));
         if is_refused { unsent(error) } else { unanswered(error) }
     })?;
-    Ok(response.map(|body| StreamBody::new(chunks(body).map_ok(Frame::data)).boxed_unsync()))
+    Ok(response.map(body_of))
+}
+
+fn body_of(stream: RecvStream) -> ResponseBody {
+    StreamBody::new(chunks(stream).map_ok(Frame::data)).boxed_unsync()
 }
 
 async fn begin(
@@ -96,6 +101,7 @@ async fn open(
     let response = response.await.map_err(unsent)?;
     match response.status() {
         StatusCode::OK => Ok((sending, response.into_body())),
+        StatusCode::MISDIRECTED_REQUEST => Err(misdirected(body_of(response.into_body())).await),
         status => Err(RelayError::Unsent(format!("the node refused the stream with {status}"))),
     }
 }

@@ -223,16 +223,18 @@ impl Follower {
     /// Runs until the stream to another node ends. Returns whether that node has sent a report.
     async fn follow_other(self: &Arc<Self>, owner: &Owner, watch: Watch, due: Instant) -> bool {
         let requests = self.requests().map(Request::encode).boxed();
-        // The stream has no report before its first request, which follows this term's beginning.
-        let opening =
-            async { tokio::join!(self.node.open_stream(owner, MIRRORS_PATH, requests), watch.term_after(0)) };
-        let (frames, term) = tokio::select! {
-            (frames, term) = opening => (frames, term),
+        let opening = async {
+            let frames = self.node.open_stream(owner, MIRRORS_PATH, requests).await?;
+            // The stream has no report before its first request, which follows this term's beginning.
+            Some((frames, watch.term_after(0).await))
+        };
+        let opened = tokio::select! {
+            opened = opening => opened,
             () = watch.ended() => return false,
             () = sleep_until(due.max(Instant::now() + OPEN_TIMEOUT)) => return false,
             () = route_after(self.node.host.as_ref(), owner.shard, owner.epoch) => return false,
         };
-        let Some(frames) = frames else { return false };
+        let Some((frames, term)) = opened else { return false };
         let recency = Arc::new(Recency { watch, term: AtomicU64::new(term), lease: Lease::default() });
         let confirming = self.clone().confirm(recency.clone());
         let reports = wire::decode(frames, Report::decode).take_until(confirming).boxed();

@@ -33,7 +33,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use roomkeeper_relay::{Peers, RelayError};
+use roomkeeper_relay::{OwnerElsewhere, Peers, RelayError};
 use roomkeeper_types::ShardId;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -68,7 +68,7 @@ pub(crate) struct Node {
 
 impl Node {
     /// Exchanges frames with a shard's owner under `path`. They end when the shard has a newer owner, as this one may have died
-    /// silently. `None`: it cannot be reached.
+    /// silently. `None`: it cannot be reached, or is not the owner.
     pub(crate) async fn open_stream(
         &self,
         owner: &Owner,
@@ -85,6 +85,10 @@ impl Node {
         };
         match opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned()))) {
             Ok(frames) => Some(frames.take_until(overtaken).boxed()),
+            Err(RelayError::Misdirected(OwnerElsewhere { node: Some(node), epoch, .. })) => {
+                self.host.learn_owner(shard, node, epoch);
+                None
+            }
             Err(error) => {
                 tracing::debug!(node = owner.node.0, path, %error, "cannot follow a shard");
                 None

@@ -29,11 +29,9 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
-use roomkeeper_protocol::Error;
 use roomkeeper_types::ShardId;
 
-use crate::errors;
-use crate::host::Route;
+use crate::host::Owned;
 use crate::limits::WorkAccounts;
 use crate::mirrors::Node;
 use follower::Follower;
@@ -73,14 +71,10 @@ impl Summaries {
     /// Serves another node that follows a shard of this one.
     pub(crate) fn report(
         &self,
-        shard: ShardId,
+        owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Bytes>, Error> {
-        let Node { host, stop, .. } = &self.node;
-        let Some(Route::Owned(owned)) = (shard.0 < host.shards().get()).then(|| host.route(shard)) else {
-            return Err(errors::not_owner(host.identity().node));
-        };
+    ) -> BoxStream<'static, Bytes> {
         let reports = self.reporters.serve(owned, wire::decode(requests));
-        Ok(wire::encode(reports).take_until(stop.clone().cancelled_owned()).boxed())
+        wire::encode(reports).take_until(self.node.stop.clone().cancelled_owned()).boxed()
     }
 }

@@ -210,15 +210,18 @@ async fn revocation_right_behind_a_relayed_join_stops_signals() {
     let mut ann = create_team(&owner).await;
     grant(&mut ann, "bob").await;
     let mut bob = socket(&other, "bob").await;
-    bob.ok("grants", json!({ "room": "team" })).await;
+    // It opens the stream that carries the next join.
+    let (mut anns_phone, _) = Way::FarSession
+        .join((&owner, &other), "team", "ann", json!({ "presence": false, "skip_items": true }))
+        .await;
     gate.back.hold();
     bob.send("join", json!({ "room": "team", "credit": 0 })).await;
     while ann.ok("presence", json!({ "room": "team" })).await["members"] == json!([]) {}
     revoke(&mut ann, "bob").await;
     gate.back.let_go();
     assert_eq!(bob.reply().await["ok"]["next"], 2);
-    let (mut anns_phone, _) = Way::FarSession.join((&owner, &other), "team", "ann", json!({})).await;
     ann.ok("signal", json!({ "room": "team", "data": "after" })).await;
     assert_eq!(anns_phone.push().await.unwrap()["signal"]["data"], "after");
     assert!(bob.is_quiet_for(QUIET).await, "{:?}", bob.so_far());
+    assert_eq!(ann.ok("presence", json!({ "room": "team" })).await["members"], json!([]));
 }
