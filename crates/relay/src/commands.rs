@@ -11,8 +11,8 @@ use roomkeeper_protocol::{
 use roomkeeper_types::{ItemKind, RefusalCause, RoomName, ShardId};
 use tokio::time::{Instant, timeout_at};
 
-use crate::outcome::{Relayed, unanswered};
-use crate::peers::{CAUSE_HEADER, Forwarded, Peers, USER_HEADER, read};
+use crate::outcome::{Relayed, read, unanswered};
+use crate::peers::{CAUSE_HEADER, Forwarded, Peers, USER_HEADER};
 
 /// The value of [`CAUSE_HEADER`] for [`RefusalCause::AppFailed`], the only cause that another node acts on.
 pub const APP_FAILED: &str = "app-failed";

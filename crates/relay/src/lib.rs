@@ -19,7 +19,5 @@ pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
 pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url};
 pub use exchange::{Done, FRAME_MAX, Listener, Protobuf};
-pub use outcome::{OwnerElsewhere, RelayError, Relayed, ResponseBody};
-pub use peers::{
-    CAUSE_HEADER, CONNECTION_HEADER, Carrier, Forwarded, Misdirected, Peers, TIMEOUT_HEADER, USER_HEADER,
-};
+pub use outcome::{Misdirected, OwnerElsewhere, RelayError, Relayed, ResponseBody};
+pub use peers::{CAUSE_HEADER, CONNECTION_HEADER, Carrier, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER};

@@ -4,9 +4,14 @@ use std::io;
 
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Limited};
+use roomkeeper_protocol::Error;
 use roomkeeper_tls::explain;
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 use serde::{Deserialize, Serialize};
+
+/// Longest body of a `421`.
+const MISDIRECTED_BYTES: usize = 16 << 10;
 
 /// Why another node did not serve a request.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +44,15 @@ pub struct OwnerElsewhere {
     pub epoch: Epoch,
 }
 
+/// The body of a `421`, which answers a relayed request for a room that the node does not own.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Misdirected {
+    /// The refusal.
+    pub error: Error,
+    /// The owner, as far as the node knows.
+    pub owner: OwnerElsewhere,
+}
+
 /// The body of another node's response.
 pub type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
 
@@ -56,4 +70,18 @@ pub(crate) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
         let behind = std::iter::successors(Some(error), |error| error.source()).last();
         behind.unwrap_or(error).to_string()
     })
+}
+
+/// The error for the body of a `421`.
+pub(crate) async fn misdirected(body: ResponseBody) -> RelayError {
+    let parse = |body: Bytes| serde_json::from_slice::<Misdirected>(&body).map_err(unanswered);
+    match read(body, MISDIRECTED_BYTES).await.and_then(parse) {
+        Ok(Misdirected { owner, .. }) => RelayError::Misdirected(owner),
+        Err(error) => error,
+    }
+}
+
+/// Reads a whole body of at most `limit` bytes.
+pub(crate) async fn read(body: ResponseBody, limit: usize) -> Relayed<Bytes> {
+    Ok(Limited::new(body, limit).collect().await.map_err(unanswered)?.to_bytes())
 }

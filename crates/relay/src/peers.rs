@@ -7,21 +7,18 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
 use roomkeeper_identity::Access;
 use roomkeeper_net::Connections;
-use roomkeeper_protocol::Error;
 use roomkeeper_telemetry::TRACEPARENT_HEADER;
 use roomkeeper_types::NodeId;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use crate::connect::{Connector, Destination, Directory};
 use crate::link::{self, Links};
-use crate::outcome::{OwnerElsewhere, RelayError, Relayed, ResponseBody, unanswered, unsent};
+use crate::outcome::{Relayed, ResponseBody, misdirected, unanswered, unsent};
 use crate::released::Pool;
 
 /// Names the user of an HTTP request where no tokens are required.
@@ -33,8 +30,6 @@ pub const TIMEOUT_HEADER: &str = "roomkeeper-relay-timeout";
 /// In a response to a relayed request: the cause of a refusal.
 pub const CAUSE_HEADER: &str = "roomkeeper-relay-cause";
 
-/// Longest body of a `421`.
-const MISDIRECTED_BYTES: usize = 16 << 10;
 /// Headers of a client that are passed on to the room's owner.
 const REQUEST_HEADERS: [HeaderName; 6] = [
     ACCEPT,
@@ -77,15 +72,6 @@ pub struct Forwarded {
     pub body: Bytes,
     /// For whom it is relayed.
     pub behalf: Behalf,
-}
-
-/// The body of a `421`, which answers a relayed request for a room that the node does not own.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Misdirected {
-    /// The refusal.
-    pub error: Error,
-    /// The owner, as far as the node knows.
-    pub owner: OwnerElsewhere,
 }
 
 impl Peers {
@@ -157,18 +143,4 @@ impl Peers {
     ) -> Relayed<BoxStream<'static, io::Result<Bytes>>> {
         link::exchange_frames(&self.links, to, path, outgoing).await
     }
-}
-
-/// The error for the body of a `421`.
-pub(crate) async fn misdirected(body: ResponseBody) -> RelayError {
-    let parse = |body: Bytes| serde_json::from_slice::<Misdirected>(&body).map_err(unanswered);
-    match read(body, MISDIRECTED_BYTES).await.and_then(parse) {
-        Ok(Misdirected { owner, .. }) => RelayError::Misdirected(owner),
-        Err(error) => error,
-    }
-}
-
-/// Reads a whole body of at most `limit` bytes.
-pub(crate) async fn read(body: ResponseBody, limit: usize) -> Relayed<Bytes> {
-    Ok(Limited::new(body, limit).collect().await.map_err(unanswered)?.to_bytes())
 }

@@ -27,8 +27,7 @@ use super::stalls::Stalls;
 use super::{CHANNEL_PATH, Lane, Links};
 use crate::connect::Destination;
 use crate::exchange::{Exchange, Listener, Queue};
-use crate::outcome::{RelayError, Relayed, ResponseBody, unanswered, unsent};
-use crate::peers::misdirected;
+use crate::outcome::{RelayError, Relayed, ResponseBody, misdirected, unanswered, unsent};
 
 /// How long the owner has to read the last commands of a channel that was dropped.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
