@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Actions, MessageId, Offset, UserId, Via};
+use crate::{Actions, Mentions, MessageId, Offset, UserId, Via};
 
 /// What an item does. `docs/protocol.md` describes each kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -113,6 +113,10 @@ pub struct Attributes {
     pub part_index: Option<u32>,
     /// Only between nodes, and never stored: the offset of an edit's or a part's message, or the start of a grant.
     pub anchor: Option<Offset>,
+    /// Whom the message mentions. Never `Some` of an empty value.
+    pub mentions: Option<Mentions>,
+    /// `"thread": true`: the reply stays in its thread, and summaries do not count it as unread.
+    pub in_thread: bool,
 }
 
 impl Attributes {
@@ -146,6 +150,20 @@ impl Attributes {
     #[must_use]
     pub fn at_part_index(mut self, index: Option<u32>) -> Self {
         self.part_index = index.filter(|_| self.is_part());
+        self
+    }
+
+    /// The same message with these mentions. Empty ones count as none.
+    #[must_use]
+    pub fn mentioning(mut self, mentions: Option<Mentions>) -> Self {
+        self.mentions = mentions.filter(|mentions| !mentions.is_empty());
+        self
+    }
+
+    /// The same message with this value of [`in_thread`](Self::in_thread).
+    #[must_use]
+    pub fn staying_in_thread(mut self, in_thread: bool) -> Self {
+        self.in_thread = in_thread;
         self
     }
 
@@ -188,6 +206,12 @@ impl Attributes {
     /// Whether summaries count the item as unread for users other than its sender.
     #[must_use]
     pub fn is_unread(&self, via: Via, has_data: bool) -> bool {
+        !self.in_thread && self.can_notify(via, has_data)
+    }
+
+    /// Whether the item can notify users: it is [unread](Self::is_unread), or would be if it did not stay in its thread.
+    #[must_use]
+    pub fn can_notify(&self, via: Via, has_data: bool) -> bool {
         let is_answer = self.stream.is_some() && via != Via::Client;
         self.role(via, has_data) == ItemRole::Message && !self.is_redacted && (!self.is_quiet || is_answer)
     }

@@ -7,6 +7,7 @@ mod access;
 mod action;
 mod app;
 mod attributes;
+mod conversation;
 mod grant_start;
 mod ids;
 pub mod json;
@@ -27,6 +28,10 @@ pub use app::{
     RefusalCause, RemovedApps, RowWrite, Tell, Via,
 };
 pub use attributes::{Attributes, ItemKind, ItemRole, StreamStep};
+pub use conversation::{
+    MEMBERS_MAX, MENTIONS_MAX, META_BYTES_MAX, Member, Mentions, NotifyLevel, NotifySetting, SMALL_ROOM_GRANTS,
+    thread_consumer,
+};
 pub use grant_start::{GrantStart, Origin, RestoredLog};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
 pub use lineage::{Ancestor, LINEAGE_MAX, Life, Lineage};
