@@ -9,6 +9,15 @@ pub fn is_same_value(one: &[u8], other: &[u8]) -> bool {
     one == other || exact_value(one).is_some_and(|one| Some(one) == exact_value(other))
 }
 
+/// Bytes that are equal exactly for texts with [the same value](is_same_value). Rooms store hashes of them: never change them.
+#[must_use]
+pub fn canonical_form(text: &[u8]) -> Vec<u8> {
+    let Some(mut value) = exact_value(text) else { return text.to_vec() };
+    // Another crate may enable the feature `preserve_order`.
+    value.sort_all_objects();
+    value.to_string().into_bytes()
+}
+
 /// Reads JSON with each number as a text, which serde does not round. A first letter tells the two apart: `n…` and `t…`.
 fn exact_value(text: &[u8]) -> Option<Value> {
     let (mut out, mut rest) = (Vec::with_capacity(text.len()), text);
@@ -101,7 +110,14 @@ mod tests {
         ] {
             assert_eq!(is_same_value(one.as_bytes(), other.as_bytes()), is_same, "{one} and {other}");
             assert_eq!(is_same_value(other.as_bytes(), one.as_bytes()), is_same, "{other} and {one}");
+            assert_eq!(canonical_form(one.as_bytes()) == canonical_form(other.as_bytes()), is_same, "{one}");
         }
+    }
+
+    #[test]
+    fn canonical_form_never_changes() {
+        let form = canonical_form(br#"{"b": "\u00e9\u000a", "a": [-1.50, null]}"#);
+        assert_eq!(str::from_utf8(&form).unwrap(), r#"{"ta":["n-15e-1",null],"tb":"té\n"}"#);
     }
 
     #[test]
