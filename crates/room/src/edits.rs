@@ -11,6 +11,7 @@ use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, Timestamp, UserI
 
 use crate::apply::Stop;
 use crate::hash::Digest;
+use crate::keys::Relation;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
@@ -222,7 +223,9 @@ impl OpenRoom {
             if attributes.stream.is_some() {
                 self.begin_index(item.offset);
             }
-            self.relate(run, item)?;
+            if let Some((message, Relation::Reaction)) = self.relate(run, item)? {
+                self.tally_new(run, message, item)?;
+            }
             if attributes.is_counted() {
                 continue;
             }
@@ -234,6 +237,7 @@ impl OpenRoom {
                 let mut edits = self.edits(run, target)?;
                 edits.push(item.offset);
                 self.put_edits(run, target, &edits);
+                self.retally(run, target)?;
             }
         }
         Ok(())
@@ -262,7 +266,7 @@ impl OpenRoom {
         let mut edits = self.edits(run, target)?;
         edits.retain(|edit| *edit != offset);
         self.put_edits(run, target, &edits);
-        Ok(())
+        self.retally(run, target)
     }
 
     /// Whether a message has edits with content, or parts. Its id must stay known for so long, or another message could take them over.
@@ -289,7 +293,11 @@ impl OpenRoom {
         })
     }
 
-    fn edits<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId) -> Result<Vec<Offset>, RowsError> {
+    pub(crate) fn edits<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        target: MessageId,
+    ) -> Result<Vec<Offset>, RowsError> {
         let key = keys::edits(self.life, target);
         run.get(&key)?.map_or(Ok(Vec::new()), |value| decode_edits(&key, &value))
     }

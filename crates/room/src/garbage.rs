@@ -8,6 +8,7 @@ use roomkeeper_types::{ItemKind, LifeId, Offset};
 use crate::edits::change_of;
 use crate::keys;
 use crate::message_log::keys::{id, message, read_message_key};
+use crate::reaction_keys;
 use crate::row::RoomRow;
 use crate::scan::{Order, scan_while};
 use crate::table::{Deletion, Table};
@@ -48,6 +49,12 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
         }
     }
     for write in writes {
+        if let Write::Delete(key) = write
+            && let Some((life, traces)) = reaction_keys::traces(key)
+            && redacted.contains(&life)
+        {
+            ranges.push(traces);
+        }
         let Write::Put(key, value) = write else { continue };
         if let Some((life, offset)) = read_message_key(key) {
             // Only a redaction overwrites a message. The row of its id had a digest of the content, and the app's answer.
@@ -57,6 +64,8 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
             let first = RoomRow::decode(key, value)?.first;
             if first > Offset::FIRST {
                 ranges.push(Table::Message.of_life(life).start..message(life, first).to_vec());
+                // The totals had the data of trimmed reactions.
+                ranges.push(Table::Related.of_life(life));
             }
         }
     }

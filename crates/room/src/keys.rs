@@ -32,11 +32,15 @@
 //! private   1d │ BLAKE3 of a room's name (16)                                            version, BLAKE3 of its creator (16)
 //! counts    1e │ life (16)                 │ message id (16)                           → RelationCounts
 //! related   1f │ life (16)                 │ message id (16) │ relation u8 │ offset u64    see `relations.rs`
+//! meta      20 │ life (16)                                                               see `row/conversation.rs`
+//! notify    21 │ life (16)                 │ level u8 │ user, 1 to 128 bytes             see `row/conversation.rs`
+//! restrict  22 │ life (16)                 │ user, 1 to 128 bytes                        see `row/conversation.rs`
+//!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
-//!                             10 │ publish id (16)                 12 │ tombstone id (16)
+//!                             10 │ publish id (16)                 12 │ tombstone id (16)             14 │ user, 00
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -47,11 +51,12 @@
 
 use std::ops::RangeInclusive;
 
-use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId};
 use smallvec::SmallVec;
 
 use crate::codec::{due_len, put_due, read_due};
 use crate::due::TombstoneId;
+use crate::row::{level_code, read_level};
 use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
 
@@ -117,7 +122,7 @@ pub fn grant(life: LifeId, user: &UserId) -> Vec<u8> {
     named(Table::Grant, life, user.as_str())
 }
 
-/// The user in a key of the grant or author table.
+/// The user in a key of the grant, author or restriction table.
 pub(crate) fn read_user_key(key: &[u8]) -> Result<UserId, RowsError> {
     let user = key.get(LIFE_END..).and_then(|user| str::from_utf8(user).ok()?.parse().ok());
     user.ok_or_else(|| RowsError::corrupt(key, "invalid user name"))
@@ -145,7 +150,7 @@ pub(crate) fn read_relation_counts_key(key: &[u8]) -> Result<(LifeId, MessageId)
     read(Reader::new(&key[1..])).map_err(|reason| RowsError::corrupt(key, reason))
 }
 
-/// How an item relates to the message that its `ref` names. The numbers are stored.
+/// How an item relates to the message that its `ref` names. The numbers are stored, and `reaction_keys.rs` uses the next ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Relation {
     Reply = 1,
@@ -167,6 +172,26 @@ pub(crate) fn sender(life: LifeId, offset: Offset) -> Vec<u8> {
 
 pub(crate) fn author(life: LifeId, user: Option<&UserId>) -> Vec<u8> {
     named(Table::Author, life, user.map_or("", UserId::as_str))
+}
+
+pub(crate) fn meta(life: LifeId) -> Vec<u8> {
+    under(Table::Meta, life, &[])
+}
+
+/// Key of a user's notification setting, or with an empty name what the keys of a level begin with.
+pub(crate) fn notify(life: LifeId, level: NotifyLevel, user: &str) -> Vec<u8> {
+    under(Table::Notify, life, &[&[level_code(level)], user.as_bytes()].concat())
+}
+
+pub(crate) fn read_notify_key(key: &[u8]) -> Result<(NotifyLevel, UserId), RowsError> {
+    let mut parts = Reader::new(key.get(LIFE_END..).unwrap_or_default());
+    let level = read_level(&mut parts).map_err(|reason| RowsError::corrupt(key, reason))?;
+    let user = str::from_utf8(&key[LIFE_END + 1..]).ok().and_then(|user| user.parse().ok());
+    Ok((level, user.ok_or_else(|| RowsError::corrupt(key, "invalid user name"))?))
+}
+
+pub(crate) fn restriction(life: LifeId, user: &UserId) -> Vec<u8> {
+    named(Table::Restriction, life, user.as_str())
 }
 
 pub(crate) fn tombstone(id: TombstoneId) -> Vec<u8> {

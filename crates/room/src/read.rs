@@ -1,9 +1,12 @@
 //! Reading rooms from a view of the rows.
 
+mod conversation;
 mod current;
 mod grants;
 mod items;
+mod mentions;
 mod page;
+mod reactions;
 mod tail;
 
 use std::ops::RangeInclusive;
@@ -11,16 +14,18 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
-pub use current::CurrentMessage;
+pub use conversation::{first_members, meta, notify_setting, restriction, seen, users_at_level};
 pub(crate) use current::Related;
+pub use current::{CurrentMessage, PageReader};
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};
+pub use reactions::ReactionTotal;
 pub use tail::{Growth, Tail};
 
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, MessageLog};
-use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, TellRow, data_bytes};
+use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, SettingCounts, TellRow, data_bytes};
 use crate::scan::{Budget, Order, collect, scan_while};
 use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
@@ -54,6 +59,18 @@ pub struct RoomInfo {
     pub admin_items: u64,
     /// Its index of replies, reactions and parts.
     pub relations: RelationIndex,
+    /// How many users have a grant.
+    pub grants: u32,
+    /// Whether members see how far the others have read.
+    pub receipts: bool,
+    /// Whether it has a [`meta`].
+    pub has_meta: bool,
+    /// Whether it has ever had a message with mentions, or a reply that stays in its thread.
+    pub has_mentions_or_threads: bool,
+    /// How many notification settings it stores.
+    pub settings: SettingCounts,
+    /// How many restrictions it stores.
+    pub restrictions: u32,
 }
 
 /// Messages that are neither confirmed nor dropped.
@@ -474,6 +491,12 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         app: row.app,
         uncounted: row.tallies.uncounted,
         admin_items: row.tallies.admin_items,
+        grants: row.tallies.grants,
+        receipts: row.conversation.receipts,
+        has_meta: row.conversation.has_meta,
+        has_mentions_or_threads: row.conversation.has_mentions_or_threads,
+        settings: row.conversation.settings,
+        restrictions: row.conversation.restrictions,
         relations: row.relations.unwrap_or(RelationIndex { from: row.next, items: 0, parts: 0 }),
     }
 }

@@ -8,7 +8,7 @@
 //! Pages scan these rows. Applying cannot scan, so it follows the chain of parts.
 //!
 //! A room's index begins with its first item of format 4. [`Command::Index`](crate::Command::Index) extends it backward when a page needs
-//! that, so an upgrade reads no messages.
+//! that, so an upgrade reads no messages. The [totals of reactions](crate::reactions) build on this index, and share its table.
 
 use bytes::BufMut;
 use roomkeeper_types::{ItemRole, LifeId, MessageId, Offset};
@@ -26,7 +26,7 @@ const STEP_ITEMS: usize = 2_000;
 const STEP_BYTES: usize = 4 << 20;
 
 impl<R: Rows> Applier<'_, R> {
-    /// Adds the items before the start of a room's index to it, the newest first.
+    /// Adds the items before the start of a room's index to it, the newest first. Does the same for the totals of reactions.
     pub(crate) fn extend_index(&mut self, life: LifeId) -> Result<Outcome, Stop> {
         let slot = self.overlay.find_life(life)?;
         let (room, run) = slot.and_then(|slot| self.overlay.open(slot)).ok_or(Refusal::NotFound)?;
@@ -40,6 +40,7 @@ impl<R: Rows> Applier<'_, R> {
             room.begin_index(offset).from = offset;
             room.relate(run, &item)?;
         }
+        room.extend_totals(run, STEP_ITEMS)?;
         Ok(Outcome::Swept)
     }
 }
@@ -61,8 +62,12 @@ impl OpenRoom {
         self.row.relations.get_or_insert(RelationIndex { from, items: 0, parts: 0 })
     }
 
+    pub(crate) fn has_no_relations(&self) -> bool {
+        self.row.relations.is_none_or(|index| index.items == 0)
+    }
+
     /// Where the index has an item, or should have it.
-    fn relation(&self, item: &Item) -> Option<(MessageId, Relation)> {
+    pub(crate) fn relation(&self, item: &Item) -> Option<(MessageId, Relation)> {
         let attributes = item.payload.attributes()?;
         let (target, relation) = match item.role() {
             ItemRole::Part => (attributes.content_of()?, Relation::Part),
@@ -74,9 +79,13 @@ impl OpenRoom {
         (item.offset >= self.row.relations?.from).then_some((target, relation))
     }
 
-    /// Adds an item to the index, if it belongs there.
-    pub(crate) fn relate<R: Rows>(&mut self, run: &mut Run<'_, R>, item: &Item) -> Result<(), RowsError> {
-        let Some((target, relation)) = self.relation(item) else { return Ok(()) };
+    /// Adds an item to the index, if it belongs there, and returns where.
+    pub(crate) fn relate<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        item: &Item,
+    ) -> Result<Option<(MessageId, Relation)>, RowsError> {
+        let Some((target, relation)) = self.relation(item) else { return Ok(None) };
         let mut counts = self.relation_counts(run, target)?;
         let mut value = vec![V1];
         let index = self.begin_index(item.offset);
@@ -90,12 +99,15 @@ impl OpenRoom {
         }
         run.put(keys::related(self.life, target, relation, item.offset), value.into());
         run.put(keys::relation_counts(self.life, target), counts.encode());
-        Ok(())
+        Ok(Some((target, relation)))
     }
 
     /// Removes an item from the index, if it is there.
     pub(crate) fn unrelate<R: Rows>(&mut self, run: &mut Run<'_, R>, item: &Item) -> Result<(), RowsError> {
         let Some((target, relation)) = self.relation(item) else { return Ok(()) };
+        if relation == Relation::Reaction {
+            self.untally(run, item.id)?;
+        }
         let key = keys::relation_counts(self.life, target);
         let mut counts = self.relation_counts(run, target)?;
         let index = self.begin_index(item.offset);
@@ -109,7 +121,7 @@ impl OpenRoom {
             0 => run.delete(key),
             _ => run.put(key, counts.encode()),
         }
-        Ok(())
+        self.end_totals(run)
     }
 
     pub(crate) fn relation_counts<R: Rows>(
@@ -117,7 +129,7 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         target: MessageId,
     ) -> Result<RelationCounts, RowsError> {
-        if self.row.relations.is_none_or(|index| index.items == 0) {
+        if self.has_no_relations() {
             return Ok(RelationCounts::default());
         }
         let key = keys::relation_counts(self.life, target);

@@ -3,8 +3,10 @@
 //! `wire.rs`. A row is written in the oldest version that can say all of it.
 
 mod app;
+mod conversation;
 mod grant;
 mod hold;
+mod reactions;
 mod relations;
 mod room;
 mod share;
@@ -13,10 +15,16 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
 
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
+pub use conversation::{Conversation, SettingCounts};
+pub(crate) use conversation::{
+    decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting, level_code,
+    read_level,
+};
 pub use grant::{GrantRow, SlotRow};
 pub(crate) use grant::{put_start, read_start, version_for};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
+pub(crate) use reactions::{RankRow, ReactionKind, TalliedRow, decode_totals_start};
 pub(crate) use relations::RelationCounts;
 pub use relations::RelationIndex;
 pub use room::{NameRow, RoomRow, Tallies};
@@ -31,6 +39,7 @@ pub(crate) const V2: u8 = 2;
 pub(crate) const V3: u8 = 3;
 pub(crate) const V4: u8 = 4;
 pub(crate) const V5: u8 = 5;
+pub(crate) const V6: u8 = 6;
 
 /// Where a consumer is.
 ///

@@ -79,8 +79,14 @@ tables! {
     PrivateName = 0x1d,
     /// Life and message id → how many replies, reactions and parts it has.
     RelationCounts = 0x1e,
-    /// Life, message id, relation and offset, for each reply, reaction and part.
+    /// Life, message id, relation and offset, for each reply, reaction and part. Also the totals of reactions.
     Related = 0x1f,
+    /// Life → the room's `meta`.
+    Meta = 0x20,
+    /// Life, level and user → the user's mute, for each notification setting.
+    Notify = 0x21,
+    /// Life and user → the end of the user's restriction.
+    Restriction = 0x22,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -140,6 +146,9 @@ impl Table {
             | Self::RelationCounts
             | Self::Related
             | Self::Uncounted
+            | Self::Meta
+            | Self::Notify
+            | Self::Restriction
             | Self::Sender
             | Self::Author => Deletion::Range,
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
@@ -157,6 +166,9 @@ impl Table {
             Self::Edits | Self::Uncounted => room.tallies.uncounted == 0,
             Self::RelationCounts | Self::Related => room.relations.is_none_or(|index| index.items == 0),
             Self::Sender | Self::Author => room.first == Offset::FIRST,
+            Self::Meta => !room.conversation.has_meta,
+            Self::Notify => room.conversation.settings.total() == 0,
+            Self::Restriction => room.conversation.restrictions == 0,
             _ => false,
         }
     }

@@ -3,22 +3,24 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset, Progress, Timestamp};
+use roomkeeper_types::{LifeId, MessageId, Offset, Progress, Timestamp, UserId, thread_consumer};
 
 use super::RoomInfo;
 use super::items::apply_latest_edit;
+use super::reactions::{ReactionTotal, totals};
 use crate::keys::{self, Relation};
 use crate::message_log::MessageLog;
-use crate::row::RelationCounts;
+use crate::row::{CursorRow, RelationCounts};
 use crate::scan::{Budget, Order, collect};
-use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
+use crate::{CursorId, Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
 
 /// Bytes of the reactions that accompany a message, or of the parts in a preview.
 const EXCERPT_BYTES: usize = 64 << 10;
 const REACTIONS_MAX: usize = 100;
 const PREVIEW_PARTS: usize = 32;
-/// What reading a part costs a page besides its data, in bytes.
-const PART_OVERHEAD: usize = 32;
+const UNREAD_REPLIES_MAX: usize = 100;
+/// What reading a part or counting a reply costs a page besides any data, in bytes.
+const ROW_OVERHEAD: usize = 32;
 
 /// A message in its latest state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,16 +31,31 @@ pub struct CurrentMessage {
     pub edited: Option<Timestamp>,
     /// Its replies that are not redacted.
     pub replies: u64,
+    /// Those after the reader's thread cursor, at most 100. 0 unless the [reader](PageReader::threads) asks for it.
+    pub unread_replies: u64,
     /// Its reactions that are not redacted.
     pub reactions: u64,
     /// The newest of those, oldest first.
     pub latest_reactions: Vec<Item>,
+    /// The 50 most used kinds among all its reactions, the most used first. Empty without a [`PageReader`].
+    pub reaction_totals: Vec<ReactionTotal>,
     /// The JSON of a stream's parts.
     pub parts: Vec<Bytes>,
     /// `None` unless it is a stream with content.
     pub progress: Option<Progress>,
     /// Approximate bytes that were read for it.
     pub(super) cost: usize,
+    /// Whether its totals need the room's index to be extended.
+    pub(super) lacks_totals: bool,
+}
+
+/// The user who reads a page.
+#[derive(Debug, Clone)]
+pub struct PageReader {
+    /// Whose reactions and thread cursors count.
+    pub user: UserId,
+    /// Whether to count unread replies.
+    pub threads: bool,
 }
 
 /// How much of a message is read.
@@ -68,10 +85,13 @@ impl CurrentMessage {
             item,
             edited,
             replies: 0,
+            unread_replies: 0,
             reactions: 0,
             latest_reactions: Vec::new(),
+            reaction_totals: Vec::new(),
             parts: Vec::new(),
             progress: None,
+            lacks_totals: false,
         };
         if detail == Detail::Whole {
             message.replies = counts.replies;
@@ -86,6 +106,41 @@ impl CurrentMessage {
             message.read_parts(rows, room, detail)?;
         }
         Ok(message)
+    }
+
+    /// Adds what depends on the reader to a message that was read whole.
+    pub(super) fn read_for<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        reader: &PageReader,
+    ) -> Result<(), RowsError> {
+        match totals(rows, room, self, &reader.user)? {
+            Some(totals) => self.reaction_totals = totals,
+            None => self.lacks_totals = true,
+        }
+        self.cost += self.reaction_totals.iter().map(ReactionTotal::size).sum::<usize>();
+        if reader.threads && self.replies > 0 {
+            self.count_unread_replies(rows, room, &reader.user)?;
+        }
+        Ok(())
+    }
+
+    fn count_unread_replies<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        user: &UserId,
+    ) -> Result<(), RowsError> {
+        let id = CursorId { user: user.clone(), consumer: thread_consumer(self.item.id) };
+        let key = keys::cursor(room.life, &id);
+        let cursor = rows.get(&key)?.map(|value| CursorRow::decode(&key, &value)).transpose()?;
+        let from = cursor.map_or(room.first, |cursor| cursor.offset.next().max(room.first));
+        let replies = Related { life: room.life, target: self.item.id, relation: Relation::Reply };
+        let unread = replies.offsets(rows, from..room.next, Order::Forward, UNREAD_REPLIES_MAX)?.len();
+        self.unread_replies = unread as u64;
+        self.cost += unread * ROW_OVERHEAD;
+        Ok(())
     }
 
     fn read_reactions<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<(), RowsError> {
@@ -117,7 +172,7 @@ impl CurrentMessage {
         for offset in parts.offsets(rows, self.item.offset..room.next, Order::Forward, limit)? {
             let (_, content) = log.item(rows, offset)?.payload.split();
             bytes += content.bytes.len();
-            self.cost += content.bytes.len() + PART_OVERHEAD;
+            self.cost += content.bytes.len() + ROW_OVERHEAD;
             if content.kind == PayloadKind::Json {
                 // A slice would keep the whole row in memory, which is many times as large as a short part.
                 self.parts.push(Bytes::copy_from_slice(&content.bytes));

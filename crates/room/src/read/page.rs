@@ -5,7 +5,7 @@ use std::ops::Range;
 use roomkeeper_types::{Direction, ItemRole, MessageId, Offset, Only, Start, Timestamp};
 
 use super::RoomInfo;
-use super::current::{CurrentMessage, Detail, Related};
+use super::current::{CurrentMessage, Detail, PageReader, Related};
 use super::items::offset_of;
 use crate::keys::Relation;
 use crate::message_log::MessageLog;
@@ -57,14 +57,17 @@ pub enum PageError {
 
 /// Reads a page. Nothing below `room.first` shows, so raise that to hide history.
 ///
+/// `reader` must be `None` before format 5, whose entries alone can extend the totals of reactions.
+///
 /// # Errors
 /// The rows could not be read.
 pub fn page<R: Rows>(
     rows: &R,
     room: &RoomInfo,
     query: &PageQuery,
+    reader: Option<&PageReader>,
 ) -> Result<Result<Page, PageError>, RowsError> {
-    let pager = Pager { rows, room, query };
+    let pager = Pager { rows, room, query, reader };
     let Some(split) = pager.split()? else { return Ok(Err(PageError::UnknownId)) };
     let PageQuery { limit, max_bytes, .. } = *query;
     let backward = |limit, budget| pager.walk(room.first..split, Order::Backward, limit, budget);
@@ -90,7 +93,7 @@ pub fn page<R: Rows>(
         Some(id) => pager.find(id)?.unwrap_or(room.first),
         None => messages.first().map_or(room.next, |oldest| oldest.item.offset),
     };
-    if needed < room.relations.from {
+    if needed < room.relations.from || messages.iter().any(|message| message.lacks_totals) {
         return Ok(Err(PageError::NotIndexed));
     }
     Ok(Ok(Page { messages, previous: older.rest, next: newer.rest.unwrap_or(room.next) }))
@@ -100,6 +103,7 @@ struct Pager<'a, R> {
     rows: &'a R,
     room: &'a RoomInfo,
     query: &'a PageQuery,
+    reader: Option<&'a PageReader>,
 }
 
 /// The messages that a walk has found, in its order.
@@ -157,7 +161,11 @@ impl<R: Rows> Pager<'_, R> {
         };
         let mut messages = Vec::with_capacity(selected.messages.len());
         for item in selected.messages {
-            let message = CurrentMessage::read(self.rows, self.room, item, Detail::Whole, self.query.now)?;
+            let mut message =
+                CurrentMessage::read(self.rows, self.room, item, Detail::Whole, self.query.now)?;
+            if let Some(reader) = self.reader {
+                message.read_for(self.rows, self.room, reader)?;
+            }
             if !budget.takes(message.cost) {
                 return Ok(Walk { messages, rest: Some(message.item.offset) });
             }

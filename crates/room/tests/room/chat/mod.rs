@@ -5,6 +5,7 @@ mod grants;
 mod lives;
 mod pages;
 mod random;
+mod reactions;
 mod removals;
 mod streams;
 mod work;
@@ -130,7 +131,7 @@ impl Shard {
     fn page(&mut self, query: PageQuery) -> Page {
         loop {
             let query = PageQuery { now: Timestamp(self.index), ..query };
-            match read::page(&self.rows, &self.info(), &query).unwrap() {
+            match read::page(&self.rows, &self.info(), &query, None).unwrap() {
                 Err(PageError::NotIndexed) => self.ok(Command::Index(self.info().life)),
                 page => return page.unwrap(),
             };

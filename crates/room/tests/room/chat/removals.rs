@@ -35,7 +35,7 @@ impl Shard {
     }
 
     /// Stages a copy of the room, and returns the step that replaces the room with it.
-    fn stage(&mut self) -> Command {
+    pub(super) fn stage(&mut self) -> Command {
         let import =
             |step: Step| Command::Import(Import { room: room(), placed: false, step: step.encode() });
         let mut export = Records::open(&self.rows, &room()).unwrap().unwrap();
