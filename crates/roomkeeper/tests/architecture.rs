@@ -22,6 +22,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("ring", "types"),
     ("room", "types sabotage"),
     ("export", "types text room"),
+    ("search", "types"),
     ("tls", "text"),
     ("outbound", "tls"),
     ("net", "tls platform"),
@@ -41,7 +42,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
-    ("rooms", "types sabotage telemetry protocol auth room export tls net cluster identity relay"),
+    ("rooms", "types sabotage telemetry protocol auth room export search tls net cluster identity relay"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms outbound"),
     (
         "gateway",
@@ -90,7 +91,7 @@ const ONLY: &[(&str, &[&str])] = &[
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
 const IMPURE: &[&str] = &["tokio", "futures", "rand", "rocksdb", "openraft", "tonic", "hyper", "tracing"];
-const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export"];
+const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export", "search"];
 
 /// Text that ties code to one system. macOS has no loopback address but 127.0.0.1.
 const SYSTEM_SPECIFIC: &[&str] =

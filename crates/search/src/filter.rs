@@ -1,0 +1,191 @@
+//! Bloom filters over the text of many messages. A filter only rules messages out: the others still have to match.
+//!
+//! A filter holds **grams**: four neighbouring letters of a word, where the word's start counts as a letter, or two CJK characters.
+//! A text has all grams of each term that matches it. Words of one or two letters have none.
+
+use roomkeeper_types::UserId;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::query::Query;
+use crate::script::Class;
+use crate::text::Text;
+
+/// With these, a filter takes about one in eighteen absent grams for present.
+const BITS_PER_GRAM: usize = 6;
+const PROBES: u32 = 4;
+/// Bounds the memory and the time of building one filter. Repeated grams count.
+const GRAMS_MAX: usize = 1 << 20;
+
+/// The hash of a gram, or of an author's name.
+type Gram = u32;
+
+/// The grams and authors of some messages.
+#[derive(Debug)]
+pub struct Filter {
+    /// Never empty.
+    words: Box<[u64]>,
+}
+
+/// Collects the messages of a [`Filter`].
+#[derive(Debug, Default)]
+pub struct FilterBuilder {
+    grams: Vec<Gram>,
+}
+
+/// What a filter must contain if one of its messages matches a search.
+#[derive(Debug)]
+pub struct Probe {
+    grams: Vec<Gram>,
+}
+
+impl FilterBuilder {
+    /// Adds a message with all its strings, so that the filter serves searches in any field.
+    pub fn add(&mut self, author: &UserId, text: &Text<'_>) {
+        self.grams.push(author_gram(author));
+        for value in &text.values {
+            if self.grams.len() <= GRAMS_MAX {
+                push_grams(value.folded(), true, &mut self.grams);
+            }
+        }
+    }
+
+    /// `None` if the messages have too much text for one filter.
+    #[must_use]
+    pub fn build(mut self) -> Option<Filter> {
+        if self.grams.len() > GRAMS_MAX {
+            return None;
+        }
+        self.grams.sort_unstable();
+        self.grams.dedup();
+        let len = (self.grams.len() * BITS_PER_GRAM).div_ceil(64).max(1);
+        let mut words = vec![0_u64; len].into_boxed_slice();
+        for bit in self.grams.into_iter().flat_map(|gram| bits(gram, len)) {
+            words[bit / 64] |= 1 << (bit % 64);
+        }
+        Some(Filter { words })
+    }
+}
+
+impl Probe {
+    /// For the messages that match a query, and that have this author if one is named.
+    #[must_use]
+    pub fn new(query: &Query, author: Option<&UserId>) -> Self {
+        let mut grams = Vec::new();
+        for term in &query.required {
+            push_grams(&term.folded, term.starts_word, &mut grams);
+        }
+        grams.extend(author.map(author_gram));
+        Self { grams }
+    }
+}
+
+impl Filter {
+    /// Whether none of its messages can match.
+    #[must_use]
+    pub fn rules_out(&self, probe: &Probe) -> bool {
+        let is_clear = |bit: usize| self.words[bit / 64] & (1 << (bit % 64)) == 0;
+        probe.grams.iter().any(|gram| bits(*gram, self.words.len()).any(is_clear))
+    }
+
+    /// Its memory on the heap.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        size_of_val(&*self.words)
+    }
+}
+
+/// Appends the grams of a folded text. `starts_word` is false for a term that may begin inside a word.
+fn push_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
+    let mut class = if starts_word { Class::Separator } else { Class::Spaced };
+    // The last four characters of this class, in 16 bits each. Zeros precede the first one, and stand for the word's start.
+    let mut window = 0_u64;
+    let mut len = 0_usize;
+    for c in folded.chars() {
+        let next = Class::of(c);
+        if next != class {
+            class = next;
+            window = 0;
+            len = usize::from(class == Class::Spaced);
+        }
+        window = (window << 16) | (u64::from(c) & 0xffff);
+        len += 1;
+        match class {
+            Class::Spaced | Class::Unspaced if len >= 4 => grams.push(mix(window) as Gram),
+            Class::Cjk if len >= 2 => grams.push(mix(window & 0xffff_ffff) as Gram),
+            Class::Separator | Class::Spaced | Class::Unspaced | Class::Cjk => {}
+        }
+    }
+}
+
+fn author_gram(author: &UserId) -> Gram {
+    xxh3_64(author.as_str().as_bytes()) as Gram
+}
+
+/// The bits of a gram in a filter of this many words. The size salts them, or a gram that collides in one filter would in most.
+fn bits(gram: Gram, words: usize) -> impl Iterator<Item = usize> {
+    let words = words as u64;
+    let hash = mix((words << 32) | u64::from(gram));
+    let first = hash as u32;
+    let stride = (hash >> 32) as u32;
+    (0..PROBES).map(move |probe| {
+        let fraction = first.wrapping_add(stride.wrapping_mul(probe));
+        ((u64::from(fraction) * words * 64) >> 32) as usize
+    })
+}
+
+/// Spreads every input bit over the result, with one wide multiplication.
+fn mix(value: u64) -> u64 {
+    let product = u128::from(value ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
+    (product >> 64) as u64 ^ product as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filter_of(author: &str, json: &str) -> Option<Filter> {
+        let mut text = Text::default();
+        text.add(json.as_bytes());
+        let mut builder = FilterBuilder::default();
+        builder.add(&author.parse().unwrap(), &text);
+        builder.build()
+    }
+
+    #[test]
+    fn no_term_that_matches_is_ruled_out() {
+        let original = "Redeploy c++ at 10.0.0.1, 买iPhone了上海 กินข้าวแล้วok Straße коробка 이파일을 𠮷野家";
+        let json = serde_json::Value::from(original).to_string();
+        let filter = filter_of("ann", &json).unwrap();
+        let mut text = Text::default();
+        text.add(json.as_bytes());
+        let chars: Vec<char> = original.chars().collect();
+        let mut matches = 0;
+        for piece in (1..=9).flat_map(|len| chars.windows(len)).map(String::from_iter) {
+            for typed in [format!("\"{piece}\""), piece] {
+                if let Some(query) = Query::parse(&typed, &[]).ok().filter(|query| query.matches(&text)) {
+                    assert!(!filter.rules_out(&Probe::new(&query, None)), "{typed}");
+                    matches += 1;
+                }
+            }
+        }
+        assert!(matches > 200, "{matches}");
+    }
+
+    #[test]
+    fn most_absent_words_and_authors_are_ruled_out() {
+        let words: Vec<String> = (0..500).map(|n| format!("w{n}x")).collect();
+        let filter = filter_of("ann", &format!("{{\"any\": \"{}\"}}", words.join(" "))).unwrap();
+        let passes = |typed: &str, author: &str| {
+            let author: UserId = author.parse().unwrap();
+            !filter.rules_out(&Probe::new(&Query::parse(typed, &[]).unwrap(), Some(&author)))
+        };
+        assert!(passes("w77x", "ann"));
+        assert!((0..500).filter(|n| passes(&format!("y{n:03}z"), "ann")).count() < 25);
+        assert!((0..500).filter(|n| passes("w77x", &format!("user{n}"))).count() < 75);
+    }
+
+    #[test]
+    fn too_much_text_gets_no_filter() {
+        assert!(filter_of("ann", &format!("\"{}\"", "a".repeat(GRAMS_MAX + 4))).is_none());
+    }
+}

@@ -1,0 +1,214 @@
+//! Parses a query, and matches it against the text of a message.
+
+use std::ops::Range;
+
+use memchr::memmem::Finder;
+
+use crate::fold::fold;
+use crate::script::{Class, is_word_boundary};
+use crate::text::{Field, Text, Value};
+
+const BYTES_MAX: usize = 256;
+const TERMS_MAX: usize = 8;
+/// A term with fewer characters matches only at the start of a word. Inside words it would match nearly every message.
+const INFIX_CHARS_MIN: usize = 4;
+/// Where a search looks unless it names fields.
+const FIELDS_DEFAULT: [&str; 2] = ["", "/text"];
+
+/// Why a search cannot run. Each message starts with the field of the command.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum QueryError {
+    /// The text is too long.
+    #[error("q: expected at most {} bytes", BYTES_MAX)]
+    TooLong,
+    /// It has too many terms.
+    #[error("q: expected at most {} words or phrases", TERMS_MAX)]
+    TooManyTerms,
+    /// It has only single letters and exclusions, or nothing.
+    #[error("q: expected a word of at least two letters that is not excluded")]
+    TooShort,
+    /// The field at this index is malformed.
+    #[error("fields[{0}]: expected a JSON pointer, such as \"/text\", or \"\" for data that is a string")]
+    NotPointer(usize),
+}
+
+/// The terms of a search, and the fields in which they count.
+#[derive(Debug)]
+pub struct Query {
+    /// At least one.
+    pub(crate) required: Vec<Term>,
+    excluded: Vec<Term>,
+    fields: Vec<Field>,
+}
+
+/// A word or a phrase.
+#[derive(Debug)]
+pub(crate) struct Term {
+    /// Never empty.
+    pub(crate) folded: String,
+    pub(crate) starts_word: bool,
+    ends_word: bool,
+    finder: Finder<'static>,
+}
+
+impl Query {
+    /// Parses what a user has typed. `fields` are JSON pointers; none mean the data itself and its `text`.
+    ///
+    /// # Errors
+    /// The query is beyond a limit, or a field is malformed.
+    pub fn parse(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
+        if typed.len() > BYTES_MAX {
+            return Err(QueryError::TooLong);
+        }
+        let mut query = Self { required: Vec::new(), excluded: Vec::new(), fields: parse_fields(fields)? };
+        let folded = fold(typed);
+        let mut rest = folded.trim();
+        while !rest.is_empty() {
+            // Options such as `--force` are words.
+            let negated = rest.strip_prefix('-').filter(|it| it.starts_with(|c: char| c != '-' && c != ' '));
+            let terms = if negated.is_some() { &mut query.excluded } else { &mut query.required };
+            let (term, after) = Term::parse(negated.unwrap_or(rest));
+            terms.extend(term);
+            rest = after.trim_start();
+        }
+        if query.required.len() + query.excluded.len() > TERMS_MAX {
+            return Err(QueryError::TooManyTerms);
+        }
+        if !query.required.iter().any(Term::is_selective) {
+            return Err(QueryError::TooShort);
+        }
+        Ok(query)
+    }
+
+    /// Whether each required term occurs in one of the query's fields, and no excluded term does.
+    #[must_use]
+    pub fn matches(&self, text: &Text<'_>) -> bool {
+        let occurs = |term: &Term| self.values(text).any(|value| term.occurs_in(value));
+        self.required.iter().all(occurs) && !self.excluded.iter().any(occurs)
+    }
+
+    pub(crate) fn values<'t, 'j>(&self, text: &'t Text<'j>) -> impl Iterator<Item = &'t Value<'j>> {
+        text.values.iter().filter(move |value| self.fields.contains(&value.field))
+    }
+}
+
+fn parse_fields(pointers: &[String]) -> Result<Vec<Field>, QueryError> {
+    if pointers.is_empty() {
+        return Ok(FIELDS_DEFAULT.into_iter().filter_map(Field::parse).collect());
+    }
+    let indexed = pointers.iter().enumerate();
+    indexed.map(|(index, pointer)| Field::parse(pointer).ok_or(QueryError::NotPointer(index))).collect()
+}
+
+impl Term {
+    /// Reads the first term, and returns the rest. A phrase may lack its closing quote, because users search while they type.
+    fn parse(text: &str) -> (Option<Self>, &str) {
+        let phrase = text.strip_prefix('"');
+        let is_phrase = phrase.is_some();
+        let body = phrase.unwrap_or(text);
+        let (folded, rest) = body.split_once(if is_phrase { '"' } else { ' ' }).unwrap_or((body, ""));
+        let folded = folded.trim();
+        let term = (!folded.is_empty()).then(|| Self {
+            folded: folded.to_owned(),
+            starts_word: is_phrase || folded.chars().count() < INFIX_CHARS_MIN,
+            ends_word: is_phrase,
+            finder: Finder::new(folded).into_owned(),
+        });
+        (term, rest)
+    }
+
+    /// Whether it has two characters, or one that means something by itself, such as an ideograph or an emoji.
+    fn is_selective(&self) -> bool {
+        let stands_alone = |c: char| !c.is_ascii() && matches!(Class::of(c), Class::Cjk | Class::Separator);
+        self.folded.chars().count() > 1 || self.folded.starts_with(stands_alone)
+    }
+
+    pub(crate) fn occurs_in(&self, value: &Value<'_>) -> bool {
+        self.find(value.folded(), 0).is_some()
+    }
+
+    /// The first match in a folded text, from the byte `from` on.
+    pub(crate) fn find(&self, folded: &str, mut from: usize) -> Option<Range<usize>> {
+        loop {
+            let start = from + self.finder.find(&folded.as_bytes()[from..])?;
+            let end = start + self.folded.len();
+            if (!self.starts_word || is_word_boundary(folded, start))
+                && (!self.ends_word || is_word_boundary(folded, end))
+            {
+                return Some(start..end);
+            }
+            from = start + 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finds(typed: &str, fields: &[&str], json: &str) -> bool {
+        let fields: Vec<String> = fields.iter().map(ToString::to_string).collect();
+        let mut text = Text::default();
+        text.add(json.as_bytes());
+        Query::parse(typed, &fields).unwrap().matches(&text)
+    }
+
+    #[test]
+    fn terms_match_by_their_rules() {
+        let table = [
+            ("deploy", "Redeployed", true),
+            ("ran", "run", false),
+            ("dep", "we deploy", true),
+            ("dep", "redeploy", false),
+            ("dep", "redeploy, then deploy", true),
+            ("friday deploy", "deploy on Friday", true),
+            ("friday deploy", "deploy on Monday", false),
+            ("\"on friday\"", "ON\n  Friday!", true),
+            ("\"on friday\"", "upon Friday", false),
+            ("\"on friday\"", "on Fridays", false),
+            ("\u{201c}on friday", "on Friday", true),
+            ("deploy -test", "deploy the tests", false),
+            ("deploy -\"test\"", "deploy the tests", true),
+            ("--force", "push --force", true),
+            ("c++", "in C++20", true),
+            ("c++", "in C", false),
+            ("10.0.0.1", "at 10.0.0.1:80", true),
+            ("cafe", "Café", true),
+            ("schlüssel", "Hausschlüssel", true),
+            ("上海", "我在上海工作", true),
+            ("猫", "黒猫です", true),
+            ("\"mac\"", "买Mac了", true),
+            ("ข้าว", "กินข้าวแล้ว", true),
+            ("파일", "이파일을", true),
+            ("👍", "ok👍🏽", true),
+            ("\"कल\"", "कलि", false),
+        ];
+        for (typed, text, expected) in table {
+            let json = serde_json::Value::from(text).to_string();
+            assert_eq!(finds(typed, &[], &json), expected, "{typed} in {text}");
+        }
+    }
+
+    #[test]
+    fn only_the_named_fields_count() {
+        let json = r#"{"type": "note", "text": "soup", "card": {"title": "lunch"}}"#;
+        assert!(finds("soup -note", &[], json));
+        assert!(!finds("lunch", &[], json));
+        assert!(finds("soup lunch", &["/text", "/card/title"], json));
+        assert!(!finds("soup", &["/card/title"], json));
+    }
+
+    #[test]
+    fn queries_beyond_the_limits_are_refused() {
+        let error = |typed: &str| Query::parse(typed, &[]).err();
+        for typed in ["", "  ", "a", "é", "a b", "-", "\"\"", "-deploy", "\u{200b}\u{200b}"] {
+            assert_eq!(error(typed), Some(QueryError::TooShort), "{typed}");
+        }
+        assert_eq!(error(&"a".repeat(BYTES_MAX)), None);
+        assert_eq!(error(&"a".repeat(BYTES_MAX + 1)), Some(QueryError::TooLong));
+        assert_eq!(error(&"ab ".repeat(TERMS_MAX)), None);
+        assert_eq!(error(&"ab ".repeat(TERMS_MAX + 1)), Some(QueryError::TooManyTerms));
+        let fields = ["/text".to_owned(), "text".to_owned()];
+        assert_eq!(Query::parse("ab", &fields).err(), Some(QueryError::NotPointer(1)));
+    }
+}
