@@ -2,8 +2,8 @@
 
 from typing import assert_type
 
-from roomkeeper import AsyncClient, Client
-from roomkeeper.types import Item, Published
+from roomkeeper import AsyncClient, Client, WebhookSecret
+from roomkeeper.types import ClearedUser, Hit, Item, Published, Recipient, Summary
 
 
 def use_blocking(client: Client) -> None:
@@ -13,8 +13,23 @@ def use_blocking(client: Client) -> None:
     with client.follow("room", consumer="billing") as items:
         assert_type(next(items)["from"], str)
         assert_type(items.commit(), bool)
+    assert_type(client.summary("room", user="bob"), Summary)
+    assert_type(list(client.search("tea", room="room")), list[Hit])
+    client.search("tea", autor="bob")  # type: ignore[call-arg]
+    client.notify("room", "loud")  # type: ignore[arg-type]
 
 
 async def use_async(client: AsyncClient) -> None:
     assert_type(await client.publish("room", 1), Published)
     assert_type(await anext(client.follow("room")), Item)
+    assert_type(await anext(client.search("tea")), Hit)
+
+
+def use_webhook(secret: WebhookSecret) -> None:
+    event = secret.verify(b"", {})
+    if event["type"] == "room.unread":
+        assert_type(event["data"]["users"], list[Recipient])
+    elif event["type"] == "room.cleared":
+        assert_type(event["data"]["users"], list[ClearedUser])
+    else:
+        assert_type(event["data"]["items"], list[Item])

@@ -8,7 +8,8 @@ from ._client import AsyncClient
 from ._follower import AsyncFollower
 from ._io import BlockingIo, run_blocking
 from ._nodes import Authority
-from .types import Item
+from ._search import AsyncSearch
+from .types import Hit, Item
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -66,6 +67,47 @@ def _following(method: Callable[Concatenate[Any, P], AsyncFollower]) -> Callable
     return call
 
 
+class Search:
+    """The hits of a search, newest first, for one thread. See `AsyncSearch`."""
+
+    def __init__(self, inner: AsyncSearch) -> None:
+        self._inner = inner
+
+    @property
+    def next(self) -> str | None:
+        """The position after the latest page, to pass to `search` as `after`. After a page, `None` means the end."""
+        return self._inner.next
+
+    @property
+    def searched_to(self) -> int | None:
+        """The time back to which the pages have searched, if the node has said so."""
+        return self._inner.searched_to
+
+    @property
+    def incomplete(self) -> bool:
+        """Whether any page has left out rooms."""
+        return self._inner.incomplete
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Hit:
+        try:
+            return run_blocking(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    next_page = _blocking(AsyncSearch.next_page)
+
+
+def _searching(method: Callable[Concatenate[Any, P], AsyncSearch]) -> Callable[Concatenate[Any, P], Search]:
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Search:
+        return Search(method(self._inner, *args, **kwargs))
+
+    update_wrapper(call, method)
+    return call
+
+
 class _Commands(AsyncClient):
     _io = BlockingIo
 
@@ -91,6 +133,7 @@ class Client:
         self.close()
 
     follow = _following(AsyncClient.follow)
+    search = _searching(AsyncClient.search)
     close = _blocking(AsyncClient.close)
     publish = _blocking(AsyncClient.publish)
     publish_batch = _blocking(AsyncClient.publish_batch)
@@ -114,6 +157,12 @@ class Client:
     grant = _blocking(AsyncClient.grant)
     revoke = _blocking(AsyncClient.revoke)
     grants = _blocking(AsyncClient.grants)
+    describe = _blocking(AsyncClient.describe)
+    notify = _blocking(AsyncClient.notify)
+    restrict = _blocking(AsyncClient.restrict)
+    summary = _blocking(AsyncClient.summary)
+    mark_read = _blocking(AsyncClient.mark_read)
+    unread = _blocking(AsyncClient.unread)
     start_session = _blocking(AsyncClient.start_session)
     send_to_session = _blocking(AsyncClient.send_to_session)
     end_session = _blocking(AsyncClient.end_session)

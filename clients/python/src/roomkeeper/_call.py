@@ -31,7 +31,7 @@ class Call:
         self._nodes = nodes
         self._request = request
         self._deadline = time.monotonic() + nodes.timeout
-        self._is_write = request.method != "GET"
+        self._is_write = request.method != "GET" and not request.is_read
         self._may_have_run = False
         self._has_new_token = False
         self._failures = 0
@@ -52,6 +52,7 @@ class Call:
             token = await self._nodes.token_for(self._request)
             self.url = self._nodes.current
             try:
+                await self._require_feature(token)
                 if self._may_have_run:
                     await self._prevent_creation(token)
                 return await self._send(self._request, token)
@@ -69,8 +70,19 @@ class Call:
         try:
             return await self._nodes.send(request, encoded)
         except Exception as error:
-            self._may_have_run |= not isinstance(error, (RefusedError, *NOT_SENT))
+            self._may_have_run |= request is self._request and not isinstance(error, (RefusedError, *NOT_SENT))
             raise
+
+    async def _require_feature(self, token: str | None) -> None:
+        """HTTP has no `hello` that lists features, so this reads the cluster's format. The oldest releases report none."""
+        feature = self._request.feature
+        if feature is None or self._nodes.has_format_5:
+            return
+        cluster = await self._send(Request("GET", ["cluster"]), token)
+        if cluster.get("format", 0) < 5:
+            message = f'the cluster lacks the feature "{feature}": upgrade all nodes, then run `roomkeeper upgrade finish`'
+            raise RefusedError({"code": "bad_request", "message": message})
+        self._nodes.has_format_5 = True
 
     async def _prevent_creation(self, token: str | None) -> None:
         """Binds a retry to the room's present life, or raises `not_found`: the room may have been deleted since the first attempt."""

@@ -1,24 +1,25 @@
 """The commands of docs/protocol.md and docs/reading.md."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import IO, Any, ClassVar, Literal, Self, cast
 from uuid import UUID
 
 import httpx
 
 from . import types
-from ._call import Call
+from ._conversations import ConversationCommands
 from ._errors import UnavailableError
 from ._follower import AsyncFollower, Start
 from ._io import AsyncIo, Io, Response
 from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
-from ._wire import Request, encode_fields, encode_json, read_body
+from ._wire import Request, encode_fields, encode_json, encode_list, read_body
 
 TRANSFER_SILENCE_SECONDS = 120.0
 
 
-class AsyncClient:
+class AsyncClient(ConversationCommands):
     """A client for asyncio, which event loops and forked processes may share. Cancelling a write leaves its outcome unknown.
 
     A command with `life` applies only to that life of the room. `start` is the protocol's `from`.
@@ -65,14 +66,21 @@ class AsyncClient:
         id: str | UUID | None = None,
         ref: str | UUID | None = None,
         unread: bool | None = None,
+        mentions: types.Mentions | None = None,
+        thread: bool = False,
         stream: types.StreamRole | None = None,
         part_index: int | None = None,
         expect: int | None = None,
         hold_ms: int | None = None,
         life: str | None = None,
     ) -> types.Published:
-        """Stores a JSON value or bytes. Without `life`, the first attempt may create the room."""
-        message = Message(data, id=choose_id(id), ref=ref, unread=unread, stream=stream, part_index=part_index)
+        """Stores a JSON value or bytes. Without `life`, the first attempt may create the room.
+
+        With `thread`, a reply to `ref` stays out of the room's unread count and preview.
+        """
+        message = Message(
+            data, id=choose_id(id), ref=ref, unread=unread, mentions=mentions, thread=thread, stream=stream, part_index=part_index
+        )
         return await self.publish_batch(room, [message], expect=expect, hold_ms=hold_ms, life=life)
 
     async def publish_batch(
@@ -159,15 +167,20 @@ class AsyncClient:
         limit: int | None = None,
         ref: str | UUID | None = None,
         only: Literal["roots", "reactions"] | None = None,
+        threads: bool = False,
         life: str | None = None,
     ) -> types.Page:
-        """Reads messages in their latest state, or the thread of `ref`. An empty page is not the end."""
+        """Reads messages in their latest state, or the thread of `ref`. An empty page is not the end.
+
+        With `threads`, messages have `unread_replies`.
+        """
         position = {"from": start, "id": id, "time": time, "last": last, "direction": direction}
-        query = {**position, "current": True, "limit": limit, "ref": ref, "only": only, "life": life}
-        return cast(types.Page, await self._get(["rooms", room, "messages"], query))
+        query = {**position, "current": True, "limit": limit, "ref": ref, "only": only, "threads": threads or None, "life": life}
+        request = Request("GET", ["rooms", room, "messages"], query, feature="conversations" if threads else None)
+        return cast(types.Page, await self._call(request))
 
     async def view(self, room: str, view: str, args: object = None, *, life: str | None = None) -> Any:
-        """Returns the value of an app's view, or of `~cluster:summary`."""
+        """Returns the value of an app's view. For `~cluster:summary`, prefer `summary`."""
         query = {"args": None if args is None else encode_json(args).decode(), "life": life}
         return (await self._get(["rooms", room, "views", view], query))["value"]
 
@@ -199,10 +212,30 @@ class AsyncClient:
         *,
         placement: Literal["hash", "least_loaded"] | None = None,
         app: str | None = None,
+        meta: Mapping[str, object] | None = None,
+        receipts: bool = False,
+        members: Iterable[str | types.NewMember] | None = None,
+        if_missing: bool = False,
     ) -> types.Created:
-        """Creates a room, or raises `already_exists`."""
-        body = encode_fields(options=options, placement=placement, app=app)
-        return cast(types.Created, await self._call(Request("PUT", ["rooms", room], body=body)))
+        """Creates a room, or raises `already_exists`.
+
+        Args:
+            meta: The room's description, up to 4,096 bytes of JSON. By convention it has `title` and `picture`.
+            receipts: Lets members see how far the others have read.
+            members: Up to 100 users who get a grant. A caller with `manage` in its token then gets none.
+            if_missing: Leaves an existing room unchanged, and returns `existed`. This makes the call safe to repeat.
+        """
+        listed = encode_list("members", members)
+        conversation = {
+            "meta": None if meta is None else dict(meta),
+            "receipts": receipts or None,
+            "members": None if listed is None else [{"user": each} if isinstance(each, str) else each for each in listed],
+            "if_missing": if_missing or None,
+        }
+        is_conversation = any(value is not None for value in conversation.values())
+        body = encode_fields(options=options, placement=placement, app=app, **conversation)
+        request = Request("PUT", ["rooms", room], body=body, is_idempotent=if_missing, feature="conversations" if is_conversation else None)
+        return cast(types.Created, await self._call(request))
 
     async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
         """Changes limits, and returns all options."""
@@ -214,7 +247,7 @@ class AsyncClient:
         await self._call(Request("DELETE", ["rooms", room], {"life": life}))
 
     async def room(self, room: str, *, life: str | None = None) -> types.Room:
-        """Describes a room."""
+        """Returns a room's state, options and description."""
         return cast(types.Room, await self._get(["rooms", room], {"life": life}))
 
     async def rooms(
@@ -336,6 +369,8 @@ class AsyncClient:
         body = encode_fields(messages=messages, **fields)
         creates = room if route == "messages" else None
         request = Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=True, creates=creates, ids=ids)
+        if any("mentions" in message or "thread" in message for message in messages):
+            request = replace(request, feature="conversations")
         return cast(types.Published, await self._call(request) | {"ids": ids})
 
     async def _post(
@@ -346,6 +381,3 @@ class AsyncClient:
 
     async def _get(self, path: Sequence[str], query: Mapping[str, object]) -> Any:
         return await self._call(Request("GET", path, query))
-
-    async def _call(self, request: Request) -> Any:
-        return await Call(self._nodes, request).run()

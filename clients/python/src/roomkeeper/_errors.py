@@ -19,6 +19,12 @@ class RefusedError(RoomkeeperError):
         self.details = details
         self.code: str = details["code"]
 
+    @property
+    def reason(self) -> str | None:
+        """Why the first of `items` was refused. For the code `invalid`, it is the text of a check or an app."""
+        items = self.details.get("items")
+        return items[0].get("reason") if items else None
+
     def __str__(self) -> str:
         return f"{self.code}: {self.details.get('message')}"
 

@@ -3,11 +3,13 @@
 import base64
 import secrets
 import time
+from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 from uuid import UUID
 
-from .types import StreamRole
+from ._wire import encode_list
+from .types import Mentions, StreamRole
 
 
 def choose_id(given: str | UUID | None = None) -> str:
@@ -36,6 +38,18 @@ class Message:
     stream: StreamRole | None = None
     part_index: int | None = None
     sent: int | None = None
+    mentions: Mentions | None = None
+    thread: bool = False
+
+
+def _encode_mentions(mentions: Mentions | None) -> dict[str, Any] | None:
+    if mentions is None:
+        return None
+    # A typo must not leave a user without a notification.
+    if not isinstance(mentions, Mapping) or not mentions.keys() <= {"users", "all"}:
+        raise TypeError('mentions: expected {"users": ["bob"]} or {"all": True}')
+    fields = {"users": encode_list("mentions.users", mentions.get("users")), "all": mentions.get("all")}
+    return {name: value for name, value in fields.items() if value} or None
 
 
 def encode_message(message: Message) -> dict[str, Any]:
@@ -49,5 +63,7 @@ def encode_message(message: Message) -> dict[str, Any]:
         "stream": message.stream,
         "part_index": message.part_index,
         "sent": message.sent,
+        "mentions": _encode_mentions(message.mentions),
+        "thread": message.thread or None,
     }
     return {name: value for name, value in fields.items() if value is not None} | encode_data(message.data)

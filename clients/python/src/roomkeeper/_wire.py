@@ -1,15 +1,17 @@
 """Describes requests and decodes responses."""
 
 import json
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from functools import partial
-from typing import IO, Any, Self
+from typing import IO, Any, Literal, Self, TypeVar
 from urllib.parse import quote
 
 from ._errors import RefusedError
 from ._io import Response
 
+T = TypeVar("T")
 # Far above a node's usual replies, because operators can raise `max_message`.
 REPLY_BYTES_MAX = 64 << 20
 
@@ -79,6 +81,16 @@ def omit_none(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value is not None}
 
 
+def encode_time(time: int | datetime | None) -> int | None:
+    return round(time.timestamp() * 1000) if isinstance(time, datetime) else time
+
+
+def encode_list(name: str, values: Iterable[T] | None) -> list[T] | None:
+    if isinstance(values, str | Mapping):
+        raise TypeError(f"{name}: expected a list, such as [{values!r}]")
+    return None if values is None else list(values)
+
+
 def encode_path(segments: Sequence[str]) -> str:
     for segment in segments:
         # These would select another route.
@@ -95,6 +107,10 @@ class Request:
     body: bytes | IO[bytes] | None = None
     # Whether a write may be sent again after an unknown outcome. Reads always may.
     is_idempotent: bool = False
+    # A `POST` that changes nothing.
+    is_read: bool = False
+    # A feature of format 5 that the request uses. Older nodes would ignore its fields.
+    feature: Literal["conversations", "search"] | None = None
     # The room that the request creates if it is missing, unless the query names a life.
     creates: str | None = None
     ids: Sequence[str] = ()

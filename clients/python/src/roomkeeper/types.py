@@ -4,8 +4,16 @@ from typing import Any, Literal, NotRequired, Required, TypedDict
 
 Action = Literal["publish", "subscribe", "history", "create", "delete", "presence", "manage"]
 StreamRole = Literal["open", "part", "end"]
+NotifyLevel = Literal["default", "all", "mentions", "none"]
 
 _Sender = TypedDict("_Sender", {"from": str})
+
+
+class Mentions(TypedDict, total=False):
+    """Up to 50 users, or all members."""
+
+    users: list[str]
+    all: bool
 
 
 class Item(_Sender, total=False):
@@ -21,6 +29,8 @@ class Item(_Sender, total=False):
     via: str
     ref: str
     unread: bool
+    mentions: Mentions
+    thread: bool
     stream: StreamRole
     redacted: bool
     kind: str
@@ -30,12 +40,22 @@ class Item(_Sender, total=False):
     actions: list[Action]
 
 
+class ReactionTotal(TypedDict):
+    """The number of distinct users who reacted with `data`, and the ids of the caller's own such reactions."""
+
+    data: Any
+    users: int
+    own: NotRequired[list[str]]
+
+
 class PageItem(Item, total=False):
     """A message in its latest state."""
 
     edited: int
     replies: int
+    unread_replies: int
     reactions: int
+    reaction_totals: list[ReactionTotal]
     latest_reactions: list[Item]
     parts: list[Any]
     progress: Literal["streaming", "ended", "abandoned"]
@@ -82,10 +102,16 @@ class Options(Limits, total=False):
     access: Literal["token", "granted"]
 
 
+class NewMember(TypedDict):
+    user: str
+    actions: NotRequired[list[Action]]
+
+
 class Created(TypedDict):
     owner: int
     epoch: int
     life: str
+    existed: NotRequired[bool]
 
 
 class _Room(TypedDict):
@@ -104,6 +130,8 @@ class Room(_Room):
     placed: NotRequired[bool]
     bytes: int
     options: Options
+    meta: NotRequired[dict[str, Any]]
+    receipts: NotRequired[bool]
     replicas: list[dict[str, Any]]
 
 
@@ -125,6 +153,7 @@ class Grant(TypedDict):
     user: str
     actions: list[Action]
     since: int
+    restricted_until: NotRequired[int]
 
 
 class Grants(TypedDict):
@@ -185,3 +214,157 @@ class Imported(TypedDict):
     room: str
     life: str
     messages: int
+
+
+# Conversations and search
+
+
+class NotifySetting(TypedDict):
+    level: NotifyLevel
+    muted_until: NotRequired[int]
+
+
+class Summary(TypedDict, total=False):
+    """One line of a user's inbox. `members` has the first five by name, and `restricted_until` may lie in the past."""
+
+    life: Required[str]
+    first: Required[int]
+    head: Required[int]
+    committed: Required[int]
+    unread: Required[int]
+    mentions: int
+    last: PageItem
+    actions: list[Action]
+    retain_ms: int
+    meta: dict[str, Any]
+    members: list[str]
+    member_count: int
+    receipts: bool
+    seen: dict[str, int]
+    notify: NotifySetting
+    restricted_until: int
+
+
+class Badge(TypedDict):
+    rooms: int
+    messages: int
+    mentions: int
+
+
+class Unread(TypedDict):
+    users: dict[str, Badge]
+    incomplete: NotRequired[bool]
+
+
+class Hit(TypedDict):
+    """In `snippet`, the strings at odd indexes are the matches. All are plain text."""
+
+    room: str
+    life: str
+    message: PageItem
+    snippet: list[str]
+
+
+# Webhooks
+
+
+class Missed(TypedDict):
+    first: int
+    last: int
+
+
+class RoomItems(TypedDict):
+    room: str
+    life: str
+    items: list[Item]
+    missed: NotRequired[Missed]
+
+
+class Recipient(TypedDict):
+    """A user to notify. Show them only the message at `offset`: their grant may hide the event's others."""
+
+    user: str
+    reason: Literal["mention", "reply", "message"]
+    offset: int
+    unread: int
+    mentions: NotRequired[int]
+
+
+class RoomUnread(TypedDict):
+    room: str
+    life: str
+    tag: str
+    meta: NotRequired[dict[str, Any]]
+    messages: list[PageItem]
+    users: list[Recipient]
+
+
+class ClearedUser(TypedDict):
+    user: str
+    offset: int
+
+
+class RoomCleared(TypedDict):
+    room: str
+    life: str
+    tag: str
+    users: list[ClearedUser]
+
+
+class ItemsEvent(TypedDict):
+    type: Literal["room.items"]
+    timestamp: str
+    data: RoomItems
+
+
+class UnreadEvent(TypedDict):
+    """These users have not read within the webhook's delay."""
+
+    type: Literal["room.unread"]
+    timestamp: str
+    data: RoomUnread
+
+
+class ClearedEvent(TypedDict):
+    """The notifications of these users are out of date."""
+
+    type: Literal["room.cleared"]
+    timestamp: str
+    data: RoomCleared
+
+
+WebhookEvent = ItemsEvent | UnreadEvent | ClearedEvent
+
+
+# Checks
+
+
+class CheckedMessage(TypedDict, total=False):
+    """A message that is not stored yet. With `kind`, it is an edit of `ref`, and `data` is the new content."""
+
+    id: Required[str]
+    kind: Literal["edit"]
+    ref: str
+    data: Any
+    data_b64: str
+    mentions: Mentions
+    thread: bool
+    unread: bool
+    stream: StreamRole
+
+
+class CheckRequest(_Sender):
+    room: str
+    messages: list[CheckedMessage]
+
+
+class Acceptance(TypedDict):
+    ok: Literal[True]
+
+
+class Refusal(TypedDict):
+    refuse: str
+
+
+class CheckReply(TypedDict):
+    results: list[Acceptance | Refusal]

@@ -1,0 +1,62 @@
+"""Verifies the requests of webhooks, which nodes sign as Standard Webhooks specifies."""
+
+import base64
+import hmac
+import json
+import re
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from os import PathLike
+from typing import Self, cast
+
+from ._pem import decode_text, read_file
+from .types import WebhookEvent
+
+SECRET_BYTES_MIN = 24
+TOLERANCE_SECONDS = 300
+
+
+class WebhookError(ValueError):
+    """A request does not come from the cluster, or is too old. Answer it with the status 400."""
+
+
+class WebhookSecret:
+    """The `whsec_` secret that `roomkeeper webhook add` prints. An unusable one raises `ValueError`, which never repeats it."""
+
+    def __init__(self, secret: str | bytes) -> None:
+        text = decode_text(secret)
+        self._key = b""
+        if text.startswith("whsec_"):
+            with suppress(ValueError):
+                self._key = base64.b64decode(text.removeprefix("whsec_"), validate=True)
+        if len(self._key) < SECRET_BYTES_MIN:
+            raise ValueError("expected the secret that `roomkeeper webhook add` printed: whsec_ and at least 24 bytes in base64")
+
+    @classmethod
+    def from_file(cls, path: str | PathLike[str]) -> Self:
+        # The error of `open` would repeat the secret.
+        if re.fullmatch(r"whsec_[A-Za-z0-9+/=]{32,}\s*", str(path)):
+            raise ValueError("expected the name of a file, got its content")
+        content = read_file(path)
+        try:
+            return cls(content)
+        except ValueError as error:
+            raise ValueError(f"{path}: {error}") from None
+
+    def verify(self, body: bytes, headers: Mapping[str, str]) -> WebhookEvent:
+        """Returns the event in a request's raw body, or raises `WebhookError`. Skip events whose `type` you do not know."""
+        named = {name.lower(): value for name, value in headers.items()}
+        id = named.get("webhook-id", "")
+        timestamp = named.get("webhook-timestamp", "")
+        # While a secret is rotated, a request has two.
+        signatures = named.get("webhook-signature", "")
+        if not (id and signatures and (id + signatures).isascii() and re.fullmatch(r"[0-9]{1,12}", timestamp)):
+            raise WebhookError("expected the headers webhook-id, webhook-timestamp and webhook-signature")
+        digest = hmac.digest(self._key, f"{id}.{timestamp}.".encode() + body, "sha256")
+        expected = f"v1,{base64.b64encode(digest).decode()}"
+        if not any(hmac.compare_digest(expected, signature) for signature in signatures.split()):
+            raise WebhookError("the signature does not match: check the secret, and pass the body unchanged")
+        if abs(time.time() - int(timestamp)) > TOLERANCE_SECONDS:
+            raise WebhookError("the request's time differs from this machine's by more than five minutes")
+        return cast(WebhookEvent, json.loads(body))
