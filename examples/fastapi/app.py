@@ -1,83 +1,64 @@
-"""Takes orders, and tells each customer in their room when an order is confirmed."""
+"""A marketplace's messaging. The backend signs tokens and opens conversations; browsers send their messages straight to the cluster."""
 
-import asyncio
 import logging
-import os
-import secrets
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
-from typing import Annotated
-from uuid import UUID, uuid5
+from contextlib import asynccontextmanager
+from pathlib import Path
 
-from fastapi import Body, Depends, FastAPI, HTTPException
-from fastapi.security import HTTPBasic, HTTPBasicCredentials
-from roomkeeper import AsyncClient, RefusedError, RoomkeeperError, SigningKey, UnavailableError, UnknownOutcomeError
-
-PASSWORDS = {"ann": "ann-secret", "bob": "bob-secret"}
-
-key = SigningKey.from_file(os.environ["TOKEN_KEY"])
-rooms = AsyncClient(
-    os.environ["ROOMKEEPER_URL"],
-    token=lambda: key.sign("shop", {"shop.*": ["create", "publish", "subscribe"]}),
-    ca=os.environ.get("ROOMKEEPER_CA"),
-)
-
-
-async def confirm_orders() -> None:
-    async with rooms.follow("shop.orders", consumer="confirmations") as orders:
-        async for item in orders:
-            if order := item.get("data"):
-                # After a crash before the commit, the order arrives again. The derived id keeps the confirmation single.
-                id = uuid5(UUID(item["id"]), "confirmed")
-                await rooms.publish(f"shop.customer.{order['user']}", {"confirmed": order["product"]}, id=id)
-            await orders.commit()
-
-
-async def keep_confirming() -> None:
-    while True:
-        try:
-            await confirm_orders()
-        except (UnavailableError, UnknownOutcomeError):
-            logging.exception("resuming at the cursor")
-            await asyncio.sleep(1)
-        except RefusedError:
-            logging.exception("orders are no longer confirmed")
-            raise
+import mail
+import moderation
+from fastapi import FastAPI, HTTPException, Request
+from fastapi.responses import FileResponse, JSONResponse
+from market import ACCOUNTS, LISTINGS, NODES, Listing, User, key, name_room, rooms
+from roomkeeper import RefusedError, RoomkeeperError
 
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     async with rooms:
-        consumer = asyncio.create_task(keep_confirming())
         yield
-        consumer.cancel()
-        with suppress(asyncio.CancelledError):
-            await consumer
 
 
-def authenticate(login: Annotated[HTTPBasicCredentials, Depends(HTTPBasic())]) -> str:
-    """Replace this with your application's sign-in."""
-    if login.username not in PASSWORDS or not secrets.compare_digest(login.password.encode(), PASSWORDS[login.username].encode()):
-        raise HTTPException(401, headers={"WWW-Authenticate": "Basic"})
-    return login.username
-
-
-User = Annotated[str, Depends(authenticate)]
 app = FastAPI(lifespan=lifespan)
+app.include_router(mail.router)
+app.include_router(moderation.router)
 
 
-@app.post("/token")
-def create_token(user: User) -> str:
-    return key.sign(user, {f"shop.customer.{user}": ["create", "subscribe"]})
+@app.exception_handler(RoomkeeperError)
+def explain_failure(request: Request, error: RoomkeeperError) -> JSONResponse:
+    if isinstance(error, RefusedError) and error.code == "not_found":
+        return JSONResponse({"detail": moderation.NOT_FOUND}, 404)
+    logging.error("%s %s failed", request.method, request.url.path, exc_info=error)
+    # Every route of this backend is safe to repeat.
+    return JSONResponse({"detail": "Messaging is unavailable. Please try again."}, 503)
 
 
-@app.put("/orders/{id}")
-async def place_order(id: UUID, product: Annotated[str, Body(embed=True, max_length=100)], user: User) -> dict[str, int]:
-    try:
-        published = await rooms.publish("shop.orders", {"user": user, "product": product}, id=id)
-    except RoomkeeperError as error:
-        if isinstance(error, RefusedError) and error.code == "conflict":
-            raise HTTPException(409, "Another order has this id.") from error
-        logging.exception("order %s is not acknowledged", id)
-        raise HTTPException(503, "Send the order again with the same id.") from error
-    return {"number": published["offsets"][0]}
+@app.get("/")
+def show_page() -> FileResponse:
+    return FileResponse(Path(__file__).with_name("index.html"))
+
+
+@app.get("/listings")
+def list_listings() -> dict[str, Listing]:
+    return LISTINGS
+
+
+@app.post("/session")
+def start_session(user: User) -> dict[str, object]:
+    # The token opens only the rooms in which the user has a grant.
+    token = key.sign(user, {"dm:*": ["publish", "subscribe", "history"]})
+    return {"token": token, "nodes": NODES, "is_moderator": ACCOUNTS[user].is_moderator}
+
+
+@app.put("/listings/{id}/conversation")
+async def open_conversation(id: str, buyer: User) -> dict[str, str]:
+    listing = LISTINGS.get(id)
+    if listing is None:
+        raise HTTPException(404, "There is no such listing.")
+    if listing.seller == buyer:
+        raise HTTPException(409, "This is your own listing.")
+    if moderation.is_blocked(buyer, listing.seller):
+        raise HTTPException(403, moderation.BLOCKED)
+    room = name_room(id, buyer)
+    await rooms.create(room, members=[buyer, listing.seller], meta={"title": listing.title}, receipts=True, if_missing=True)
+    return {"room": room}

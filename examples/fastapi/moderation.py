@@ -1,0 +1,106 @@
+"""The check that precedes every message, and blocks, reports and mutes."""
+
+import os
+import re
+import secrets
+import sqlite3
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Annotated, Any
+from uuid import UUID
+
+from fastapi import APIRouter, Body, Depends, Header, HTTPException, Request
+from fastapi.responses import JSONResponse
+from market import ACCOUNTS, User, parse_parties, require_moderator, rooms
+from roomkeeper import answer_check
+from roomkeeper.types import CheckedMessage, CheckRequest
+
+BLOCKED = "You cannot write to this person."
+NOT_FOUND = "There is no such message."
+OUTSIDE_PAYMENT = re.compile(r"wire transfer|gift card", re.IGNORECASE)
+# The file of `service add --header-file`, with the one line `Authorization: Bearer KEY`.
+_, _, CHECK_KEY = Path(os.environ.get("CHECK_HEADERS", "check.headers")).read_text().split()
+
+router = APIRouter()
+# The routes that use it are async, so they share one thread.
+database = sqlite3.connect(os.environ.get("DATABASE", "market.db"), isolation_level=None)
+database.row_factory = sqlite3.Row
+database.executescript("""
+    CREATE TABLE IF NOT EXISTS blocks (blocker TEXT, blocked TEXT, PRIMARY KEY (blocker, blocked));
+    CREATE TABLE IF NOT EXISTS reports (
+        id INTEGER PRIMARY KEY, reporter TEXT, reason TEXT, room TEXT, message TEXT, author TEXT, evidence TEXT,
+        UNIQUE (reporter, room, message, evidence)
+    );
+""")
+
+
+@router.post("/hooks/check")
+async def check_messages(request: Request, authorization: Annotated[str, Header()] = "") -> JSONResponse:
+    if not secrets.compare_digest(authorization.encode(), f"Bearer {CHECK_KEY}".encode()):
+        raise HTTPException(401, "Only the cluster may ask this.")
+    check: CheckRequest = await request.json()
+    has_block = any(is_blocked(check["from"], party) for party in parse_parties(check["room"]))
+    return JSONResponse(answer_check(check, [BLOCKED if has_block else find_objection(each) for each in check["messages"]]))
+
+
+def find_objection(message: CheckedMessage) -> str | None:
+    text = message.get("data")
+    # A stream could spread a forbidden phrase over several parts.
+    if not isinstance(text, str) or not 0 < len(text) <= 2000 or "stream" in message:
+        return "Send a text of up to 2,000 characters."
+    if OUTSIDE_PAYMENT.search(text):
+        return "Please keep payments on the marketplace."
+    return None
+
+
+def is_blocked(one: str, other: str) -> bool:
+    """A block works in both directions, so that nobody can write to a person who cannot answer."""
+    query = "SELECT 1 FROM blocks WHERE blocker = ? AND blocked = ? OR blocker = ? AND blocked = ?"
+    return database.execute(query, (one, other, other, one)).fetchone() is not None
+
+
+@router.put("/blocks/{other}", status_code=204)
+async def block(other: str, user: User) -> None:
+    if other not in ACCOUNTS or other == user:
+        raise HTTPException(404, "There is no such other user.")
+    database.execute("INSERT OR IGNORE INTO blocks VALUES (?, ?)", (user, other))
+
+
+@router.delete("/blocks/{other}", status_code=204)
+async def unblock(other: str, user: User) -> None:
+    database.execute("DELETE FROM blocks WHERE blocker = ? AND blocked = ?", (user, other))
+
+
+@router.post("/reports", status_code=204)
+async def report(
+    room: Annotated[str, Body(pattern=r"^dm:[A-Za-z0-9:]{1,125}$")],
+    message: Annotated[UUID, Body()],
+    reason: Annotated[str, Body(max_length=500)],
+    user: User,
+) -> None:
+    # The backend's token reads every conversation, so it has to check the reporter's access itself.
+    if not any(grant["user"] == user for grant in (await rooms.grants(room))["grants"]):
+        raise HTTPException(404, NOT_FOUND)
+    page = await rooms.page(room, id=message, direction="forward", limit=1)
+    found = next((item for item in page["items"] if item["id"] == str(message) and "data" in item), None)
+    if found is None:
+        raise HTTPException(404, NOT_FOUND)
+    # The copy comes from the room, so the reporter cannot forge it. It stays if the author deletes the message.
+    database.execute(
+        "INSERT OR IGNORE INTO reports (reporter, reason, room, message, author, evidence) VALUES (?, ?, ?, ?, ?, ?)",
+        (user, reason, room, found["id"], found["from"], str(found["data"])),
+    )
+
+
+@router.get("/reports", dependencies=[Depends(require_moderator)])
+async def list_reports() -> list[dict[str, Any]]:
+    return [dict(row) for row in database.execute("SELECT * FROM reports ORDER BY id DESC LIMIT 100")]
+
+
+@router.put("/reports/{id}/mute", status_code=204, dependencies=[Depends(require_moderator)])
+async def mute_author(id: str, minutes: Annotated[int, Body(embed=True, ge=0, le=525_600)]) -> None:
+    """Mutes the reported author in that conversation. The cluster ends the mute by itself; 0 minutes end it now."""
+    row = database.execute("SELECT room, author FROM reports WHERE id = ?", (id,)).fetchone()
+    if row is None:
+        raise HTTPException(404, "There is no such report.")
+    await rooms.restrict(row["room"], row["author"], datetime.now(UTC) + timedelta(minutes=minutes) if minutes else 0)
