@@ -153,10 +153,10 @@ impl Attributes {
         self
     }
 
-    /// The same message with these mentions. Empty ones count as none.
+    /// The same message with these mentions. Empty ones count as none, and repeated users once.
     #[must_use]
     pub fn mentioning(mut self, mentions: Option<Mentions>) -> Self {
-        self.mentions = mentions.filter(|mentions| !mentions.is_empty());
+        self.mentions = mentions.filter(|mentions| !mentions.is_empty()).map(Mentions::merged);
         self
     }
 

@@ -1,5 +1,7 @@
 //! Mentions, notification settings and the first members of a room. `docs/conversations.md` describes them.
 
+use std::collections::BTreeSet;
+
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -14,9 +16,9 @@ pub const META_BYTES_MAX: usize = 4096;
 /// Most `members` of one `create`.
 pub const MEMBERS_MAX: usize = 100;
 
-/// Whom a message mentions. JSON leaves out an empty part, and refuses unknown ones, which would notify nobody.
+/// Whom a message mentions. JSON leaves out an empty part.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default)]
 pub struct Mentions {
     /// At most [`MENTIONS_MAX`] distinct users, in the sender's order. They need not be members.
     pub users: Vec<UserId>,
@@ -35,6 +37,13 @@ impl Mentions {
     #[must_use]
     pub fn names(&self, user: &UserId) -> bool {
         self.all || self.users.contains(user)
+    }
+
+    /// The same with each user once, at its first place.
+    pub(crate) fn merged(mut self) -> Self {
+        let mut seen = BTreeSet::new();
+        self.users.retain(|user| seen.insert(user.clone()));
+        self
     }
 }
 
