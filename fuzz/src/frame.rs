@@ -29,6 +29,11 @@ fn parse(input: &Bytes) -> bool {
         rest::decode_create_json(input).is_ok(),
         rest::decode_options_json(input).is_ok(),
         rest::decode_commit_json(input).is_ok(),
+        rest::decode_describe_json(input).is_ok(),
+        rest::decode_notify_json(input).is_ok(),
+        rest::decode_restrict_json(input).is_ok(),
+        rest::decode_unread_json(input).is_ok(),
+        rest::decode_search_json(input).is_ok(),
         // The life in `Last-Event-ID`, and a ticket or a connection's key.
         String::from_utf8_lossy(input).parse::<LifeId>().is_ok(),
         SessionKey::open::<Ticket>(&String::from_utf8_lossy(input), [&SessionKey::new(b"")]).is_ok(),
@@ -36,11 +41,22 @@ fn parse(input: &Bytes) -> bool {
     .contains(&true)
 }
 
-/// The valid requests among the protocol's examples, in both codecs and as bodies.
+/// Requests of which the protocol's page has no example.
+const MORE_REQUESTS: [&str; 7] = [
+    r#"{"id":1,"publish":{"messages":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e02","ref":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01","mentions":{"users":["bob"],"all":true},"thread":true,"data":1}]}}"#,
+    r#"{"id":1,"create":{"meta":{"title":"T"},"receipts":true,"members":[{"user":"bob"}],"if_missing":true}}"#,
+    r#"{"id":1,"describe":{"meta":{"title":"T"},"receipts":false}}"#,
+    r#"{"id":1,"notify":{"user":"bob","level":"mentions","muted_until":5}}"#,
+    r#"{"id":1,"restrict":{"user":"bob","until":5}}"#,
+    r#"{"id":1,"unread":{"users":["bob"],"prefix":"team:"}}"#,
+    r#"{"id":1,"search":{"q":"deploy","author":"ann","from_time":1,"fields":["/text"],"limit":5}}"#,
+];
+
+/// The valid requests among the protocol's examples and [`MORE_REQUESTS`], in both codecs and as bodies.
 fn seeds() -> Vec<Bytes> {
     let examples = include_str!("../../docs/protocol.md").lines().filter_map(|line| line.split_once(") → "));
     let mut seeds = Vec::new();
-    for (_, text) in examples {
+    for text in examples.map(|(_, text)| text).chain(MORE_REQUESTS) {
         let Ok(request) = Codec::Json.decode_request(&Frame::Text(text.into()), &Limits::default()) else {
             continue;
         };

@@ -110,6 +110,7 @@ impl<'r, R: Runner> Edits<'r, R> {
             limit: lookup.limit.try_into().ok(),
             thread,
             only: thread.map(|_| Only::Reactions),
+            threads: false,
         }
     }
 }

@@ -40,6 +40,11 @@ const fn is_callable(kind: CommandKind) -> bool {
         | CommandKind::Grant
         | CommandKind::Revoke
         | CommandKind::Grants
+        | CommandKind::Describe
+        | CommandKind::Notify
+        | CommandKind::Restrict
+        | CommandKind::Unread
+        | CommandKind::Search
         | CommandKind::Life => true,
         CommandKind::Hello
         | CommandKind::Heartbeat

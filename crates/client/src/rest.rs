@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish,
+    Command, CommandKind, Commit, Create, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish,
     PublishOk, Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::dial::{Targets, origin, parse_base};
 use crate::protocol::message::all;
-use crate::protocol::{NewMessage, RoomOptions, Rooms, RoomsOk};
+use crate::protocol::{CreateOk, NewMessage, RoomOptions, Rooms, RoomsOk};
 use crate::retry::{Access, Backoff, Retry, at_least, hedge};
 use crate::room::{millis, wrong_reply};
 use crate::token::{Refusals, blame_source};
@@ -68,7 +68,7 @@ impl Client {
     ) -> Result<CreateOk, Error> {
         let create = Command::Create(Create { options: options.into(), placement, ..Create::default() });
         match self.command(Method::PUT, room, "", &create).await? {
-            Reply::Create(ok) => Ok(ok),
+            Reply::Create(ok) => Ok(ok.into()),
             other => Err(wrong_reply("create", &other)),
         }
     }

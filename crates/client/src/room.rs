@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
+    self as current, Command, Commit, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
     Placement, Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::protocol::message::all;
-use crate::protocol::{HistoryOk, NewMessage, RoomOptions};
+use crate::protocol::{CreateOk, HistoryOk, NewMessage, RoomOptions};
 use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot};
 
 /// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
@@ -368,7 +368,7 @@ impl Room {
     /// As [`Room::create`]; `bad_request`: the cluster has no grants yet.
     pub async fn create_with(&self, settings: NewRoom) -> Result<CreateOk, Error> {
         match self.handle.call(settings.into_command()).await? {
-            Reply::Create(ok) => Ok(ok),
+            Reply::Create(ok) => Ok(ok.into()),
             other => Err(wrong_reply("create", &other)),
         }
     }

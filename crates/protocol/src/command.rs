@@ -65,6 +65,11 @@ kinds! {
     Life = "life",
     Page = "page",
     Summaries = "summaries",
+    Describe = "describe",
+    Notify = "notify",
+    Restrict = "restrict",
+    Unread = "unread",
+    Search = "search",
 }
 
 impl Command {
@@ -96,6 +101,11 @@ impl Command {
             Self::Life(_) => CommandKind::Life,
             Self::Page(_) => CommandKind::Page,
             Self::Summaries(_) => CommandKind::Summaries,
+            Self::Describe(_) => CommandKind::Describe,
+            Self::Notify(_) => CommandKind::Notify,
+            Self::Restrict(_) => CommandKind::Restrict,
+            Self::Unread(_) => CommandKind::Unread,
+            Self::Search(_) => CommandKind::Search,
         }
     }
 
@@ -126,9 +136,15 @@ impl Command {
             Self::Revoke(revoke) => &revoke.room,
             Self::Grants(grants) => &grants.room,
             Self::Page(page) => &page.room,
+            Self::Describe(describe) => &describe.room,
+            Self::Notify(notify) => &notify.room,
+            Self::Restrict(restrict) => &restrict.room,
+            Self::Search(search) => &search.room,
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => room,
             Self::Create(create) => return create.room.as_ref(),
-            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Summaries(_) => return None,
+            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Summaries(_) | Self::Unread(_) => {
+                return None;
+            }
         };
         named.room.as_ref()
     }
@@ -150,10 +166,17 @@ impl Command {
             Self::Revoke(revoke) => Some(&mut revoke.room),
             Self::Grants(grants) => Some(&mut grants.room),
             Self::Page(page) => Some(&mut page.room),
+            Self::Describe(describe) => Some(&mut describe.room),
+            Self::Notify(notify) => Some(&mut notify.room),
+            Self::Restrict(restrict) => Some(&mut restrict.room),
+            Self::Search(search) => Some(&mut search.room),
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => Some(room),
-            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) | Self::Summaries(_) => {
-                None
-            }
+            Self::Hello(_)
+            | Self::Heartbeat(_)
+            | Self::Rooms(_)
+            | Self::Create(_)
+            | Self::Summaries(_)
+            | Self::Unread(_) => None,
         }
     }
 }
@@ -186,6 +209,11 @@ impl Reply {
             Self::Life(_) => CommandKind::Life,
             Self::Page(_) => CommandKind::Page,
             Self::Summaries(_) => CommandKind::Summaries,
+            Self::Describe => CommandKind::Describe,
+            Self::Notify(_) => CommandKind::Notify,
+            Self::Restrict => CommandKind::Restrict,
+            Self::Unread(_) => CommandKind::Unread,
+            Self::Search(_) => CommandKind::Search,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use roomkeeper_types::Access;
 
-use crate::{Command, SUMMARY_VIEW};
+use crate::{Command, Conversation, SUMMARY_VIEW};
 
 /// How a server treats a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +17,8 @@ pub struct Properties {
     pub needs_format_3: bool,
     /// The same for an owner of format 3.
     pub needs_format_4: bool,
+    /// The same for an owner of format 4.
+    pub needs_format_5: bool,
 }
 
 /// What running a command does.
@@ -43,7 +45,14 @@ pub enum ReplySize {
 
 impl Properties {
     const fn of(effect: Effect) -> Self {
-        Self { effect, reply: ReplySize::Short, messages: 0, needs_format_3: false, needs_format_4: false }
+        Self {
+            effect,
+            reply: ReplySize::Short,
+            messages: 0,
+            needs_format_3: false,
+            needs_format_4: false,
+            needs_format_5: false,
+        }
     }
 
     /// Whether the next owner may run the command although a former one may have run it.
@@ -63,12 +72,16 @@ impl Command {
         let once = Properties::of(Effect::AtMostOnce);
         match self {
             Self::Join(_) | Self::Life(_) => read,
-            Self::Watch(watch) => {
-                Properties { reply: ReplySize::Varying, needs_format_4: watch.view == SUMMARY_VIEW, ..read }
-            }
+            Self::Watch(watch) => Properties {
+                reply: ReplySize::Varying,
+                needs_format_4: watch.view == SUMMARY_VIEW,
+                needs_format_5: watch.summary_args().is_some_and(|args| args.seen || args.user.is_some()),
+                ..read
+            },
             // Each of its watches is admitted and charged by itself.
             Self::Summaries(_) => Properties { needs_format_4: true, ..read },
-            Self::Page(_) => Properties { needs_format_4: true, ..page },
+            Self::Page(query) => Properties { needs_format_4: true, needs_format_5: query.threads, ..page },
+            Self::Unread(_) | Self::Search(_) => Properties { needs_format_5: true, ..page },
             Self::History(_) | Self::Presence(_) => page,
             Self::Grants(_) => Properties { needs_format_3: true, ..page },
             Self::Rooms(rooms) => {
@@ -78,6 +91,7 @@ impl Command {
                 messages: publish.messages.len(),
                 needs_format_3: publish.messages.iter().any(|message| message.attributes.is_some()),
                 needs_format_4: publish.messages.iter().any(|message| message.stream().is_some()),
+                needs_format_5: publish.messages.iter().any(|it| it.mentions().is_some() || it.in_thread()),
                 ..idempotent
             },
             // A reset might undo a commit that came in between.
@@ -86,9 +100,16 @@ impl Command {
             Self::Hello(_) | Self::Heartbeat(_) | Self::Leave(_) | Self::Unwatch(_) => idempotent,
             Self::Signal(_) => Properties { messages: 1, ..once },
             Self::Grant(_) | Self::Revoke(_) => Properties { messages: 1, needs_format_3: true, ..once },
-            Self::Create(create) => {
-                Properties { needs_format_3: create.options.access == Some(Access::Granted), ..once }
+            // A repetition might undo a change that came in between.
+            Self::Describe(_) | Self::Notify(_) | Self::Restrict(_) => {
+                Properties { messages: 1, needs_format_5: true, ..once }
             }
+            Self::Create(create) => Properties {
+                messages: create.conversation.members.as_ref().map_or(0, Vec::len),
+                needs_format_3: create.access() == Some(Access::Granted),
+                needs_format_5: create.if_missing || *create.conversation != Conversation::default(),
+                ..if create.if_missing { idempotent } else { once }
+            },
             Self::Credit(_) | Self::Delete(_) => once,
         }
     }

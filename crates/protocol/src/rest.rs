@@ -9,9 +9,11 @@ use roomkeeper_types::{Epoch, ItemKind, NodeId, OptionsChange, ShardId};
 use serde::{Deserialize, Serialize};
 
 use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
+use crate::validate_conversations::{check_describe, check_notify, check_restrict, check_search, check_unread};
 use crate::{
-    Command, CommandKind, Commit, Create, CurrentMessage, Error, Grant, HoldRef, Item, Limits, OwnerHint,
-    Publish, Reply, Revoke, RoomOptions, RoomSummary, Signal, SignalPush, Summary, SummaryArgs, codec,
+    Command, CommandKind, Commit, Create, CurrentMessage, Describe, Error, Grant, HoldRef, Item, Limits, Notify,
+    OwnerHint, Publish, Reply, Restrict, Revoke, RoomOptions, RoomSummary, Search, Signal, SignalPush, Summary,
+    SummaryArgs, Unread, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -75,6 +77,59 @@ pub fn decode_create_json(body: &Bytes) -> Result<Create, Error> {
     let create = codec::decode_body(body)?;
     check_create(&create)?;
     Ok(create)
+}
+
+/// Reads and checks the body of a describe.
+///
+/// # Errors
+/// `bad_request` or `too_large`, as for the command.
+pub fn decode_describe_json(body: &Bytes) -> Result<Describe, Error> {
+    let describe = codec::decode_body(body)?;
+    check_describe(&describe)?;
+    Ok(describe)
+}
+
+/// Reads and checks the body of a notify.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_notify_json(body: &Bytes) -> Result<Notify, Error> {
+    let notify = codec::decode_body(body)?;
+    check_notify(&notify)?;
+    Ok(notify)
+}
+
+/// Reads and checks the body of a restrict.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_restrict_json(body: &Bytes) -> Result<Restrict, Error> {
+    let restrict = codec::decode_body(body)?;
+    check_restrict(&restrict)?;
+    Ok(restrict)
+}
+
+/// Reads and checks the body of an `unread`; an empty body asks for the client's own badge.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_unread_json(body: &Bytes) -> Result<Unread, Error> {
+    if body.is_empty() {
+        return Ok(Unread::default());
+    }
+    let unread = codec::decode_body(body)?;
+    check_unread(&unread)?;
+    Ok(unread)
+}
+
+/// Reads and checks the body of a search.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_search_json(body: &Bytes) -> Result<Box<Search>, Error> {
+    let search = codec::decode_body(body)?;
+    check_search(&search)?;
+    Ok(Box::new(search))
 }
 
 /// Reads and checks the body of a change of options.

@@ -4,9 +4,14 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
+use bytes::Bytes;
 use roomkeeper_types::{Actions, ItemKind, Offset, RoomName, StreamStep, Token};
 
 use crate::data::check_readable;
+use crate::validate_conversations::{
+    check_audience, check_conversation, check_describe, check_notify, check_restrict, check_search,
+    check_unread,
+};
 use crate::{
     Command, Commit, Create, Credit, Data, Error, From, Grant, Heartbeat, Hello, History, HoldRef, Join,
     Limits, NewMessage, Only, Page, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Start,
@@ -14,9 +19,9 @@ use crate::{
 };
 
 /// Largest number that a client may send or be sent: JSON numbers are exact below 2^53.
-const NUMBER_MAX: u64 = Offset::MAX.0;
+pub(crate) const NUMBER_MAX: u64 = Offset::MAX.0;
 /// Longest beginning of a room name, bytes.
-const NAME_MAX: usize = 128;
+pub(crate) const NAME_MAX: usize = 128;
 /// Longest device, session and client name, bytes.
 const LABEL_MAX: usize = 256;
 /// Longest `after` of a presence, bytes: a user, a line's end and a device.
@@ -64,6 +69,11 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Summaries(summaries) => check_summaries(summaries),
         Command::Grant(grant) => check_grant(grant),
         Command::Grants(grants) => range("limit", grants.limit.map(u64::from), 1, LIMIT_MAX),
+        Command::Describe(describe) => check_describe(describe),
+        Command::Notify(notify) => check_notify(notify),
+        Command::Restrict(restrict) => check_restrict(restrict),
+        Command::Unread(unread) => check_unread(unread),
+        Command::Search(search) => check_search(search),
         // Their fields are names, which parse or do not.
         Command::Leave(_) | Command::Delete(_) | Command::Revoke(_) | Command::Life(_) => Ok(()),
     }
@@ -127,8 +137,13 @@ fn check_watch(watch: &Watch) -> Result<(), Error> {
         let text = format!("args: expected at most {ARGS_MAX} bytes, got {}", args.len());
         return Err(Error::bad_request(text));
     }
-    let checked = Data::json(args.clone()).and_then(|_| check_readable(args));
-    checked.map_err(|error| Error { message: error.message.replacen("data", "args", 1), ..error })
+    check_json("args", args)
+}
+
+/// Checks the text of a JSON value like a message's data.
+pub(crate) fn check_json(field: &str, text: &Bytes) -> Result<(), Error> {
+    let checked = Data::json(text.clone()).and_then(|_| check_readable(text));
+    checked.map_err(|error| Error { message: error.message.replacen("data", field, 1), ..error })
 }
 
 fn check_summaries(Summaries { rooms }: &Summaries) -> Result<(), Error> {
@@ -154,7 +169,8 @@ pub(crate) fn check_create(create: &Create) -> Result<(), Error> {
     range("options.retain_ms", options.retain_ms, 1, NUMBER_MAX)?;
     range("options.retain_messages", options.retain_messages, 1, NUMBER_MAX)?;
     range("options.retain_bytes", options.retain_bytes, 1, NUMBER_MAX)?;
-    range("options.max_members", options.max_members.map(u64::from), 1, u32::MAX.into())
+    range("options.max_members", options.max_members.map(u64::from), 1, u32::MAX.into())?;
+    check_conversation(create)
 }
 
 pub(crate) fn check_grant(grant: &Grant) -> Result<(), Error> {
@@ -248,6 +264,7 @@ fn check_message(message: &NewMessage, kind: ItemKind, limits: &Limits) -> Resul
         }
         _ => return Err(Error::bad_request("kind: expected a message, an edit or a redaction")),
     }
+    check_audience(message)?;
     range("sent", message.sent.map(|sent| sent.millis()), 0, NUMBER_MAX)
 }
 
@@ -303,7 +320,7 @@ fn check_distinct(messages: &[NewMessage], kind: ItemKind) -> Result<(), Error> 
 }
 
 /// Where the first value is that was there before.
-fn repeated<T: Eq + Hash>(values: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Option<usize> {
+pub(crate) fn repeated<T: Eq + Hash>(values: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Option<usize> {
     let mut values = values.into_iter();
     if values.len() < 2 {
         return None;
@@ -359,7 +376,7 @@ fn fits(size: usize, limit: u32) -> bool {
     u32::try_from(size).is_ok_and(|size| size <= limit)
 }
 
-fn range(field: &str, value: Option<u64>, min: u64, max: u64) -> Result<(), Error> {
+pub(crate) fn range(field: &str, value: Option<u64>, min: u64, max: u64) -> Result<(), Error> {
     match value {
         Some(value) if !(min..=max).contains(&value) => Err(Error::bad_request(format!(
             "{field}: expected a whole number from {min} to {max}, got {value}"
@@ -368,7 +385,7 @@ fn range(field: &str, value: Option<u64>, min: u64, max: u64) -> Result<(), Erro
     }
 }
 
-fn length(field: &str, text: Option<&str>, min: usize, max: usize) -> Result<(), Error> {
+pub(crate) fn length(field: &str, text: Option<&str>, min: usize, max: usize) -> Result<(), Error> {
     match text {
         Some(text) if !(min..=max).contains(&text.len()) => Err(Error::bad_request(format!(
             "{field}: expected {min} to {max} bytes of text, got {}",

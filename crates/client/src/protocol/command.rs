@@ -154,7 +154,7 @@ fn check_meaning(command: &current::Command) -> Result<(), Error> {
 }
 
 pub(super) fn check_access(create: &current::Create) -> Result<(), Error> {
-    if create.options.access == Some(Access::Granted) { Err(too_new("options.access")) } else { Ok(()) }
+    if create.access() == Some(Access::Granted) { Err(too_new("options.access")) } else { Ok(()) }
 }
 
 impl CommandKind {

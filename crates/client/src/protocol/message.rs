@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    CommandId, CommitOk, CreateOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef,
+    CommandId, CommitOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef,
     Isolation, Limits, Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef,
     Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
 };
@@ -227,7 +227,17 @@ released! {
         placement: Option<Placement>,
         /// The app that handles what is published there; `None`: the one that its name begins with, if there is one.
         app: Option<AppName>,
-    };
+    } + conversation + if_missing;
+
+    /// A room was created.
+    struct CreateOk {
+        /// Its owner.
+        owner: NodeId,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// Its life.
+        life: LifeId,
+    } + existed;
 
     /// List rooms in the order of their names.
     #[derive(Default)]

@@ -15,7 +15,7 @@ use crate::{
 
 pub(crate) use json::{
     Changes, decode_body, decode_error, decode_reply, encode_command, encode_error, encode_ok,
-    encode_summary, fields, write,
+    encode_summary, fields, members, write,
 };
 
 /// How a socket's frames are written; fixed by the subprotocol agreed at its handshake.

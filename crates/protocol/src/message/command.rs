@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, MessageId, Offset, RoomName, StreamStep,
-    Timestamp, Token, UserId,
+    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, Member, Mentions, MessageId, Offset, RoomName,
+    StreamStep, Timestamp, Token, UserId,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Data, Grant, Grants, Page, Revoke, Summaries};
-use crate::codec::fields;
+use super::{
+    Conversation, Data, Describe, Grant, Grants, Notify, Page, Restrict, Revoke, Search, Summaries, Unread,
+};
+use crate::codec::{self, fields};
 
 /// All commands. On a room socket `room` may be left out of each (`None`).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -62,6 +64,16 @@ pub enum Command {
     Page(Page),
     /// Watch the summaries of many rooms.
     Summaries(Summaries),
+    /// Change a room's description.
+    Describe(Describe),
+    /// Replace a user's notification setting.
+    Notify(Notify),
+    /// Keep a user from writing for a time.
+    Restrict(Restrict),
+    /// Count what users have not read.
+    Unread(Unread),
+    /// Find messages by their text. Boxed to keep the other commands small.
+    Search(Box<Search>),
 }
 
 /// Names a room, and which life of it the sender means.
@@ -170,7 +182,8 @@ pub struct NewMessage {
     pub data: Data,
     /// When the client says it was written, in its own clock.
     pub sent: Option<Timestamp>,
-    /// Its kind, `ref`, `unread`, `stream` and `part_index`; `None` for a plain message. Only servers set the other attributes.
+    /// Its kind, `ref`, `unread`, `stream`, `part_index`, `mentions` and `thread`; `None` for a plain message. Only servers set the
+    /// other attributes.
     #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
@@ -192,6 +205,18 @@ impl NewMessage {
     #[must_use]
     pub fn stream(&self) -> Option<StreamStep> {
         self.attributes.as_ref()?.stream
+    }
+
+    /// Whom it mentions.
+    #[must_use]
+    pub fn mentions(&self) -> Option<&Mentions> {
+        self.attributes.as_ref()?.mentions.as_ref()
+    }
+
+    /// Whether it says `"thread": true`.
+    #[must_use]
+    pub fn in_thread(&self) -> bool {
+        self.attributes.as_ref().is_some_and(|attributes| attributes.in_thread)
     }
 
     /// How many parts its stream must have before it.
@@ -401,6 +426,20 @@ pub struct Create {
     /// The app that handles what is published there; `None`: the one that its name begins with, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<AppName>,
+    /// Its `meta`, `receipts` and `members`. Boxed to keep [`Command`] small.
+    #[serde(flatten)]
+    pub conversation: Box<Conversation>,
+    /// If the room exists, change nothing and succeed.
+    #[serde(skip_serializing_if = "fields::is_default")]
+    pub if_missing: bool,
+}
+
+impl Create {
+    /// The access that it asks for, by its options or by naming members.
+    #[must_use]
+    pub fn access(&self) -> Option<Access> {
+        if self.conversation.members.is_some() { Some(Access::Granted) } else { self.options.access }
+    }
 }
 
 /// A `create` as it is read. Ignoring a misplaced `access`, like other unknown fields, would make a private room public.
@@ -412,17 +451,25 @@ struct CreateFields {
     placement: Option<Placement>,
     app: Option<AppName>,
     access: Option<serde_json::Value>,
+    #[serde(default, deserialize_with = "fields::text")]
+    meta: Option<Bytes>,
+    receipts: Option<bool>,
+    #[serde(default, deserialize_with = "codec::members")]
+    members: Option<Vec<Member>>,
+    if_missing: Option<bool>,
 }
 
 impl TryFrom<CreateFields> for Create {
     type Error = &'static str;
 
-    fn try_from(
-        CreateFields { room, options, placement, app, access }: CreateFields,
-    ) -> Result<Self, Self::Error> {
-        match access.is_some_and(|access| access == "granted") && options.access != Some(Access::Granted) {
+    fn try_from(sent: CreateFields) -> Result<Self, Self::Error> {
+        let CreateFields { room, options, placement, app, access, meta, receipts, members, if_missing } = sent;
+        let conversation = Box::new(Conversation { meta, receipts: receipts.unwrap_or_default(), members });
+        let if_missing = if_missing.unwrap_or_default();
+        let create = Self { room, options, placement, app, conversation, if_missing };
+        match access.is_some_and(|access| access == "granted") && create.access() != Some(Access::Granted) {
             true => Err("access belongs inside options"),
-            false => Ok(Self { room, options, placement, app }),
+            false => Ok(create),
         }
     }
 }

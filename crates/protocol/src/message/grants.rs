@@ -1,6 +1,6 @@
 //! The commands that change and list a room's grants, and their replies.
 
-use roomkeeper_types::{Actions, Offset, Since, UserId};
+use roomkeeper_types::{Actions, Offset, Since, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::RoomRef;
@@ -76,4 +76,7 @@ pub struct GrantEntry {
     pub actions: Actions,
     /// First offset that the user may read.
     pub since: Offset,
+    /// When the user's restriction ends, while it lasts. Only managers and the user see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restricted_until: Option<Timestamp>,
 }

@@ -1,10 +1,12 @@
 //! The vocabulary of the protocol: commands, replies, pushes. One schema (`proto/`), two codecs.
 
 mod command;
+mod conversations;
 mod grants;
 mod page;
 mod push;
 mod reply;
+mod search;
 mod summaries;
 
 use bytes::Bytes;
@@ -15,10 +17,12 @@ use crate::Error;
 use crate::codec::fields;
 
 pub use command::*;
+pub use conversations::*;
 pub use grants::*;
 pub use page::*;
 pub use push::*;
 pub use reply::*;
+pub use search::*;
 pub use summaries::*;
 
 /// A command's number, chosen by the client: 1 to 2^32 - 1. 0 marks the error reply to an unreadable frame.

@@ -1,7 +1,9 @@
 //! Pages of messages and summaries: a room as people see it. `docs/reading.md` describes both.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, Offset, Timestamp};
+use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, NotifySetting, Offset, Timestamp, UserId};
 pub use roomkeeper_types::{Direction, Only, Progress, Start};
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +35,9 @@ pub struct Page {
     /// Narrows or changes the selection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only: Option<Only>,
+    /// Count each message's [`Relations::unread_replies`].
+    #[serde(skip_serializing_if = "fields::is_default")]
+    pub threads: bool,
 }
 
 impl Page {
@@ -92,6 +97,25 @@ pub struct Relations {
     /// How far a stream has come.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// The reactions by kind, most used first. At most 50.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reaction_totals: Vec<ReactionTotal>,
+    /// With [`Page::threads`]: the replies after the reader's cursor in this thread, at most 100.
+    #[serde(skip_serializing_if = "fields::is_default")]
+    pub unread_replies: u64,
+}
+
+/// The reactions of one kind to a message.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReactionTotal {
+    /// The kind: the text of a JSON value.
+    #[serde(deserialize_with = "fields::value")]
+    pub data: Bytes,
+    /// The number of distinct users who reacted so.
+    pub users: u64,
+    /// The ids of the reader's own reactions, at most 10.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own: Vec<MessageId>,
 }
 
 /// The arguments of [`SUMMARY_VIEW`].
@@ -110,6 +134,12 @@ pub struct SummaryArgs {
     /// The [`Summary::tag`] of the value that the client has, or empty. A value with that tag is sent as [`SUMMARY_UNCHANGED`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
+    /// Include [`Summary::seen`], and push when a member's cursor moves.
+    #[serde(deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub seen: bool,
+    /// Whose summary; `None`: the client's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<UserId>,
 }
 
 impl SummaryArgs {
@@ -120,7 +150,8 @@ impl SummaryArgs {
     }
 }
 
-/// A room's line in one user's inbox. Write it with [`encode_summary_json`](crate::encode_summary_json).
+/// A room's line in one user's inbox. Write it with [`encode_summary_json`](crate::encode_summary_json): other
+/// serializers write `meta` and the data of `last` as arrays of bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// The room's life.
@@ -145,6 +176,30 @@ pub struct Summary {
     /// With [`SummaryArgs::joined`]: how many joined clients watch their read position, rounded down to hundreds.
     #[serde(default, skip_serializing_if = "fields::is_default")]
     pub readers: u64,
+    /// Other users' unread messages that mention the user or everyone.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub mentions: u64,
+    /// The room's description: the text of a JSON object.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::text")]
+    pub meta: Option<Bytes>,
+    /// The first five users by name who have a grant, if the room has `meta`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<UserId>,
+    /// The number of grants, if the room has `meta`.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub member_count: u32,
+    /// Whether members see how far the others have read.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub receipts: bool,
+    /// The user's notification setting.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub notify: NotifySetting,
+    /// When the user's restriction ends. It may lie in the past.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restricted_until: Option<Timestamp>,
+    /// With [`SummaryArgs::seen`]: the members' `read` cursors, if the room has `receipts` and at most 100 grants.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen: Option<BTreeMap<UserId, Offset>>,
     /// Identifies the other fields, if the arguments have `known`. Opaque.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, ClusterId, Epoch, Life, LifeId, NodeId, Offset, RoomName, Timestamp, UserId,
+    Actions, ClusterId, Epoch, Life, LifeId, NodeId, NotifySetting, Offset, RoomName, Timestamp, UserId,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{GrantOk, GrantsOk, Item, Member, PageOk, SummariesOk};
+use super::{GrantOk, GrantsOk, Item, Member, PageOk, SearchOk, SummariesOk, UnreadOk};
 use crate::codec::fields;
 
 /// What a command returns when it succeeded.
@@ -44,6 +44,13 @@ pub enum Reply {
     Life(Life),
     Page(PageOk),
     Summaries(SummariesOk),
+    #[serde(serialize_with = "fields::nothing")]
+    Describe,
+    Notify(NotifySetting),
+    #[serde(serialize_with = "fields::nothing")]
+    Restrict,
+    Unread(UnreadOk),
+    Search(SearchOk),
 }
 
 /// The server and its limits.
@@ -247,7 +254,7 @@ pub struct RoomSummary {
     pub retain_ms: Option<u64>,
 }
 
-/// A room was created.
+/// A room was created, or existed already.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateOk {
     /// Its owner.
@@ -256,4 +263,7 @@ pub struct CreateOk {
     pub epoch: Epoch,
     /// Its life.
     pub life: LifeId,
+    /// With [`Create::if_missing`](crate::Create::if_missing): the room existed, and nothing was changed.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub existed: bool,
 }

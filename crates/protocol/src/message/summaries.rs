@@ -29,6 +29,15 @@ impl Summaries {
     }
 }
 
+impl Watch {
+    /// The arguments of a summary. `None`: it names another view, or has no arguments that can be read.
+    #[must_use]
+    pub fn summary_args(&self) -> Option<SummaryArgs> {
+        let args = self.args.as_ref().filter(|_| self.view == SUMMARY_VIEW)?;
+        codec::decode_body(args).ok()
+    }
+}
+
 /// The exceptions. Every other room is watched, and its summary has been pushed unless it has the client's tag.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SummariesOk {

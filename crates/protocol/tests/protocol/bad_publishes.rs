@@ -127,7 +127,7 @@ fn rest_body_is_the_commands_object() {
         r#"{"placement": "least_loaded", "options": {"retain_ms": 5, "presence": null}}"#,
     ));
     let options = RoomOptions { retain_ms: Some(5), ..RoomOptions::default() };
-    let expected = Create { room: None, options, placement: Some(Placement::LeastLoaded), app: None };
+    let expected = Create { options, placement: Some(Placement::LeastLoaded), ..Create::default() };
     assert_eq!(create, Ok(expected));
 
     let commit = decode_commit_json(&body(r#"{"consumer": "c", "offset": 0}"#)).unwrap();

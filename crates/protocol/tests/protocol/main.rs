@@ -5,6 +5,7 @@
 mod bad_publishes;
 mod bad_requests;
 mod common;
+mod conversations;
 mod edits;
 mod golden_json;
 mod grants;
@@ -13,6 +14,7 @@ mod never_panics;
 mod pages;
 mod readable_data;
 mod round_trip;
+mod search;
 mod summaries;
 mod tolerance;
 mod whole_numbers;

@@ -6,8 +6,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use roomkeeper_protocol::{
     Codec, Command, CommandKind, Data, Frame, Limits, Reply, Request, decode_commit_json, decode_create_json,
-    decode_edit_json, decode_error_json, decode_grant_json, decode_hold_json, decode_publish_json,
-    decode_redact_json, decode_reply_json, decode_revoke_json, decode_signal_json,
+    decode_describe_json, decode_edit_json, decode_error_json, decode_grant_json, decode_hold_json,
+    decode_notify_json, decode_publish_json, decode_redact_json, decode_reply_json, decode_restrict_json,
+    decode_revoke_json, decode_search_json, decode_signal_json, decode_unread_json,
 };
 
 use crate::common::*;
@@ -34,6 +35,11 @@ fn feed_all(bytes: &[u8]) -> usize {
     taken += usize::from(decode_grant_json(&bytes).is_ok());
     taken += usize::from(decode_revoke_json(&bytes).is_ok());
     taken += usize::from(decode_create_json(&bytes).is_ok());
+    taken += usize::from(decode_describe_json(&bytes).is_ok());
+    taken += usize::from(decode_notify_json(&bytes).is_ok());
+    taken += usize::from(decode_restrict_json(&bytes).is_ok());
+    taken += usize::from(decode_unread_json(&bytes).is_ok());
+    taken += usize::from(decode_search_json(&bytes).is_ok());
     taken += usize::from(decode_commit_json(&bytes).is_ok());
     taken += usize::from(decode_hold_json(&bytes, &limits).is_ok());
     taken += usize::from(decode_signal_json(&bytes, &limits).is_ok());

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    Codec, Command, CurrentMessage, Direction, Frame, Limits, Only, Page, PageOk, Progress, Relations, Start,
+    Codec, Command, CurrentMessage, Direction, Frame, Limits, Only, Page, PageOk, Progress, ReactionTotal,
+    Relations, Reply, Start, encode_reply_json,
 };
 use roomkeeper_types::{Offset, Timestamp};
 
@@ -16,6 +17,7 @@ pub(crate) fn page() -> Page {
         limit: Some(7),
         thread: Some(id(2)),
         only: Some(Only::Reactions),
+        threads: false,
     }
 }
 
@@ -31,6 +33,11 @@ pub(crate) fn page_ok() -> PageOk {
         latest_reactions: vec![item(r#""unread":false,"data_b64":"AA==""#)],
         parts: vec![Bytes::from_static(b"[1,  2.0]")],
         progress: Some(Progress::Streaming),
+        reaction_totals: vec![
+            ReactionTotal { data: Bytes::from_static(b"{ }"), users: 120, own: vec![id(2)] },
+            ReactionTotal { data: Bytes::from_static(b"null"), users: 1, own: Vec::new() },
+        ],
+        unread_replies: 1,
     };
     let items = vec![CurrentMessage { item: item(r#""stream":"open","data":{ }"#), relations }];
     PageOk {
@@ -61,6 +68,13 @@ fn history_that_asks_for_current_messages_is_a_page() {
         assert_eq!(decode("history", fields), Ok(Command::Page(expected)), "{fields}");
     }
     assert!(matches!(decode("history", r#""current":false,"from":"beginning""#), Ok(Command::History(_))));
+}
+
+#[test]
+fn reaction_totals_and_unread_replies_have_the_documented_fields() {
+    let text = String::from_utf8(encode_reply_json(&Reply::Page(page_ok())).into()).unwrap();
+    let totals = format!(r#"[{{"data":{{ }},"users":120,"own":["{}"]}},{{"data":null,"users":1}}]"#, id(2));
+    assert!(text.contains(&format!(r#""reaction_totals":{totals},"unread_replies":1}}"#)), "{text}");
 }
 
 #[test]

@@ -1,15 +1,16 @@
 //! `edit` and `redact`: commands on the wire, and publishes of such items in the vocabulary.
 
 use bytes::Bytes;
-use roomkeeper_types::{Attributes, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{Attributes, ItemKind, LifeId, Mentions, MessageId, Offset, RoomName, Timestamp};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::conversations::NewMentions;
 use super::fields;
 use super::inline::{BOTH_DATA, Base64, Object};
 use crate::{Command, CommandKind, Data, NewMessage, Publish, RoomRef};
 
-/// The fields of an `edit` or a `redact`. Validation decides whether `data` and `hold_ms` are allowed.
+/// The fields of an `edit` or a `redact`. Validation decides whether `data` is allowed, and refuses `hold_ms`, `mentions` and `thread`.
 #[derive(Deserialize)]
 pub(crate) struct Changes {
     room: Option<RoomName>,
@@ -24,11 +25,11 @@ pub(crate) struct Changes {
 impl Changes {
     pub(crate) fn into_publish(self, kind: ItemKind) -> Publish {
         let Self { room, life, messages, expect, hold_ms, timeout_ms } = self;
-        let message = |Change { id, target, data, sent }| NewMessage {
+        let message = |Change { id, target, data, sent, mentions, in_thread }| NewMessage {
             id,
             data,
             sent,
-            attributes: Attributes::of_target(kind, target).boxed(),
+            attributes: Attributes::of_target(kind, target).mentioning(mentions).staying_in_thread(in_thread).boxed(),
         };
         let messages = messages.into_iter().map(message).collect();
         Publish { room: RoomRef { room, life }, messages, expect, hold_ms, timeout_ms }
@@ -40,6 +41,8 @@ struct Change {
     target: MessageId,
     data: Data,
     sent: Option<Timestamp>,
+    mentions: Option<Mentions>,
+    in_thread: bool,
 }
 
 impl<'de> Deserialize<'de> for Change {
@@ -53,15 +56,19 @@ impl<'de> Deserialize<'de> for Change {
             data: Option<Bytes>,
             data_b64: Option<Base64>,
             sent: Option<Timestamp>,
+            mentions: Option<NewMentions>,
+            thread: Option<bool>,
         }
-        let Object(Fields { id, target, data, data_b64, sent }) = Object::deserialize(deserializer)?;
+        let Object(Fields { id, target, data, data_b64, sent, mentions, thread }) =
+            Object::deserialize(deserializer)?;
         let data = match (data, data_b64) {
             (Some(text), None) => Data::Json(text),
             (None, Some(Base64(bytes))) => Data::Binary(bytes),
             (None, None) => Data::Withheld,
             (Some(_), Some(_)) => return Err(D::Error::custom(BOTH_DATA)),
         };
-        Ok(Self { id, target, data, sent })
+        let mentions = mentions.map(|mentions| mentions.0);
+        Ok(Self { id, target, data, sent, mentions, in_thread: thread.unwrap_or_default() })
     }
 }
 

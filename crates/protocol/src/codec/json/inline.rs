@@ -11,17 +11,20 @@ use std::marker::PhantomData;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use roomkeeper_types::{Actions, Attributes, ItemKind, LifeId, MessageId, RoomName, StreamStep, UserId};
+use roomkeeper_types::{
+    Actions, Attributes, ItemKind, LifeId, Mentions, MessageId, RoomName, StreamStep, UserId,
+};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, Unexpected, Visitor,
 };
 use serde_json::value::RawValue;
 
+use super::conversations::NewMentions;
 use super::data::slice;
 use crate::{
-    Commit, Credit, Data, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Presence, Publish, Revoke,
-    RoomRef, Signal, SignalPush, Watch,
+    Commit, Credit, Data, Describe, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Notify, Presence,
+    Publish, Restrict, Revoke, RoomRef, Search, Signal, SignalPush, Watch,
 };
 
 pub(super) const BOTH_DATA: &str = "expected either data or data_b64, got both";
@@ -84,6 +87,10 @@ struct Extension {
     unread: Option<Option<bool>>,
     stream: Option<Option<StreamStep>>,
     part_index: Option<Option<u32>>,
+    /// Those of an item, which may have the fields of a later version.
+    mentions: Option<Option<Mentions>>,
+    new_mentions: Option<Option<NewMentions>>,
+    thread: Option<Option<bool>>,
     redacted: Option<Option<bool>>,
     user: Option<Option<UserId>>,
     actions: Option<Option<Actions>>,
@@ -99,7 +106,10 @@ impl Extension {
         attributes.stream = self.stream.flatten();
         attributes.user = self.user.flatten();
         attributes.actions = self.actions.flatten().unwrap_or_default();
-        attributes.at_part_index(self.part_index.flatten()).boxed()
+        attributes.in_thread = self.thread.flatten().unwrap_or_default();
+        let new_mentions = self.new_mentions.flatten().map(|mentions| mentions.0);
+        let mentions = self.mentions.flatten().or(new_mentions);
+        attributes.mentioning(mentions).at_part_index(self.part_index.flatten()).boxed()
     }
 }
 
@@ -108,7 +118,7 @@ pub(crate) trait Inline: Sized {
     /// Whether the fields `room` and `data` are parts.
     const WITH_ROOM: bool = false;
     const WITH_DATA: bool = false;
-    /// Whether `ref`, `unread`, `stream` and `part_index` are parts.
+    /// Whether `ref`, `unread`, `stream`, `part_index`, `mentions` and `thread` are parts.
     const WITH_REF: bool = false;
     /// Whether it is an item: it may lack data, and the attributes that only servers set are parts.
     const IS_ITEM: bool = false;
@@ -177,6 +187,10 @@ inline! {
     Grant { room }
     Revoke { room }
     Grants { room }
+    Describe { room }
+    Notify { room }
+    Restrict { room }
+    Search { room }
     SignalPush { data }
 }
 
@@ -278,6 +292,9 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
                 "unread" if T::WITH_REF => once(&mut parts.extension().unread, "unread", map)?,
                 "stream" if T::WITH_REF => once(&mut parts.extension().stream, "stream", map)?,
                 "part_index" if T::WITH_REF => once(&mut parts.extension().part_index, "part_index", map)?,
+                "mentions" if T::IS_ITEM => once(&mut parts.extension().mentions, "mentions", map)?,
+                "mentions" if T::WITH_REF => once(&mut parts.extension().new_mentions, "mentions", map)?,
+                "thread" if T::WITH_REF => once(&mut parts.extension().thread, "thread", map)?,
                 "kind" if T::IS_ITEM => once(&mut parts.extension().kind, "kind", map)?,
                 "redacted" if T::IS_ITEM => once(&mut parts.extension().redacted, "redacted", map)?,
                 "user" if T::IS_ITEM => once(&mut parts.extension().user, "user", map)?,

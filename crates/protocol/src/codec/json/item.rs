@@ -37,6 +37,8 @@ impl Serialize for NewMessage {
         write_unless_default(&mut map, "unread", &self.is_quiet().then_some(false))?;
         write_unless_default(&mut map, "stream", &self.stream())?;
         write_unless_default(&mut map, "part_index", &self.part_index())?;
+        write_unless_default(&mut map, "mentions", &self.mentions())?;
+        write_unless_default(&mut map, "thread", &self.in_thread())?;
         write_data(&mut map, DATA, &self.data)?;
         write_unless_default(&mut map, "sent", &self.sent)?;
         map.end()
@@ -50,6 +52,8 @@ fn write_attributes<M: SerializeMap>(map: &mut M, attributes: &Attributes) -> Re
     write_unless_default(map, "ref", &attributes.reference)?;
     write_unless_default(map, "unread", &attributes.is_quiet.then_some(false))?;
     write_unless_default(map, "stream", &attributes.stream)?;
+    write_unless_default(map, "mentions", &attributes.mentions)?;
+    write_unless_default(map, "thread", &attributes.in_thread)?;
     write_unless_default(map, "redacted", &attributes.is_redacted)?;
     write_unless_default(map, "user", &attributes.user)?;
     write_unless_default(map, "actions", &attributes.actions)

@@ -7,6 +7,7 @@
 //! sent one, byte for byte.
 
 mod changes;
+mod conversations;
 mod data;
 mod explain;
 pub(crate) mod fields;
@@ -30,6 +31,7 @@ use crate::codec::understood;
 use crate::{Command, CommandId, CommandKind, Error, Item, Push, Reply, Request, RoomSummary};
 
 pub(crate) use changes::Changes;
+pub(crate) use conversations::members;
 pub(super) use frame::{decode_request, decode_server};
 
 /// Bytes that a message takes beside its data, and a frame beside its messages. An estimate: a longer frame grows.
@@ -202,6 +204,11 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Life => read(text).map(Reply::Life),
         CommandKind::Page => read(text).map(Reply::Page),
         CommandKind::Summaries => read(text).map(Reply::Summaries),
+        CommandKind::Describe => Ok(Reply::Describe),
+        CommandKind::Notify => read(text).map(Reply::Notify),
+        CommandKind::Restrict => Ok(Reply::Restrict),
+        CommandKind::Unread => read(text).map(Reply::Unread),
+        CommandKind::Search => read(text).map(Reply::Search),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

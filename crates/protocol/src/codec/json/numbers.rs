@@ -8,7 +8,7 @@ use roomkeeper_types::json::whole_number;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// Fields whose values are the user's, and stay byte for byte.
-const OPAQUE: [&str; 2] = ["data", "args"];
+const OPAQUE: [&str; 3] = ["data", "args", "meta"];
 
 /// The text with its whole numbers as integers. `None`: it has no other spelling of one, or is not JSON.
 pub(super) fn with_integers(text: &str) -> Option<String> {

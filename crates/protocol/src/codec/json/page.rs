@@ -19,6 +19,7 @@ struct Fields {
     #[serde(rename = "ref")]
     thread: Option<MessageId>,
     only: Option<Only>,
+    threads: Option<bool>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -59,7 +60,8 @@ impl Fields {
                 return Err(E::custom("a page of current messages starts at neither a range nor a cursor"));
             }
         };
-        Ok(Page { room: RoomRef { room, life }, from, direction, limit, thread, only })
+        let threads = self.threads.unwrap_or_default();
+        Ok(Page { room: RoomRef { room, life }, from, direction, limit, thread, only, threads })
     }
 }
 

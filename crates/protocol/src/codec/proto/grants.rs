@@ -52,6 +52,7 @@ impl Convert for GrantEntry {
             user: self.user.write(),
             actions: Some(self.actions.write()),
             since: self.since.write(),
+            restricted_until: self.restricted_until.write(),
         }
     }
 
@@ -60,6 +61,7 @@ impl Convert for GrantEntry {
             user: read("user", form.user)?,
             actions: read("actions", form.actions.unwrap_or_default())?,
             since: read("since", form.since)?,
+            restricted_until: read("restricted_until", form.restricted_until)?,
         })
     }
 }

@@ -65,6 +65,8 @@ impl Convert for Item {
             form.r#ref = attributes.reference.write();
             form.unread = attributes.is_quiet.then_some(false);
             form.stream = attributes.stream.write();
+            form.mentions = attributes.mentions.write();
+            form.thread = attributes.in_thread;
             form.redacted = attributes.is_redacted;
             form.anchor = attributes.anchor.write();
             form.user = attributes.user.write();
@@ -82,6 +84,7 @@ impl Convert for Item {
         attributes.is_redacted = form.redacted;
         attributes.stream = read("stream", form.stream)?;
         attributes.anchor = read("anchor", form.anchor)?;
+        attributes.in_thread = form.thread;
         attributes.user = read("user", form.user)?;
         attributes.actions = read::<Option<Actions>>("actions", form.actions)?.unwrap_or_default();
         let content = if attributes.kind == ItemKind::Message { form.data } else { form.content };
@@ -102,7 +105,7 @@ impl Convert for Item {
                 None => Data::Withheld,
                 data => known_data(data).ok_or_else(|| Wrong::new("expected data, got nothing"))?,
             },
-            attributes: attributes.boxed(),
+            attributes: attributes.mentioning(read("mentions", form.mentions)?).boxed(),
         })
     }
 
@@ -154,12 +157,16 @@ impl Convert for NewMessage {
             unread: self.is_quiet().then_some(false),
             stream: self.stream().write(),
             part_index: self.part_index(),
+            mentions: self.mentions().map(Convert::write),
+            thread: self.in_thread(),
         }
     }
 
     fn read(form: pb::NewMessage) -> Result<Self, Wrong> {
         let mut attributes = Attributes::of_message(read("ref", form.r#ref)?, form.unread == Some(false));
         attributes.stream = read("stream", form.stream)?;
+        attributes.in_thread = form.thread;
+        let attributes = attributes.mentioning(read("mentions", form.mentions)?);
         Ok(Self {
             id: read("id", form.id)?,
             data: read("data", form.data)?,
@@ -173,11 +180,12 @@ impl Convert for NewMessage {
 pub(super) fn read_changes(mut form: pb::Publish, kind: ItemKind) -> Result<Publish, Wrong> {
     let read_change = |form: pb::NewMessage| -> Result<NewMessage, Wrong> {
         let target: MessageId = read("ref", form.r#ref.unwrap_or_default())?;
+        let attributes = Attributes::of_target(kind, target).mentioning(read("mentions", form.mentions)?);
         Ok(NewMessage {
             id: read("id", form.id)?,
             data: if form.data.is_some() { read("data", form.data)? } else { Data::Withheld },
             sent: read("sent", form.sent)?,
-            attributes: Attributes::of_target(kind, target).boxed(),
+            attributes: attributes.staying_in_thread(form.thread).boxed(),
         })
     };
     let changes = std::mem::take(&mut form.messages).into_iter().enumerate();

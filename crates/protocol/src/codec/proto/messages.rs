@@ -1,15 +1,16 @@
 //! The messages: field by field where both sides have the same fields, by hand where the schema differs.
 
-use roomkeeper_types::{Ancestor, Life, Offset, RoomName};
+use roomkeeper_types::{Ancestor, Life, Mentions, NotifySetting, Offset, RoomName};
 
 use super::convert::{Convert, Wrong, read};
 use super::pb;
 use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
-    Commit, CommitOk, Create, CreateOk, Credit, Error, ErrorCode, From, GrantOk, Grants, GrantsOk, Heartbeat,
-    Hello, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Member, OwnerHint,
-    Page, PageOk, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, RefusedItem, Revoke,
-    RoomOptions, RoomRef, RoomSummary, Rooms, RoomsOk, Seen, Signal, ViewPush, Watch, WatchOk,
+    Badge, Commit, CommitOk, CreateOk, Credit, Describe, Error, ErrorCode, From, GrantOk, Grants, GrantsOk,
+    Heartbeat, Hello, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Member,
+    Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk,
+    ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef, RoomSummary, Rooms, RoomsOk, Search,
+    SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
 };
 
 /// Types whose message has the same fields.
@@ -50,7 +51,6 @@ macro_rules! commands {
 
 messages! {
     Rooms { prefix, after, limit, page, granted, consumer, last, partial }
-    Create { room, options, placement, app }
     JoinOk { room, owner, epoch, life, first, next, from, since, actions, current, retain_ms, members, committed, unread }
     Ancestor { life, next }
     PublishOk { epoch, offsets, duplicates, held, expires, answers }
@@ -61,7 +61,7 @@ messages! {
     RoomsOk { rooms, next, incomplete }
     PageOk { items, previous, next, head, life }
     RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last, retain_ms }
-    CreateOk { owner, epoch, life }
+    CreateOk { owner, epoch, life, existed }
     Limits { max_frame, max_message, max_batch }
     Member { user, device, since }
     OwnerHint { room, node, url, epoch, shard, retry_after_ms }
@@ -70,6 +70,11 @@ messages! {
     GrantOk { offset }
     GrantsOk { grants, next }
     ViewPush { room, view, args, value, error }
+    Mentions { users, all }
+    NotifySetting { level, muted_until }
+    Badge { rooms, messages, mentions }
+    ReactionTotal { data, users, own }
+    SearchOk { hits, next, searched_to, incomplete }
 }
 
 commands! {
@@ -77,7 +82,7 @@ commands! {
     Publish = Publish { messages, expect, hold_ms, timeout_ms }
     Signal = Signal { data }
     History = History { from, limit, isolation }
-    Page = Page { from, direction, limit, thread, only }
+    Page = Page { from, direction, limit, thread, only, threads }
     Commit = Commit { consumer, offset, reset, user, lazy }
     Presence = Presence { after }
     Credit = Credit { more }
@@ -85,6 +90,10 @@ commands! {
     Watch = Watch { view, args }
     Revoke = Revoke { user }
     Grants = Grants { after, limit }
+    Describe = Describe { meta, receipts }
+    Notify = Notify { user, level, muted_until }
+    Restrict = Restrict { user, until }
+    Search = Search { q, prefix, granted, partial, author, thread, from_time, to_time, fields, limit, after }
 }
 
 /// Messages of the schema that have the fields of another.

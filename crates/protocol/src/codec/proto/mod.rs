@@ -2,6 +2,7 @@
 //!
 //! `convert` says how a type of the vocabulary stands in the schema, once for both directions; here are the frames.
 
+mod conversations;
 mod convert;
 mod grants;
 mod items;
@@ -61,6 +62,11 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Life(room) => WireCommand::Life(room.write()),
         Command::Page(page) => WireCommand::Page(page.write()),
         Command::Summaries(summaries) => WireCommand::Summaries(summaries.write()),
+        Command::Describe(describe) => WireCommand::Describe(describe.write()),
+        Command::Notify(notify) => WireCommand::Notify(notify.write()),
+        Command::Restrict(restrict) => WireCommand::Restrict(restrict.write()),
+        Command::Unread(unread) => WireCommand::Unread(unread.write()),
+        Command::Search(search) => WireCommand::Search(search.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -114,6 +120,11 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Life(room) => Command::Life(Convert::read(room)?),
         WireCommand::Page(page) => Command::Page(Convert::read(page)?),
         WireCommand::Summaries(summaries) => Command::Summaries(Convert::read(summaries)?),
+        WireCommand::Describe(describe) => Command::Describe(Convert::read(describe)?),
+        WireCommand::Notify(notify) => Command::Notify(Convert::read(notify)?),
+        WireCommand::Restrict(restrict) => Command::Restrict(Convert::read(restrict)?),
+        WireCommand::Unread(unread) => Command::Unread(Convert::read(unread)?),
+        WireCommand::Search(search) => Command::Search(Convert::read(search)?),
     })
 }
 
@@ -163,6 +174,11 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Life(life)) => Outcome::Life(life.write()),
         Ok(Reply::Page(page)) => Outcome::Page(page.write()),
         Ok(Reply::Summaries(summaries)) => Outcome::Summaries(summaries.write()),
+        Ok(Reply::Describe) => Outcome::Describe(pb::Done {}),
+        Ok(Reply::Notify(setting)) => Outcome::Notify(setting.write()),
+        Ok(Reply::Restrict) => Outcome::Restrict(pb::Done {}),
+        Ok(Reply::Unread(unread)) => Outcome::Unread(unread.write()),
+        Ok(Reply::Search(search)) => Outcome::Search(search.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -310,6 +326,11 @@ fn read_reply(
         Outcome::Grants(grants) => Reply::Grants(Convert::read(grants)?),
         Outcome::Life(life) => Reply::Life(Convert::read(life)?),
         Outcome::Summaries(summaries) => Reply::Summaries(Convert::read(summaries)?),
+        Outcome::Describe(_) => Reply::Describe,
+        Outcome::Notify(setting) => Reply::Notify(Convert::read(setting)?),
+        Outcome::Restrict(_) => Reply::Restrict,
+        Outcome::Unread(unread) => Reply::Unread(Convert::read(unread)?),
+        Outcome::Search(search) => Reply::Search(Convert::read(search)?),
     };
     let Some(kind) = sent() else { return Ok(None) };
     if reply.kind() != kind {

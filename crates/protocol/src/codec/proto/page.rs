@@ -1,10 +1,10 @@
-//! Pages of current messages, and streams.
+//! Current messages in pages and hits, and streams.
 
-use roomkeeper_types::StreamStep;
+use roomkeeper_types::{NotifyLevel, StreamStep};
 
 use super::convert::{Convert, Wrong, read};
 use super::pb;
-use crate::{CurrentMessage, Direction, Only, Progress, Relations, Start};
+use crate::{CurrentMessage, Direction, Hit, Only, Progress, Relations, Start};
 
 /// Enums that have the same variants in the schema.
 macro_rules! enums {
@@ -30,6 +30,7 @@ macro_rules! enums {
 
 enums! {
     Direction { Forward, Backward, Around }
+    NotifyLevel { Default, All, Mentions, None }
     Only { Roots, Reactions }
     Progress { Streaming, Ended, Abandoned }
     StreamStep { Open, Part, End }
@@ -63,7 +64,16 @@ impl Convert for CurrentMessage {
     type Form = pb::CurrentMessage;
 
     fn write(&self) -> pb::CurrentMessage {
-        let Relations { edited, replies, reactions, latest_reactions, parts, progress } = &self.relations;
+        let Relations {
+            edited,
+            replies,
+            reactions,
+            latest_reactions,
+            parts,
+            progress,
+            reaction_totals,
+            unread_replies,
+        } = &self.relations;
         pb::CurrentMessage {
             item: Some(self.item.write()),
             edited: edited.write(),
@@ -72,6 +82,8 @@ impl Convert for CurrentMessage {
             latest_reactions: latest_reactions.write(),
             parts: parts.clone(),
             progress: progress.write(),
+            reaction_totals: reaction_totals.write(),
+            unread_replies: *unread_replies,
         }
     }
 
@@ -83,7 +95,31 @@ impl Convert for CurrentMessage {
             latest_reactions: read("latest_reactions", form.latest_reactions)?,
             parts: form.parts,
             progress: read("progress", form.progress)?,
+            reaction_totals: read("reaction_totals", form.reaction_totals)?,
+            unread_replies: form.unread_replies,
         };
         Ok(Self { item: read("item", form.item.unwrap_or_default())?, relations })
+    }
+}
+
+impl Convert for Hit {
+    type Form = pb::Hit;
+
+    fn write(&self) -> pb::Hit {
+        pb::Hit {
+            room: self.room.write(),
+            life: self.life.write(),
+            message: Some(self.message.write()),
+            snippet: self.snippet.clone(),
+        }
+    }
+
+    fn read(form: pb::Hit) -> Result<Self, Wrong> {
+        Ok(Self {
+            room: read("room", form.room)?,
+            life: read("life", form.life)?,
+            message: read("message", form.message.unwrap_or_default())?,
+            snippet: form.snippet,
+        })
     }
 }

@@ -65,8 +65,8 @@ fn id_that_is_none_is_refused_under_zero() {
 #[test]
 fn frame_without_a_known_command_is_refused_under_its_id() {
     refused_frame(b"\x08\x07", 7, BAD, "command: missing, or unknown");
-    // Field 31, which no version has yet.
-    refused_frame(b"\x08\x07\xfa\x01\x00", 7, BAD, "command: missing, or unknown");
+    // Field 63, which no version has yet.
+    refused_frame(b"\x08\x07\xfa\x03\x00", 7, BAD, "command: missing, or unknown");
 }
 
 #[test]
@@ -245,6 +245,25 @@ fn edit_or_redaction_with_a_bad_message_is_refused() {
 }
 
 #[test]
+fn conversation_with_a_bad_field_is_refused() {
+    let create = |names: &[&str]| {
+        let actions = Some(pb::Actions { names: names.iter().map(ToString::to_string).collect() });
+        let list = vec![pb::NewMember { user: "bob".to_owned(), actions }];
+        Wire::Create(pb::Create { members: Some(pb::NewMembers { list }), ..Default::default() })
+    };
+    refused(create(&["read"]), BAD, "members[0].actions: expected publish, subscribe");
+    refused(create(&[]), BAD, "members[0].actions: expected at least one");
+    let meta = Some(Bytes::from_static(b"{"));
+    refused(Wire::Describe(pb::Describe { meta, ..Default::default() }), BAD, "meta: expected the text");
+    refused(Wire::Notify(pb::Notify { level: 9, ..Default::default() }), BAD, "level: expected a value");
+    let nobody = pb::Unread { users: Some(pb::Users::default()), prefix: None };
+    refused(Wire::Unread(nobody), BAD, "users: expected 1 to 100 users, got 0");
+    let mentions = Some(pb::Mentions { users: Vec::new(), all: true });
+    let messages = vec![pb::NewMessage { r#ref: Some(message(2).id), mentions, ..message(1) }];
+    refused(Wire::Edit(pb::Publish { messages, ..publish() }), BAD, "mentions: not allowed in an edit");
+}
+
+#[test]
 fn signal_commit_and_credit_with_a_bad_field_are_refused() {
     refused(Wire::Signal(pb::Signal::default()), BAD, "data: expected json or binary, got nothing");
     refused(
@@ -394,8 +413,8 @@ fn unknown_fields_are_ignored() {
     let leave =
         pb::ClientFrame { id: 7, command: Some(Wire::Leave(pb::Leave { room: text("a"), life: None })) };
     let mut frame = leave.encode_to_vec();
-    // Field 31, which no version has yet, beside the command.
-    frame.extend_from_slice(b"\xfa\x01\x00");
+    // Field 63, which no version has yet, beside the command.
+    frame.extend_from_slice(b"\xfa\x03\x00");
     let request = decode_request(&frame.into(), &limits()).unwrap();
     assert!(matches!(request.command, Command::Leave(_)));
 }

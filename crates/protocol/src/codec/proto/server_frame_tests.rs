@@ -112,7 +112,7 @@ fn reply_to_a_command_nobody_waits_for_is_skipped() {
 
 #[test]
 fn reply_that_does_not_read_is_an_error_under_its_number() {
-    let life = Outcome::Create(pb::CreateOk { owner: 1, epoch: 1, life: "later".to_owned() });
+    let life = Outcome::Create(pb::CreateOk { owner: 1, epoch: 1, life: "later".to_owned(), existed: false });
     let hello = Outcome::Hello(pb::HelloOk::default());
     let outcomes = [(CommandKind::Create, life), (CommandKind::Hello, hello)];
     for (kind, outcome) in outcomes {

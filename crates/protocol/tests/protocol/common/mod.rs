@@ -16,7 +16,7 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::{
     Access, Action, Actions, Ancestor, Attributes, ClusterId, ConsumerId, Epoch, ItemKind, Life, LifeId,
-    MessageId, NodeId, Offset, RoomName, ShardId, Since, Timestamp, UserId, Via,
+    Mentions, MessageId, NodeId, Offset, RoomName, ShardId, Since, Timestamp, UserId, Via,
 };
 
 /// Largest number on the wire.
@@ -144,7 +144,7 @@ pub(crate) fn view_pushes() -> [ViewPush; 2] {
 
 /// Replies whose fields are few.
 pub(crate) fn small_replies() -> Vec<Reply> {
-    vec![
+    let mut replies = vec![
         Reply::Leave,
         Reply::Publish(PublishOk { answers: vec![r#"{"sum":  1.0}"#.into(), "null".into()], ..publish_ok() }),
         Reply::Signal,
@@ -168,11 +168,14 @@ pub(crate) fn small_replies() -> Vec<Reply> {
             access: Access::Granted,
             lineage: Some(vec![Ancestor { life: life(), next: Offset(4) }]),
         }),
-    ]
+        Reply::Search(crate::search::search_ok()),
+    ];
+    replies.extend(crate::conversations::replies());
+    replies
 }
 
 pub(crate) fn grants_ok() -> GrantsOk {
-    let entry = GrantEntry { user: user("bob"), actions: Actions::MEMBER, since: Offset(4) };
+    let entry = GrantEntry { user: user("bob"), actions: Actions::MEMBER, since: Offset(4), restricted_until: None };
     GrantsOk { grants: vec![entry], next: Some(user("bob")) }
 }
 
@@ -253,6 +256,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
             options,
             placement: Some(Placement::LeastLoaded),
             app: Some("clock".parse().unwrap()),
+            ..Create::default()
         }),
         Command::Delete(room_ref()),
         Command::Confirm(hold.clone()),
@@ -311,7 +315,7 @@ pub(crate) fn granted_rooms_ok() -> RoomsOk {
 }
 
 pub(crate) fn create_ok() -> CreateOk {
-    CreateOk { owner: NodeId(2), epoch: Epoch(3), life: life() }
+    CreateOk { owner: NodeId(2), epoch: Epoch(3), life: life(), existed: false }
 }
 
 pub(crate) fn hint() -> OwnerHint {
@@ -409,7 +413,13 @@ fn any_attributes() -> impl Strategy<Value = Option<Box<Attributes>>> {
         attributes.actions = Actions::from_bits(bits).unwrap();
         attributes.boxed()
     });
-    prop_oneof![Just(None), some]
+    let reply = (any::<[u8; 16]>(), vec(any_user(), 0..3), any::<[bool; 2]>()).prop_map(
+        |(root, users, [all, in_thread])| {
+            let reply = Attributes::of_message(Some(MessageId(root)), false);
+            reply.mentioning(Some(Mentions { users, all })).staying_in_thread(in_thread).boxed()
+        },
+    );
+    prop_oneof![Just(None), some, reply]
 }
 
 pub(crate) fn any_item() -> impl Strategy<Value = Item> {
