@@ -1,7 +1,9 @@
 //! The action that each command needs.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Command, CommandKind, Commit, Create, Error, ErrorCode, NewMessage, Publish};
+use roomkeeper_protocol::{
+    Command, CommandKind, Commit, Create, Error, ErrorCode, NewMessage, Notify, Publish, Restrict, Watch,
+};
 use roomkeeper_types::{AppName, ItemKind, ReservedName, RoomName, UserId};
 
 use super::forbidden;
@@ -14,19 +16,21 @@ pub fn required_actions(kind: CommandKind) -> &'static [Action] {
         CommandKind::Hello | CommandKind::Leave | CommandKind::Unwatch | CommandKind::Rooms => &[],
         // Each of its rooms is checked as a `watch`, and fails alone.
         CommandKind::Summaries => &[],
+        // It counts only rooms that its client may see, and for other users only those that it manages.
+        CommandKind::Unread => &[],
         CommandKind::Join | CommandKind::Credit | CommandKind::Watch | CommandKind::Heartbeat => {
             &[Action::Subscribe]
         }
-        CommandKind::Commit => &[Action::Subscribe, Action::Manage],
+        CommandKind::Commit | CommandKind::Notify => &[Action::Subscribe, Action::Manage],
         CommandKind::Publish | CommandKind::Signal | CommandKind::Confirm | CommandKind::Rollback => {
             &[Action::Publish]
         }
-        CommandKind::History | CommandKind::Page => &[Action::History],
+        CommandKind::History | CommandKind::Page | CommandKind::Search => &[Action::History],
         CommandKind::Presence => &[Action::Presence],
         CommandKind::Create => &[Action::Create],
         CommandKind::Delete => &[Action::Delete],
         // The room decides by the client's grant, unless the token has `manage`.
-        CommandKind::Grant => &[Action::Publish, Action::Manage],
+        CommandKind::Grant | CommandKind::Describe | CommandKind::Restrict => &[Action::Publish, Action::Manage],
         CommandKind::Revoke => &Action::ALL,
         CommandKind::Grants => &[Action::Subscribe, Action::History, Action::Manage],
         CommandKind::Life => &[Action::Publish, Action::Subscribe, Action::History],
@@ -55,13 +59,22 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         Command::Commit(_) if identity.is_of_session() => {
             Err(Error::new(ErrorCode::Forbidden, "a session has no cursors"))
         }
-        Command::Commit(Commit { user: Some(user), .. }) if ReservedName::includes(user.as_str()) => {
+        Command::Commit(Commit { user: Some(user), .. })
+        | Command::Notify(Notify { user: Some(user), .. })
+        | Command::Restrict(Restrict { user, .. })
+            if ReservedName::includes(user.as_str()) =>
+        {
             Err(Error::new(ErrorCode::Forbidden, format!("user: {user} is reserved for the cluster")))
         }
         Command::Commit(commit) if commit.reset || is_of_another(commit, identity.user()) => {
             any(&[Action::Manage], room)
         }
-        Command::Commit(_) => any(&[Action::Subscribe], room),
+        Command::Notify(Notify { user: Some(user), .. }) if user != identity.user() => any(&[Action::Manage], room),
+        Command::Commit(_) | Command::Notify(_) => any(&[Action::Subscribe], room),
+        Command::Watch(watch) if is_summary_of_another(watch, identity.user()) => {
+            any(required, room)?;
+            any(&[Action::Manage], room)
+        }
         Command::Heartbeat(heartbeat) => {
             heartbeat.rooms.iter().try_for_each(|(room, _)| any(required, room.as_ref()))
         }
@@ -97,6 +110,9 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         CommandKind::Commit
         | CommandKind::Confirm
         | CommandKind::Rollback
+        | CommandKind::Describe
+        | CommandKind::Notify
+        | CommandKind::Restrict
         | CommandKind::Grant
         | CommandKind::Revoke => identity.is_visitor(),
         CommandKind::Hello
@@ -115,6 +131,8 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Create
         | CommandKind::Delete
         | CommandKind::Grants
+        | CommandKind::Unread
+        | CommandKind::Search
         | CommandKind::Life => false,
     };
     if needs_own_name {
@@ -127,8 +145,8 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
 
 /// The first reader of a channel must not decide who else reads it, or for how long.
 fn check_options(identity: &Identity, create: &Create, room: &RoomName) -> Result<(), Error> {
-    let has_defaults = *create == Create { room: create.room.clone(), ..Create::default() };
-    if has_defaults || identity.may_configure(room) {
+    let defaults = Create { room: create.room.clone(), if_missing: create.if_missing, ..Create::default() };
+    if *create == defaults || identity.may_configure(room) {
         return Ok(());
     }
     let text =
@@ -148,6 +166,10 @@ fn may_run_anywhere(identity: &Identity, app: &AppName) -> Result<(), Error> {
     ))
 }
 
+fn is_summary_of_another(watch: &Watch, user: &UserId) -> bool {
+    watch.summary_args().and_then(|args| args.user).is_some_and(|named| named != *user)
+}
+
 /// Whether a commit is about the cursor of another user than this one.
 pub fn is_of_another(commit: &Commit, user: &UserId) -> bool {
     commit.user.as_ref().is_some_and(|named| named != user)
@@ -157,10 +179,10 @@ pub fn is_of_another(commit: &Commit, user: &UserId) -> bool {
 mod tests {
     use roomkeeper_auth::Scope;
     use roomkeeper_protocol::{
-        Create, Credit, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join, Presence,
-        Publish, RoomRef, Rooms, Seen, Signal, Watch,
+        Create, Credit, Describe, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join, Presence,
+        Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
     };
-    use roomkeeper_types::Offset;
+    use roomkeeper_types::{Offset, Timestamp};
 
     use super::*;
 
@@ -176,7 +198,17 @@ mod tests {
             let user = user.map(|user| user.parse().unwrap());
             Command::Commit(Commit { room, consumer, offset: Offset(1), reset, user, lazy: false })
         };
+        let notify = |user: Option<&str>| {
+            let user = user.map(|user| user.parse().unwrap());
+            Command::Notify(Notify { room: room.clone(), user, ..Notify::default() })
+        };
+        let search = Box::new(Search { room: room.clone(), ..Search::default() });
         vec![
+            (notify(None), Some(Action::Subscribe)),
+            (notify(Some("ann")), Some(Action::Subscribe)),
+            (notify(Some("bob")), Some(Action::Manage)),
+            (Command::Search(search), Some(Action::History)),
+            (Command::Unread(Unread::default()), None),
             (Command::Hello(Hello::default()), None),
             (Command::Rooms(Rooms::default()), None),
             (Command::Leave(room.clone()), None),
@@ -215,6 +247,38 @@ mod tests {
             (Command::Create(Create { room: name, ..Create::default() }), Some(Action::Create)),
             (Command::Delete(room), Some(Action::Delete)),
         ]
+    }
+
+    /// Whether Ann may send the command in a room where her token has these actions.
+    fn is_allowed(actions: &[Action], command: &Command) -> bool {
+        let scope = Scope { rooms: "chat".parse().unwrap(), actions: actions.iter().copied().collect() };
+        let ann = Identity::new("ann".parse().unwrap(), vec![scope], None);
+        check(&ann, command, Some(&"chat".parse().unwrap())).is_ok()
+    }
+
+    #[test]
+    fn summary_of_another_user_also_needs_manage() {
+        let summary = |user: &str| {
+            let args = Some(format!(r#"{{"user":"{user}"}}"#).into());
+            Command::Watch(Watch { room: RoomRef::default(), view: SUMMARY_VIEW.to_owned(), args })
+        };
+        assert!(is_allowed(&[Action::Subscribe], &summary("ann")));
+        assert!(!is_allowed(&[Action::Subscribe], &summary("bob")));
+        assert!(!is_allowed(&[Action::Manage], &summary("bob")));
+        assert!(is_allowed(&[Action::Subscribe, Action::Manage], &summary("bob")));
+    }
+
+    #[test]
+    fn describe_and_restrict_need_publish_or_manage_and_spare_the_cluster() {
+        let restrict =
+            |user: UserId| Command::Restrict(Restrict { room: RoomRef::default(), user, until: Timestamp(5) });
+        for command in [Command::Describe(Describe::default()), restrict("bob".parse().unwrap())] {
+            for action in Action::ALL {
+                let expected = matches!(action, Action::Publish | Action::Manage);
+                assert_eq!(is_allowed(&[action], &command), expected, "{} with {action}", command.name());
+            }
+        }
+        assert!(!is_allowed(&Action::ALL, &restrict(ReservedName::Calls.user())));
     }
 
     #[test]
