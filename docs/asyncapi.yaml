@@ -57,6 +57,28 @@ components:
     Count: {type: integer, minimum: 0, maximum: 9007199254740991}
     Time: {description: Milliseconds since the Unix epoch., type: integer, minimum: 0}
     Actions: {type: array, minItems: 1, items: {enum: [publish, subscribe, history, create, delete, presence, manage]}}
+    Mentions:
+      description: Whom a message mentions. Not in edits, redactions or parts, nor with `"unread":false`.
+      type: object
+      properties:
+        users: {type: array, maxItems: 50, items: {type: string}}
+        all: {description: Everyone. Needs `manage` in a room with more than 100 grants., type: boolean}
+    Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object}
+    NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", enum: [default, all, mentions, none]}
+    ReactionTotal:
+      type: object
+      required: [data, users]
+      properties:
+        data: {description: "The kind: any JSON value."}
+        users: {description: The number of distinct users., type: integer, minimum: 1}
+        own: {description: The ids of your own reactions., type: array, maxItems: 10, items: {$ref: "#/components/schemas/Uuid"}}
+    Badge:
+      type: object
+      required: [rooms, messages, mentions]
+      properties:
+        rooms: {type: integer, minimum: 0}
+        messages: {type: integer, minimum: 0}
+        mentions: {type: integer, minimum: 0}
     Item:
       type: object
       required: [offset, epoch, id, from, time]
@@ -74,6 +96,8 @@ components:
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
+        mentions: {$ref: "#/components/schemas/Mentions"}
+        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
@@ -113,6 +137,8 @@ components:
         unread: {description: Whether a message counts as unread., type: boolean, default: true}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
+        mentions: {$ref: "#/components/schemas/Mentions"}
+        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
     Start:
       oneOf:
         - enum: [latest, beginning, committed]
@@ -151,6 +177,11 @@ components:
         watch: {$ref: "#/components/schemas/watch"}
         unwatch: {$ref: "#/components/schemas/unwatch"}
         summaries: {$ref: "#/components/schemas/summaries"}
+        describe: {$ref: "#/components/schemas/describe"}
+        notify: {$ref: "#/components/schemas/notify"}
+        restrict: {$ref: "#/components/schemas/restrict"}
+        unread: {$ref: "#/components/schemas/unread"}
+        search: {$ref: "#/components/schemas/search"}
         leave: {$ref: "#/components/schemas/leave"}
         delete: {$ref: "#/components/schemas/delete"}
       examples:
@@ -182,6 +213,13 @@ components:
         - {"id": 29, "page": {"room": "talk", "from": {"time": 0}, "direction": "around"}}
         - {"id": 28, "life": {"room": "talk"}}
         - {"id": 30, "summaries": {"rooms": {"poll:talk": "", "missing": "5f1c09be72a4"}}}
+        - {"id": 31, "create": {"room": "pair", "meta": {"title": "Ann and Bob"}, "members": [{"user": "bob"}], "receipts": true, "if_missing": true}}
+        - {"id": 32, "publish": {"room": "pair", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e17", "data": {"text": "@bob lunch?"}, "mentions": {"users": ["bob"]}}]}}
+        - {"id": 33, "describe": {"room": "pair", "meta": {"title": "Lunch"}}}
+        - {"id": 34, "notify": {"room": "pair", "level": "mentions"}}
+        - {"id": 35, "restrict": {"room": "pair", "user": "bob", "until": 4102444800000}}
+        - {"id": 36, "unread": {"prefix": "pa"}}
+        - {"id": 37, "search": {"room": "pair", "q": "lunch"}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
     hello:
@@ -202,6 +240,20 @@ components:
         options: {type: object}
         placement: {type: string}
         app: {type: string}
+        meta: {$ref: "#/components/schemas/Meta"}
+        receipts: {description: Members see how far the others have read. Needs the access `granted`., type: boolean}
+        members:
+          description: Distinct users who get a grant. Makes the access `granted`.
+          type: array
+          maxItems: 100
+          items:
+            type: object
+            required: [user]
+            additionalProperties: false
+            properties:
+              user: {type: string}
+              actions: {$ref: "#/components/schemas/Actions"}
+        if_missing: {description: "If the room exists, change nothing and succeed.", type: boolean}
     join:
       type: object
       additionalProperties: false
@@ -319,6 +371,7 @@ components:
         limit: {$ref: "#/components/schemas/Offset"}
         ref: {$ref: "#/components/schemas/Uuid"}
         only: {enum: [roots, reactions]}
+        threads: {description: Counts each message's `unread_replies`., type: boolean}
     commit:
       type: object
       required: [consumer, offset]
@@ -401,6 +454,57 @@ components:
           minProperties: 1
           maxProperties: 100
           additionalProperties: {type: string, maxLength: 64}
+    describe:
+      type: object
+      additionalProperties: false
+      anyOf: [{required: [meta]}, {required: [receipts]}]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        meta: {description: "Replaces the description. `{}` removes it.", $ref: "#/components/schemas/Meta"}
+        receipts: {type: boolean}
+    notify:
+      type: object
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        user: {description: The default is yourself. Another user needs `manage` in the token., type: string}
+        level: {$ref: "#/components/schemas/NotifyLevel"}
+        muted_until: {$ref: "#/components/schemas/Time"}
+    restrict:
+      type: object
+      required: [user, until]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        user: {type: string}
+        until: {description: 0 or a past time lifts the restriction., $ref: "#/components/schemas/Time"}
+    unread:
+      type: object
+      additionalProperties: false
+      properties:
+        users: {description: The default is yourself. Others need `manage` in the token., type: array, minItems: 1, maxItems: 100, items: {type: string}}
+        prefix: {description: Only rooms whose names have this beginning., type: string, maxLength: 128}
+    search:
+      type: object
+      required: [q]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        q: {description: "The query, at most 256 bytes: see search.md.", type: string, minLength: 1, maxLength: 256}
+        prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
+        granted: {type: boolean}
+        partial: {type: boolean}
+        author: {type: string}
+        ref: {description: Only the thread of this message., $ref: "#/components/schemas/Uuid"}
+        from_time: {$ref: "#/components/schemas/Time"}
+        to_time: {$ref: "#/components/schemas/Time"}
+        fields: {description: 'JSON pointers to the texts within `data`. The default is "" and "/text".', type: array, maxItems: 8, items: {type: string, maxLength: 128, pattern: "^(/.*)?$"}}
+        limit: {type: integer, minimum: 1, maximum: 100, default: 20}
+        after: {description: The `next` of the previous reply., type: string, minLength: 1, maxLength: 512}
     life:
       type: object
       additionalProperties: false
@@ -473,6 +577,7 @@ components:
         owner: {type: integer}
         epoch: {$ref: "#/components/schemas/Offset"}
         life: {$ref: "#/components/schemas/Life"}
+        existed: {description: "With `if_missing`: the room existed, and nothing was changed.", type: boolean}
     ok_join:
       type: object
       required: [room, owner, epoch, life, first, next, from]
@@ -539,6 +644,7 @@ components:
               user: {type: string}
               actions: {$ref: "#/components/schemas/Actions"}
               since: {$ref: "#/components/schemas/Offset"}
+              restricted_until: {description: Only while a restriction lasts. Only managers and the user see it., $ref: "#/components/schemas/Time"}
         next: {type: string}
     ok_signal:
       type: object
@@ -565,6 +671,8 @@ components:
               latest_reactions: {description: Items., type: array, items: {type: object}}
               parts: {description: The data of a stream's parts., type: array, items: {}}
               progress: {enum: [streaming, ended, abandoned]}
+              reaction_totals: {description: Most used first., type: array, maxItems: 50, items: {$ref: "#/components/schemas/ReactionTotal"}}
+              unread_replies: {description: Only with `threads`., type: integer, minimum: 1, maximum: 100}
         previous: {$ref: "#/components/schemas/Offset"}
         next: {$ref: "#/components/schemas/Offset"}
         head: {$ref: "#/components/schemas/Offset"}
@@ -619,6 +727,40 @@ components:
               room: {$ref: "#/components/schemas/RoomName"}
               error: {$ref: "#/components/schemas/Error"}
         pending: {type: array, items: {$ref: "#/components/schemas/RoomName"}}
+    ok_describe:
+      type: object
+    ok_notify:
+      type: object
+      required: [level]
+      properties:
+        level: {$ref: "#/components/schemas/NotifyLevel"}
+        muted_until: {$ref: "#/components/schemas/Time"}
+    ok_restrict:
+      type: object
+    ok_unread:
+      type: object
+      required: [users]
+      properties:
+        users: {type: object, additionalProperties: {$ref: "#/components/schemas/Badge"}}
+        incomplete: {description: "Some shards did not answer, so the counts may be too low.", type: boolean}
+    ok_search:
+      type: object
+      required: [hits]
+      properties:
+        hits:
+          description: Newest first. An empty page is not the end.
+          type: array
+          items:
+            type: object
+            required: [room, life, message, snippet]
+            properties:
+              room: {$ref: "#/components/schemas/RoomName"}
+              life: {type: string}
+              message: {description: As in a page., $ref: "#/components/schemas/Item"}
+              snippet: {description: "An excerpt, in pieces. Those at odd indexes are matches.", type: array, items: {type: string}}
+        next: {description: Absent at the end., type: string}
+        searched_to: {description: How far back the search has come., $ref: "#/components/schemas/Time"}
+        incomplete: {description: Some rooms were left out., type: boolean}
     ok_leave:
       type: object
     ok_delete:

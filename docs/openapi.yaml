@@ -17,6 +17,7 @@ tags:
   - {name: rooms}
   - {name: messages}
   - {name: grants}
+  - {name: conversations}
   - {name: cursors}
   - {name: proofs}
   - {name: sessions}
@@ -74,6 +75,11 @@ paths:
           application/json:
             schema: {$ref: "#/components/schemas/Create"}
       responses:
+        "200":
+          description: With `if_missing`, the room existed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Created"}
         "201":
           description: The room was created.
           content:
@@ -231,6 +237,7 @@ paths:
         - {name: ref, in: query, description: Reads a page of this message's thread., schema: {$ref: "#/components/schemas/Uuid"}}
         - {name: direction, in: query, schema: {type: string, enum: [forward, backward, around]}}
         - {name: only, in: query, schema: {type: string, enum: [roots, reactions]}}
+        - {name: threads, in: query, description: Counts the `unread_replies` of each message of a page., schema: {type: boolean, default: false}}
       responses:
         "200":
           description: Messages in offset order. `next` is the `from` of the next page.
@@ -379,8 +386,118 @@ paths:
                         user: {$ref: "#/components/schemas/User"}
                         actions: {$ref: "#/components/schemas/Actions"}
                         since: {description: The first offset that the user may read., $ref: "#/components/schemas/Offset"}
+                        restricted_until: {description: Only while a restriction lasts. Only managers and the user see it., $ref: "#/components/schemas/Time"}
                   next: {$ref: "#/components/schemas/User"}
         "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/describe:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: describe
+      tags: [conversations]
+      summary: Changes a room's `meta` or `receipts`. Needs `manage`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Describe"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/notify:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: notify
+      tags: [conversations]
+      summary: Replaces a user's notification setting in a room.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Notify"}
+      responses:
+        "200":
+          description: The setting.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/NotifySetting"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/restrict:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: restrict
+      tags: [conversations]
+      summary: Keeps a user from writing until a time. Needs `manage`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Restrict"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/unread:
+    post:
+      operationId: unread
+      tags: [conversations]
+      summary: Counts what users have not read in their granted rooms.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Unread"}
+      responses:
+        "200":
+          description: A badge for each user.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Badges"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/search:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: searchRoom
+      tags: [messages]
+      summary: Finds messages of a room by their text.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Search"}
+      responses:
+        "200":
+          description: One page of hits.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Hits"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/search:
+    post:
+      operationId: search
+      tags: [messages]
+      summary: Finds messages by their text, in all rooms whose history you may read.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Search"}
+      responses:
+        "200":
+          description: One page of hits.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Hits"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/confirm:
     parameters:
@@ -471,6 +588,7 @@ paths:
       summary: Returns a view of the room's app, as it is now.
       parameters:
         - {name: args, in: query, description: "What it is computed for: the text of a JSON value.", schema: {type: string, maxLength: 4096}}
+        - {name: user, in: query, description: "For `~cluster:summary`: whose summary it is, if not your own. With tokens, it needs `manage`.", schema: {type: string, minLength: 1, maxLength: 128}}
       responses:
         "200":
           description: The view's value.
@@ -909,6 +1027,28 @@ components:
     Offset: {type: integer, minimum: 1, maximum: 9007199254740991}
     Time: {description: Milliseconds since the Unix epoch., type: integer, minimum: 0, maximum: 9007199254740991}
     Data: {description: Any JSON value. It is delivered byte for byte.}
+    Mentions:
+      description: Whom a message mentions. Not in edits, redactions or parts, nor with `"unread":false`.
+      type: object
+      properties:
+        users: {type: array, maxItems: 50, items: {$ref: "#/components/schemas/User"}}
+        all: {description: Everyone. Needs `manage` in a room with more than 100 grants., type: boolean}
+    Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object}
+    NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", enum: [default, all, mentions, none]}
+    ReactionTotal:
+      type: object
+      required: [data, users]
+      properties:
+        data: {description: "The kind: any JSON value."}
+        users: {description: The number of distinct users., type: integer, minimum: 1}
+        own: {description: The ids of your own reactions., type: array, maxItems: 10, items: {$ref: "#/components/schemas/Uuid"}}
+    Badge:
+      type: object
+      required: [rooms, messages, mentions]
+      properties:
+        rooms: {type: integer, minimum: 0}
+        messages: {type: integer, minimum: 0}
+        mentions: {type: integer, minimum: 0}
     Item:
       type: object
       required: [offset, epoch, id, from, time]
@@ -926,6 +1066,8 @@ components:
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
+        mentions: {$ref: "#/components/schemas/Mentions"}
+        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
@@ -937,6 +1079,8 @@ components:
         latest_reactions: {description: Items., type: array, items: {type: object}}
         parts: {description: The data of a stream's parts., type: array, items: {}}
         progress: {enum: [streaming, ended, abandoned]}
+        reaction_totals: {description: Most used first., type: array, maxItems: 50, items: {$ref: "#/components/schemas/ReactionTotal"}}
+        unread_replies: {description: Only with `threads`., type: integer, minimum: 1, maximum: 100}
     Proof: {description: Hashes in base64., type: array, items: {type: string, minLength: 44, maxLength: 44}}
     Member:
       type: object
@@ -962,6 +1106,20 @@ components:
         options: {$ref: "#/components/schemas/Options"}
         placement: {enum: [hash, least_loaded]}
         app: {type: string, pattern: "^[A-Za-z0-9._-]{1,64}$"}
+        meta: {$ref: "#/components/schemas/Meta"}
+        receipts: {description: Members see how far the others have read. Needs the access `granted`., type: boolean}
+        members:
+          description: Distinct users who get a grant. Makes the access `granted`.
+          type: array
+          maxItems: 100
+          items:
+            type: object
+            required: [user]
+            additionalProperties: false
+            properties:
+              user: {$ref: "#/components/schemas/User"}
+              actions: {$ref: "#/components/schemas/Actions"}
+        if_missing: {description: "If the room exists, change nothing and succeed.", type: boolean}
     Created:
       type: object
       required: [owner, epoch, life]
@@ -969,6 +1127,7 @@ components:
         owner: {type: integer}
         epoch: {type: integer}
         life: {type: string}
+        existed: {description: "With `if_missing`: the room existed, and nothing was changed.", type: boolean}
     Room:
       type: object
       required: [room, life, owner, epoch, first, next, messages, replicas]
@@ -980,6 +1139,8 @@ components:
         first: {type: integer}
         next: {type: integer}
         messages: {type: integer}
+        meta: {$ref: "#/components/schemas/Meta"}
+        receipts: {type: boolean}
         replicas:
           type: array
           items:
@@ -1020,6 +1181,8 @@ components:
               unread: {description: Whether it counts as unread., type: boolean, default: true}
               stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
               part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
+              mentions: {$ref: "#/components/schemas/Mentions"}
+              thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
         timeout_ms: {description: The server accepts 1 or more, but a time below 500 mostly ends in `timeout`., type: integer, minimum: 500, maximum: 60000}
@@ -1086,6 +1249,78 @@ components:
       required: [offset]
       properties:
         offset: {description: "The offset of the change's item, or the room's last if nothing changed.", type: integer, minimum: 0}
+    Describe:
+      type: object
+      additionalProperties: false
+      anyOf: [{required: [meta]}, {required: [receipts]}]
+      properties:
+        meta: {description: "Replaces the description. `{}` removes it.", $ref: "#/components/schemas/Meta"}
+        receipts: {type: boolean}
+    Notify:
+      type: object
+      additionalProperties: false
+      properties:
+        user: {description: The default is yourself. Another user needs `manage` in the token., $ref: "#/components/schemas/User"}
+        level: {$ref: "#/components/schemas/NotifyLevel"}
+        muted_until: {$ref: "#/components/schemas/Time"}
+    NotifySetting:
+      type: object
+      required: [level]
+      properties:
+        level: {$ref: "#/components/schemas/NotifyLevel"}
+        muted_until: {$ref: "#/components/schemas/Time"}
+    Restrict:
+      type: object
+      required: [user, until]
+      additionalProperties: false
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        until: {description: 0 or a past time lifts the restriction., $ref: "#/components/schemas/Time"}
+    Unread:
+      type: object
+      additionalProperties: false
+      properties:
+        users: {description: The default is yourself. Others need `manage` in the token., type: array, minItems: 1, maxItems: 100, items: {$ref: "#/components/schemas/User"}}
+        prefix: {description: Only rooms whose names have this beginning., type: string, maxLength: 128}
+    Badges:
+      type: object
+      required: [users]
+      properties:
+        users: {type: object, additionalProperties: {$ref: "#/components/schemas/Badge"}}
+        incomplete: {description: "Some shards did not answer, so the counts may be too low.", type: boolean}
+    Search:
+      type: object
+      required: [q]
+      properties:
+        q: {description: "The query, at most 256 bytes: see search.md.", type: string, minLength: 1, maxLength: 256}
+        prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
+        granted: {type: boolean}
+        partial: {type: boolean}
+        author: {$ref: "#/components/schemas/User"}
+        ref: {description: Only the thread of this message., $ref: "#/components/schemas/Uuid"}
+        from_time: {$ref: "#/components/schemas/Time"}
+        to_time: {$ref: "#/components/schemas/Time"}
+        fields: {description: 'JSON pointers to the texts within `data`. The default is "" and "/text".', type: array, maxItems: 8, items: {type: string, maxLength: 128, pattern: "^(/.*)?$"}}
+        limit: {type: integer, minimum: 1, maximum: 100, default: 20}
+        after: {description: The `next` of the previous reply., type: string, minLength: 1, maxLength: 512}
+    Hits:
+      type: object
+      required: [hits]
+      properties:
+        hits:
+          description: Newest first. An empty page is not the end.
+          type: array
+          items:
+            type: object
+            required: [room, life, message, snippet]
+            properties:
+              room: {$ref: "#/components/schemas/RoomName"}
+              life: {type: string}
+              message: {description: As in a page., $ref: "#/components/schemas/Item"}
+              snippet: {description: "An excerpt, in pieces. Those at odd indexes are matches.", type: array, items: {type: string}}
+        next: {description: Absent at the end., type: string}
+        searched_to: {description: How far back the search has come., $ref: "#/components/schemas/Time"}
+        incomplete: {description: Some rooms were left out., type: boolean}
     HoldOffsets:
       type: object
       required: [offsets]
