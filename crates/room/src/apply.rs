@@ -104,7 +104,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// The decisions of a command fall in this order, and the first that refuses ends it: it is well formed;
     /// its room's name belongs to this shard, or was placed here; the room exists (or is created); it is the
     /// life that was named; the ids are known (all with the same sender and content: answered as stored or held,
-    /// whatever `expect` says); the sender's grant; the targets of edits, redactions and parts; `expect`; the room's app has handled the messages, upon what the room is now; the app's
+    /// whatever `expect` says); the sender's grant, restriction and mentions; the targets of edits, redactions and parts; `expect`; the room's app has handled the messages, upon what the room is now; the app's
     /// limits; the user's quotas.
     ///
     /// Invariants:
@@ -121,7 +121,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
     ///   per message and per cursor, one per message trimmed and per author of those, one per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
-    ///   import two per record, up to three per grant that is checked or changed, and a few per reply, reaction or part, and per item that is redacted.
+    ///   import two per record, up to three per grant that is checked or changed, four per notification setting, one per restriction, and a few per reply, reaction or part, and per item that is redacted.
     ///
     /// # Errors
     /// The rows could not be read. The run must be dropped as a whole, its outcomes and effects too.
@@ -200,6 +200,10 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
             Command::Commit(commit) => self.commit(stamp.time, commit, effects),
             Command::Index(life) => self.extend_index(life),
+            Command::CreateConversation(create) => self.create_conversation(stamp, &create, effects),
+            Command::Describe(describe) => self.set_description(&describe, effects),
+            Command::Notify(notify) => self.notify(stamp.time, &notify, effects),
+            Command::Restrict(restrict) => self.restrict(stamp.time, &restrict, effects),
             Command::Forward(forward) => self.forward(stamp, &forward),
             Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
         }
@@ -285,6 +289,10 @@ impl<'r, R: Rows> Applier<'r, R> {
                         return Ok(stored_before(room.life, epoch, offsets, &known));
                     }
                 }
+                if !is_exempt && kind != ItemKind::Redaction {
+                    room.check_unrestricted(run, &publish.from, stamp.time)?;
+                }
+                room.check_mentions(&publish.messages, actions)?;
                 if kind != ItemKind::Message {
                     let editor = match room.row.app.is_some() || publish.ran.is_some() {
                         true => Editor::App,

@@ -2,7 +2,8 @@
 //! removal falls between the two.
 
 use roomkeeper_types::{
-    Attributes, GrantStart, ItemKind, LifeId, Lineage, MessageId, Offset, RestoredLog, Timestamp, UserId, Via,
+    Attributes, GrantStart, ItemKind, LifeId, Lineage, MessageId, NotifySetting, Offset, RestoredLog,
+    Timestamp, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop};
@@ -152,6 +153,9 @@ impl OpenRoom {
                 GrantStart::At { .. } => staged.unwrap_or(GrantStart::new(log.end, None)),
             };
             self.add_grant(run, user, actions, since);
+        } else {
+            // Nobody subscribes to this life yet, so the effect is not needed.
+            self.put_setting(run, user, NotifySetting::default())?;
         }
         Ok(())
     }

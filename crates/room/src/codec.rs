@@ -27,6 +27,10 @@
 //!           22 │ as 19                                                                      publish, refused by the app
 //!           23 │ life                                                                        index
 //!           24 │ room │ life │ before u64                                                    trim
+//!           25 │ room │ see `conversation_codec.rs`                                         create a conversation
+//!           26 │ room │ see `conversation_codec.rs`                                         describe
+//!           27 │ room │ see `conversation_codec.rs`                                         notify
+//!           28 │ room │ see `conversation_codec.rs`                                         restrict
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -34,6 +38,7 @@
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
 //!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)      or 13 │ message id (16)
+//!                                       or 14 │ user, 00
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -48,8 +53,9 @@ use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
-    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
-    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, Rules, SetOptions, TellId, Trim,
+    Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind, Erase,
+    Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran, Restrict,
+    RoomOptions, Rules, SetOptions, TellId, Trim,
 };
 
 const V1: u8 = 1;
@@ -79,6 +85,10 @@ const ERASE: u8 = 21;
 const PUBLISH_REFUSED: u8 = 22;
 const INDEX: u8 = 23;
 const TRIM: u8 = 24;
+const CREATE_CONVERSATION: u8 = 25;
+const DESCRIBE: u8 = 26;
+const NOTIFY: u8 = 27;
+const RESTRICT: u8 = 28;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -92,6 +102,7 @@ const DUE_GRANTS: u8 = 9;
 const DUE_REFUSAL: u8 = 10;
 const DUE_TOMBSTONE: u8 = 12;
 const DUE_PARTS: u8 = 13;
+const DUE_RESTRICTION: u8 = 14;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -167,6 +178,10 @@ impl Command {
             Self::Import(import) => 1 + 8 + import.step.len(),
             Self::Grant(grant) => grant.encoded_len(),
             Self::Erase(erase) => erase.encoded_len(),
+            Self::CreateConversation(create) => create.encoded_len(),
+            Self::Describe(describe) => describe.encoded_len(),
+            Self::Notify(notify) => notify.encoded_len(),
+            Self::Restrict(restrict) => restrict.encoded_len(),
             Self::Publish(publish) => {
                 let create = if is_of_app(publish) {
                     let ran = publish.ran.as_ref().map_or(0, |ran| ran.encoded_len());
@@ -255,6 +270,10 @@ impl Command {
             }
             Self::Grant(grant) => grant.put(out),
             Self::Erase(erase) => erase.put(out),
+            Self::CreateConversation(create) => create.put(out),
+            Self::Describe(describe) => describe.put(out),
+            Self::Notify(notify) => notify.put(out),
+            Self::Restrict(restrict) => restrict.put(out),
             Self::Hold(hold) => {
                 out.put_option(hold.life, WriteExt::put_life);
                 out.put_name(hold.from.as_str());
@@ -313,6 +332,10 @@ impl Command {
             Self::Forward(_) => FORWARD,
             Self::Sweep(_) => SWEEP,
             Self::Index(_) => INDEX,
+            Self::CreateConversation(_) => CREATE_CONVERSATION,
+            Self::Describe(_) => DESCRIBE,
+            Self::Notify(_) => NOTIFY,
+            Self::Restrict(_) => RESTRICT,
         }
     }
 }
@@ -448,6 +471,10 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
         INDEX => Ok(Command::Index(entry.life()?)),
+        CREATE_CONVERSATION => Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?))),
+        DESCRIBE => Ok(Command::Describe(Describe::read(entry, bytes)?)),
+        NOTIFY => Ok(Command::Notify(Notify::read(entry)?)),
+        RESTRICT => Ok(Command::Restrict(Restrict::read(entry)?)),
         _ => Err("unknown command number"),
     }
 }
@@ -551,6 +578,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_REFUSAL);
             out.put_slice(&id.0);
         }
+        DueKind::Restriction(user) => {
+            out.put_u8(DUE_RESTRICTION);
+            out.put_ended(user.as_str());
+        }
     }
 }
 
@@ -571,6 +602,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_GRANTS => DueKind::Grants(bytes.u32()?),
         DUE_TOMBSTONE => DueKind::Tombstone(TombstoneId(bytes.array()?)),
         DUE_REFUSAL => DueKind::Refusal(PublishId(bytes.array()?)),
+        DUE_RESTRICTION => DueKind::Restriction(bytes.ended_user()?),
         _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
@@ -585,6 +617,7 @@ pub(crate) fn due_len(due: &Due) -> usize {
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,
         DueKind::Tell(_) => 12,
+        DueKind::Restriction(user) => user.as_str().len() + 1,
     };
     DUE_MIN + what
 }

@@ -6,6 +6,7 @@ use roomkeeper_types::{
     Timestamp, UserId, Via,
 };
 
+use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 use crate::due::{Due, HoldId};
 use crate::quotas::Quotas;
 use crate::ran::Ran;
@@ -68,6 +69,14 @@ pub enum Command {
     Sweep(Vec<Due>),
     /// Extend a room's index of replies and reactions to older items, by one step. Needs format 4.
     Index(LifeId),
+    /// Create a room with a description or members, or only if it is missing. Needs format 5.
+    CreateConversation(Box<CreateConversation>),
+    /// Change a room's description. Needs format 5.
+    Describe(Describe),
+    /// Replace a user's notification setting. Needs format 5.
+    Notify(Notify),
+    /// Set or lift a user's restriction. Needs format 5.
+    Restrict(Restrict),
 }
 
 impl Command {
@@ -87,6 +96,10 @@ impl Command {
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
             Self::Commit(commit) => Some(&commit.room),
             Self::Forward(forward) => Some(&forward.room),
+            Self::CreateConversation(create) => Some(&create.room),
+            Self::Describe(describe) => Some(&describe.room),
+            Self::Notify(notify) => Some(&notify.room),
+            Self::Restrict(restrict) => Some(&restrict.room),
             Self::Sweep(_) | Self::Index(_) => None,
         }
     }
@@ -215,7 +228,7 @@ pub struct GrantChange {
     pub since: Option<Since>,
 }
 
-/// A step of erasing a user from a room. Each step revokes the user's grant, and may be repeated. Each list has at most 1,000 entries.
+/// A step of erasing a user from a room. Each step removes the user's grant, notification setting and restriction, and may be repeated. Each list has at most 1,000 entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Erase {
     /// The room.

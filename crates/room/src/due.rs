@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp};
+use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
 
 use crate::{CursorId, PublishId};
 
@@ -87,4 +87,6 @@ pub enum DueKind {
     Tombstone(TombstoneId),
     /// Remove the content of the parts of this stream, which is trimmed. Needs format 5.
     Parts(MessageId),
+    /// Remove this user's restriction, which has ended. A restriction has one of these. Needs format 5.
+    Restriction(UserId),
 }

@@ -1,6 +1,6 @@
 //! Applies the steps of erasing a user from a room. The shard's owner finds the user's data outside the log, and each step checks it again.
 
-use roomkeeper_types::{Actions, Attributes, GrantStart, ItemKind, Offset, UserId, Via};
+use roomkeeper_types::{Actions, Attributes, GrantStart, ItemKind, NotifySetting, Offset, UserId, Via};
 
 use crate::apply::{Applier, Stop};
 use crate::grants::Granter;
@@ -37,6 +37,8 @@ impl<R: Rows> Applier<'_, R> {
             stamp,
             effects,
         )?;
+        effects.extend(room.put_setting(run, user, NotifySetting::default())?);
+        effects.extend(room.put_restriction(run, user, None)?);
 
         let mut messages = 0;
         let mut offsets = offsets.iter();

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, Offset, Origin, RoomName,
-    Since, Timestamp, UserId, Via,
+    Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, NotifySetting, Offset, Origin,
+    RoomName, Since, Timestamp, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop, check_life};
@@ -176,7 +176,10 @@ impl OpenRoom {
                 self.add_grant(run, user, *actions, GrantStart::new(at, origin));
             }
             None => self.add_grant(run, user, *actions, by.since),
-            Some(former) if actions.is_empty() => self.remove_grant(run, user, former)?,
+            Some(former) if actions.is_empty() => {
+                self.remove_grant(run, user, former)?;
+                effects.extend(self.put_setting(run, user, NotifySetting::default())?);
+            }
             Some(former) => {
                 let is_lifted = *since == Some(Since::Beginning) && by.since.is_before(former.since);
                 let since = if is_lifted { by.since } else { former.since };

@@ -51,6 +51,7 @@ impl<R: Rows> Applier<'_, R> {
                     return held_before(room, run, &hold, &known);
                 }
                 room.takes_holds()?;
+                room.check_unrestricted(run, &hold.from, stamp.time)?;
                 (room.row.options, room.share(run, &hold.from)?)
             }
             None => {
@@ -94,6 +95,7 @@ impl<R: Rows> Applier<'_, R> {
         if known.iter().any(|row| matches!(row.state, IdState::Held(_))) {
             let (id, hold) = one_hold(room, run, asked, &known, &self.scratch)?;
             room.takes_holds()?;
+            room.check_unrestricted(run, &hold.from, stamp.time)?;
             let sender = (&hold.from, Via::Client);
             self.scratch.digest(sender, &hold.messages);
             room.end_hold(run, id, &hold)?;

@@ -69,6 +69,12 @@ impl Item {
         self.attributes().is_unread(self.via, self.has_data())
     }
 
+    /// Whether it can notify users: it is [unread](Self::is_unread), or a reply that stays in its thread.
+    #[must_use]
+    pub fn can_notify(&self) -> bool {
+        self.attributes().can_notify(self.via, self.has_data())
+    }
+
     /// The progress of a stream whose newest item this is.
     pub(crate) fn progress(&self, now: Timestamp) -> Progress {
         if self.attributes().stream == Some(StreamStep::End) {

@@ -168,6 +168,10 @@ impl OpenRoom {
         if !run.is_format_1 {
             self.put_share(run, &hold.from, share);
         }
+        if hold.messages.iter().any(|new| new.payload.has_mentions_or_thread()) {
+            self.row.conversation.has_mentions_or_threads = true;
+            self.changed = true;
+        }
         run.writes.put(keys::hold(self.life, id), hold.encode());
         run.put_due(Due { time: hold.expires, life: self.life, what: DueKind::Hold(id) });
         for (new, &digest) in hold.messages.iter().zip(digests) {

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Action, AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, Offset, RoomName, ShardId,
-    Timestamp, UserId,
+    Action, AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, NotifySetting, Offset, RoomName,
+    SMALL_ROOM_GRANTS, ShardId, Timestamp, UserId,
 };
 
-use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RoomOptions};
+use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RESTRICTIONS_MAX, RoomOptions, SETTINGS_MAX};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The room exists now; `existed`: it did before (only for a create that is not exclusive).
+    /// The room exists now; `existed`: it did before (only for a create that is not exclusive, or has `if_missing`).
     Created {
         /// Its life.
         life: LifeId,
@@ -28,6 +28,12 @@ pub enum Outcome {
     },
     /// The room has these options now.
     OptionsSet(RoomOptions),
+    /// The room has the description, since now or since before.
+    Described,
+    /// The user has this notification setting now.
+    NotifySet(NotifySetting),
+    /// The user has the restriction, or none, since now or since before.
+    RestrictionSet,
     /// A step of trimming is done.
     Trimmed {
         /// The first offset that is still kept.
@@ -222,6 +228,30 @@ pub enum Refusal {
     /// The room has as many grants as it may (too large).
     #[error("a room has at most {GRANTS_MAX} grants: revoke some first")]
     TooManyGrants,
+    /// The sender's token lacks `manage`, and no grant can make up for it (forbidden).
+    #[error("this needs a token that allows manage in the room")]
+    NeedsManage,
+    /// The command names a user who has no grant (not found).
+    #[error("{0} has no grant in this room")]
+    NotMember(UserId),
+    /// A message mentions everyone in a large room, and its sender is no manager (forbidden).
+    #[error("mentions: in a room with more than {SMALL_ROOM_GRANTS} grants, only a manager may mention all")]
+    MentionOfAll,
+    /// The room has as many notification settings as it may (too large).
+    #[error("a room has at most {SETTINGS_MAX} notification settings: reset some to the default first")]
+    TooManySettings,
+    /// The sender is restricted (forbidden). SDKs read the time from its first three words.
+    #[error("restricted until {} by a manager: until then you cannot send or edit messages in this room", .until.millis())]
+    Restricted {
+        /// When the restriction ends.
+        until: Timestamp,
+    },
+    /// A manager by grant restricts a manager, or lifts its own restriction (forbidden).
+    #[error("{0} is a manager of this room: this change of the restriction needs a token that allows manage")]
+    ProtectedManager(UserId),
+    /// The room has as many restrictions as it may (too large).
+    #[error("a room has at most {RESTRICTIONS_MAX} restrictions: lift some first")]
+    TooManyRestrictions,
     /// The edits or redactions of one command would hold up the shard (too large).
     #[error(
         "these messages are too large or too often edited to change at once: send at most {0} of them in one command"
@@ -355,6 +385,20 @@ pub enum Effect {
         /// The room.
         room: RoomName,
         /// The cursor's user.
+        user: UserId,
+    },
+    /// The room's `meta` or receipts have changed.
+    Described {
+        /// The room.
+        room: RoomName,
+        /// Its life.
+        life: LifeId,
+    },
+    /// A user's notification setting or restriction has changed.
+    SettingChanged {
+        /// The room.
+        room: RoomName,
+        /// The user.
         user: UserId,
     },
     /// The option `retain_ms` has changed.

@@ -1,16 +1,20 @@
 //! Payloads that carry attributes beside their content: replies, edits, redactions, and changes of grants.
 //!
 //! ```text
-//! kind u8 │ u8: 1 quiet + 2 redacted + 4 × step of a stream + 16 indexed │ ref? (16) │ user? │ actions u8
-//!   │ the part's index u32, if indexed │ the content's kind u8 │ content …
+//! kind u8 │ flags u8 │ ref? (16) │ user? │ actions u8 │ the part's index u32, if indexed │ mentions, if it has any
+//!   │ the content's kind u8 │ content …
+//!
+//! flags       1 quiet + 2 redacted + 4 × step of a stream + 16 indexed + 32 in its thread + 64 has mentions
+//! mentions    all flag │ count u32 │ user …
 //! ```
 //!
-//! Only entries of format 5 have a part's index. Applying removes it.
+//! The flags from 16 on need format 5. Applying removes a part's index. The flag 128 is free for one more optional field, which would
+//! follow the mentions.
 //!
 //! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
 
 use bytes::BufMut;
-use roomkeeper_types::{Attributes, ItemKind, StreamStep};
+use roomkeeper_types::{Attributes, ItemKind, MENTIONS_MAX, Mentions, StreamStep};
 
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Payload, PayloadKind};
@@ -18,7 +22,14 @@ use crate::{Payload, PayloadKind};
 const QUIET: u8 = 1;
 const REDACTED: u8 = 2;
 const STEP: u8 = 4;
+const STEP_BITS: u8 = 3 * STEP;
 const INDEXED: u8 = 16;
+const IN_THREAD: u8 = 32;
+const HAS_MENTIONS: u8 = 64;
+const FREE: u8 = 128;
+
+/// Bytes of the shortest mentioned user.
+const USER_MIN: usize = 2;
 
 impl Payload {
     /// A payload with these attributes. `content` has none of its own.
@@ -34,13 +45,19 @@ impl Payload {
         let step = attributes.stream.map_or(0, |step| step as u8 + 1);
         let flags = u8::from(attributes.is_quiet) * QUIET
             + u8::from(attributes.is_redacted) * REDACTED
-            + u8::from(attributes.part_index.is_some()) * INDEXED;
+            + u8::from(attributes.part_index.is_some()) * INDEXED
+            + u8::from(attributes.in_thread) * IN_THREAD
+            + u8::from(attributes.mentions.is_some()) * HAS_MENTIONS;
         out.put_u8(flags + step * STEP);
         out.put_option(attributes.reference, |out, id| out.put_slice(&id.0));
         out.put_option(attributes.user.as_ref(), |out, user| out.put_name(user.as_str()));
         out.put_u8(attributes.actions.bits());
         if let Some(index) = attributes.part_index {
             out.put_u32(index);
+        }
+        if let Some(mentions) = &attributes.mentions {
+            out.put_flag(mentions.all);
+            out.put_list(&mentions.users, |out, user| out.put_name(user.as_str()));
         }
         out.put_u8(content.kind.code());
         out.put_slice(&content.bytes);
@@ -68,11 +85,18 @@ impl Payload {
         if self.kind == PayloadKind::Extended { self.split().0 } else { None }
     }
 
-    /// The same attributes without the content.
+    /// Whether it has mentions, or stays in its thread. Reads only the flags.
+    pub(crate) fn has_mentions_or_thread(&self) -> bool {
+        self.kind == PayloadKind::Extended
+            && self.bytes.get(1).is_some_and(|flags| flags & (HAS_MENTIONS | IN_THREAD) != 0)
+    }
+
+    /// The same attributes without the content. Mentions count as content.
     #[must_use]
     pub fn without_content(&self, is_redacted: bool) -> Self {
         let mut attributes = self.attributes().map(|boxed| *boxed).unwrap_or_default();
         attributes.is_redacted |= is_redacted;
+        attributes.mentions = None;
         Self::with(&attributes, Self::withheld())
     }
 
@@ -89,12 +113,15 @@ impl Payload {
         read.kind = *ItemKind::STORED.get(usize::from(parts.u8()?)).ok_or("the item's kind is unknown")?;
         let flags = parts.u8()?;
         (read.is_quiet, read.is_redacted) = (flags & QUIET != 0, flags & REDACTED != 0);
-        if let Some(step) = usize::from((flags & !INDEXED) / STEP).checked_sub(1) {
-            read.stream = Some(*StreamStep::ALL.get(step).ok_or("the item's flags are unknown")?);
+        if flags & FREE != 0 {
+            return Err("the item's flags are unknown");
         }
+        read.in_thread = flags & IN_THREAD != 0;
+        read.stream = usize::from((flags & STEP_BITS) / STEP).checked_sub(1).map(|step| StreamStep::ALL[step]);
         (read.reference, read.user) = (parts.option(Reader::message_id)?, parts.option(Reader::user)?);
         read.actions = parts.actions()?;
         read.part_index = (flags & INDEXED != 0).then(|| parts.u32()).transpose()?;
+        read.mentions = (flags & HAS_MENTIONS != 0).then(|| read_mentions(&mut parts)).transpose()?;
         let content = Self { kind: parts.kind()?, bytes: self.bytes.slice_ref(parts.bytes(parts.left())?) };
 
         let has_content = content.kind != PayloadKind::Withheld;
@@ -104,7 +131,10 @@ impl Payload {
             ItemKind::Redaction => read.user.is_none() && read.reference.is_some() && !has_content,
             _ => read.user.is_some() && read.reference.is_none() && !has_content,
         };
+        let may_notify = read.kind == ItemKind::Message && !read.is_quiet && !read.is_part();
         let is_valid = fits_kind
+            && (read.mentions.is_none() || (may_notify && !read.is_redacted))
+            && (!read.in_thread || (may_notify && read.reference.is_some()))
             && (read.stream.is_none() || read.kind == ItemKind::Message)
             && (!read.is_part() || (read.reference.is_some() && content.kind != PayloadKind::Binary))
             && (read.part_index.is_none() || read.is_part())
@@ -113,4 +143,12 @@ impl Payload {
             && (read.kind == ItemKind::Grant) != read.actions.is_empty();
         if is_valid { Ok((read, content)) } else { Err("the item's fields do not fit its kind") }
     }
+}
+
+fn read_mentions(parts: &mut Reader<'_>) -> Result<Mentions, Reason> {
+    let mentions = Mentions { all: parts.flag()?, users: parts.list(USER_MIN, Reader::user)? };
+    if mentions.is_empty() || mentions.users.len() > MENTIONS_MAX {
+        return Err("mentions: expected all, or 1 to 50 users");
+    }
+    Ok(mentions)
 }

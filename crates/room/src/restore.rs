@@ -112,6 +112,9 @@ impl RestoreTag {
             | Table::Uncounted
             | Table::Sender
             | Table::Author
+            | Table::Meta
+            | Table::Notify
+            | Table::Restriction
             | Table::Lineage => 1,
             Table::Due | Table::Tell => 9,
         };

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, ConsumerId, Epoch, GrantStart, ItemKind, MessageId, Offset, Origin, RowWrite, Timestamp, UserId,
-    Via,
+    Actions, ConsumerId, Epoch, GrantStart, ItemKind, MessageId, NotifySetting, Offset, Origin, RowWrite,
+    Timestamp, UserId, Via,
 };
 
 use crate::apply::Stop;
+use crate::description::check_description;
 use crate::edits::kind_of;
 use crate::hash::Digest;
 use crate::message_log::{Accepted, IdState, KnownId};
@@ -15,7 +16,7 @@ use crate::row::{HoldRow, TellRow, encode_app_row};
 use crate::staging::Staging;
 use crate::transfer::{Header, Record, SESSION_OVER};
 use crate::wire::Reason;
-use crate::{CursorId, GRANTS_MAX, HoldId, Item, Refusal, Rows, keys};
+use crate::{CONVERSATIONS_NEED_FORMAT_5, CursorId, GRANTS_MAX, HoldId, Item, Refusal, Rows, Rules, keys};
 
 /// JSON numbers are exact up to here.
 const NUMBER_MAX: u64 = Offset::MAX.0;
@@ -54,6 +55,7 @@ impl Staging {
         record: Record,
         stamp: Stamp,
     ) -> Result<(), Stop> {
+        require(run.rules >= Rules::Format5 || !record.needs_format_5(), CONVERSATIONS_NEED_FORMAT_5)?;
         // Epochs are fencing tokens, and those of another shard may be ahead of this one's.
         let lower = |epoch: Epoch| epoch.min(stamp.epoch);
         match record {
@@ -101,6 +103,14 @@ impl Staging {
             }
             Record::Row { key, value } => self.add_row(run, key, value),
             Record::Timer { id, at, event } => self.add_timer(run, id, at, event),
+            // Nobody subscribes to this life yet, so the effects of these three are not needed.
+            Record::Description { meta, receipts } => {
+                check_description(meta.as_ref(), receipts, self.room.row.options.access)?;
+                self.room.put_description(run, meta.as_ref(), Some(receipts))?;
+                Ok(())
+            }
+            Record::Notify(user, setting) => self.add_setting(run, &user, setting),
+            Record::Restriction(user, until) => self.add_restriction(run, &user, until, stamp.time),
         }
     }
 
@@ -152,6 +162,36 @@ impl Staging {
         require(run.grant(room.life, user)?.is_none(), "the user has a grant already")?;
         require(room.row.tallies.grants < GRANTS_MAX, "the room has too many grants")?;
         room.add_grant(run, user, actions, since);
+        Ok(())
+    }
+
+    /// The user needs no grant, because an import may add the grants last.
+    fn add_setting<R: Rows>(&mut self, run: &mut Run<'_, R>, user: &UserId, setting: NotifySetting) -> Result<(), Stop> {
+        let room = &mut self.room;
+        check_times(setting.muted_until)?;
+        room.check_takes_settings()?;
+        require(room.setting(run, user)? == NotifySetting::default(), "the user has a notification setting already")?;
+        room.admit_setting(run, user, setting)?;
+        room.put_setting(run, user, setting)?;
+        Ok(())
+    }
+
+    /// Drops a restriction that has ended.
+    fn add_restriction<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        until: Timestamp,
+        now: Timestamp,
+    ) -> Result<(), Stop> {
+        let room = &mut self.room;
+        check_times([until])?;
+        room.check_takes_settings()?;
+        require(room.restriction(run, user)?.is_none(), "the user has a restriction already")?;
+        if until > now {
+            room.admit_restriction(run, user)?;
+            room.put_restriction(run, user, Some(until))?;
+        }
         Ok(())
     }
 

@@ -21,7 +21,10 @@ use crate::row::{RoomApp, RoomRow, V1, read_v1};
 use crate::table::{Deletion, Table};
 use crate::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use crate::wire::WriteExt;
-use crate::{Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, TellId, keys};
+use crate::{
+    CONVERSATIONS_NEED_FORMAT_5, Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, Rules, TellId,
+    keys,
+};
 
 /// Other dues of a staged room are put off by this much.
 const POSTPONE_MS: u64 = 10_000;
@@ -78,7 +81,14 @@ impl<'r, R: Rows> Applier<'r, R> {
     ) -> Result<Outcome, Stop> {
         match Step::decode(&import.step).map_err(Refusal::Malformed)? {
             Step::Begin { header, replace } => self.begin(stamp, import, header, replace),
-            Step::Add { life, before, records } => self.add(stamp, (&import.room, life), before, records),
+            Step::Add { life, before, records } => {
+                // Replicas of format 4 cannot decode such a step. They decode holds, and refuse those one by one.
+                let is_unreadable = |record: &Record| record.needs_format_5() && !matches!(record, Record::Hold(_));
+                if self.overlay.run().rules < Rules::Format5 && records.iter().any(is_unreadable) {
+                    return Err(Refusal::Malformed(CONVERSATIONS_NEED_FORMAT_5).into());
+                }
+                self.add(stamp, (&import.room, life), before, records)
+            }
             Step::Finish { life, replace } => self.finish(stamp.time, import, life, replace, effects),
             Step::CatchUp { life, replace, removals } => {
                 if self.catch_up(stamp, import, life, removals, effects)? {

@@ -131,6 +131,10 @@ fn carry_out<R: Rows>(
             return Ok((released, None));
         }
         DueKind::Parts(stream) => room.remove_parts(run, *stream, now)?,
+        DueKind::Restriction(user) => {
+            run.delete_due(due.clone());
+            return Ok((0, room.expire_restriction(run, user, now)?));
+        }
         // A tell was delivered, or refused for good. An import has finished.
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
         // These need no room.

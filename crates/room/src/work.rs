@@ -112,6 +112,10 @@ impl Payer {
             Command::Confirm(hold) | Command::Rollback(hold) => (Some(&hold.from), &[][..]),
             Command::Create(create) => (Some(&create.from), &[][..]),
             Command::Grant(grant) => (Some(&grant.from), &[][..]),
+            Command::CreateConversation(create) => (Some(&create.from), &[][..]),
+            Command::Describe(describe) => (Some(&describe.from), &[][..]),
+            Command::Notify(notify) => (Some(&notify.from), &[][..]),
+            Command::Restrict(restrict) => (Some(&restrict.from), &[][..]),
             Command::Commit(commit) => (Some(&commit.cursor.user), &[][..]),
             Command::Delete(_)
             | Command::SetOptions(_)

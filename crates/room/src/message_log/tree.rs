@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, RoomName, UserId, Via};
+use roomkeeper_types::{Attributes, ItemKind, LifeId, Mentions, Offset, RoomName, UserId, Via};
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
@@ -63,7 +63,7 @@ pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
 }
 
 fn attribute_fields(attributes: &Attributes) -> String {
-    let Attributes { kind, reference, is_quiet, stream, user, actions, .. } = attributes;
+    let Attributes { kind, reference, is_quiet, stream, user, actions, mentions, in_thread, .. } = attributes;
     let names: Vec<_> = actions.iter().map(|action| format!(r#""{action}""#)).collect();
     let fields = [
         (*kind != ItemKind::Message).then(|| format!(r#","kind":"{}""#, kind.name())),
@@ -72,8 +72,20 @@ fn attribute_fields(attributes: &Attributes) -> String {
         stream.map(|step| format!(r#","stream":"{}""#, step.name())),
         user.as_ref().map(|user| format!(r#","user":"{}""#, escaped(user))),
         (!names.is_empty()).then(|| format!(r#","actions":[{}]"#, names.join(","))),
+        mentions.as_ref().map(mentions_field),
+        in_thread.then(|| r#","thread":true"#.to_owned()),
     ];
     fields.into_iter().flatten().collect()
+}
+
+fn mentions_field(mentions: &Mentions) -> String {
+    let users: Vec<_> = mentions.users.iter().map(|user| format!(r#""{}""#, escaped(user))).collect();
+    let parts = [
+        (!users.is_empty()).then(|| format!(r#""users":[{}]"#, users.join(","))),
+        mentions.all.then(|| r#""all":true"#.to_owned()),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    format!(r#","mentions":{{{}}}"#, parts.join(","))
 }
 
 /// A name as JSON text. Names have no control characters.

@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 
-use roomkeeper_types::{ItemKind, LifeId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{ItemKind, LifeId, Mentions, Offset, Timestamp, UserId, Via};
 
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail};
 use super::items::unread;
+use super::mentions::MentionIndex;
 use crate::message_log::MessageLog;
 use crate::scan::Order;
 use crate::{Item, Rows, RowsError};
@@ -17,8 +18,10 @@ use crate::{Item, Rows, RowsError};
 /// How far back a tail reaches.
 const ITEMS_MAX: u64 = 10_000;
 const BYTES_MAX: usize = 16 << 20;
+/// Most users in [`Growth::mentioned`].
+const MENTIONED_MAX: usize = 1_000;
 
-/// Which of a room's newest items are [unread](Item::is_unread), and whose they are. It reaches only as far back as its users
+/// Which of a room's newest items are [unread](Item::is_unread), whose they are, and whom they mention. It reaches only as far back as its users
 /// need. Replace it after a step of an erasure, which appends no item, and after an error.
 #[derive(Debug, Default)]
 pub struct Tail {
@@ -29,6 +32,7 @@ pub struct Tail {
     bytes_read_backward: usize,
     messages: VecDeque<Offset>,
     by_author: HashMap<UserId, VecDeque<Offset>>,
+    mentions: MentionIndex,
 }
 
 /// What the items since a tail's last advance mean for unread counts.
@@ -40,6 +44,10 @@ pub struct Growth {
     pub authors: BTreeMap<UserId, u64>,
     /// The users whose grants the items change.
     pub grantees: BTreeSet<UserId>,
+    /// The users whom the messages of others name. Empty if `mentions_all`.
+    pub mentioned: BTreeSet<UserId>,
+    /// Whether any user's count of mentions may have grown: a message mentions everyone, or the messages name too many users to list.
+    pub mentions_all: bool,
 }
 
 impl Growth {
@@ -49,6 +57,13 @@ impl Growth {
             self.messages += 1;
             if let Some(author) = author_of(item) {
                 *self.authors.entry(author.clone()).or_default() += 1;
+            }
+        }
+        if let Some(mentions) = mentions_of(item).filter(|_| !self.mentions_all) {
+            self.mentioned.extend(mentions.users.into_iter().filter(|user| Some(user) != author_of(item)));
+            self.mentions_all = mentions.all || self.mentioned.len() > MENTIONED_MAX;
+            if self.mentions_all {
+                self.mentioned.clear();
             }
         }
     }
@@ -73,9 +88,7 @@ impl Tail {
                 self.covered.end = item.offset.next();
                 bytes += item.size();
                 growth.add(&item);
-                if item.is_unread() {
-                    self.add(&item, VecDeque::push_back);
-                }
+                self.add(&item, VecDeque::push_back);
                 bytes < BYTES_MAX
             })?;
         }
@@ -85,6 +98,7 @@ impl Tail {
         }
         self.floor = floor;
         self.covered.start = self.covered.start.max(floor);
+        self.mentions.trim(floor);
         if self.messages.front().is_some_and(|oldest| *oldest < floor) {
             let trim = |offsets: &mut VecDeque<Offset>| drop(offsets.drain(..count_below(offsets, floor)));
             trim(&mut self.messages);
@@ -116,6 +130,26 @@ impl Tail {
         Ok(covered + unread(rows, room, committed)?.saturating_sub(unread(rows, room, before)?))
     }
 
+    /// How many messages of others above `committed` mention the user, from `room.first` on. Replies that stay in their thread count
+    /// too. Messages before the tail do not, nor those before its newest 10,000 mentions.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn mentions<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        user: &UserId,
+        committed: Offset,
+    ) -> Result<u64, RowsError> {
+        if !room.has_mentions_or_threads {
+            return Ok(0);
+        }
+        let from = room.first.max(committed.next());
+        self.reach_back(rows, room.life, |tail| tail.covered.start <= from)?;
+        Ok(self.mentions.count(user, from))
+    }
+
     /// A preview of the newest message that is unread for users other than its sender.
     ///
     /// # Errors
@@ -145,14 +179,18 @@ impl Tail {
         MessageLog::scan(rows, life, self.floor..self.covered.start, Order::Backward, |item| {
             self.covered.start = item.offset;
             self.bytes_read_backward += item.size();
-            if item.is_unread() {
-                self.add(&item, VecDeque::push_front);
-            }
+            self.add(&item, VecDeque::push_front);
             goes_on(self)
         })
     }
 
     fn add(&mut self, item: &Item, push: fn(&mut VecDeque<Offset>, Offset)) {
+        if let Some(mentions) = mentions_of(item) {
+            self.mentions.add(item.offset, author_of(item), mentions);
+        }
+        if !item.is_unread() {
+            return;
+        }
         push(&mut self.messages, item.offset);
         if let Some(author) = author_of(item) {
             push(self.by_author.entry(author.clone()).or_default(), item.offset);
@@ -163,6 +201,11 @@ impl Tail {
 /// The user who has sent an item. A room may have the name of a user.
 fn author_of(item: &Item) -> Option<&UserId> {
     (item.via == Via::Client).then_some(&item.from)
+}
+
+/// Whom an item mentions, if it can notify them.
+fn mentions_of(item: &Item) -> Option<Mentions> {
+    item.payload.attributes()?.mentions.filter(|_| item.can_notify())
 }
 
 fn count_below(offsets: &VecDeque<Offset>, end: Offset) -> usize {

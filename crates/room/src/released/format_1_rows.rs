@@ -13,7 +13,7 @@ use roomkeeper_types::{ConsumerId, LifeId, Offset, Timestamp};
 
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::row::{self, RoomRow, Tallies, V1, V2};
+use crate::row::{self, Conversation, RoomRow, Tallies, V1, V2};
 use crate::wire::{Reader, WriteExt};
 use crate::{RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
@@ -135,6 +135,7 @@ impl RoomRow {
                 app,
                 relations: None,
                 tallies: Tallies::default(),
+                conversation: Conversation::default(),
             };
             if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })

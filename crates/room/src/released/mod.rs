@@ -9,10 +9,14 @@
 //!
 //! **Format 2** has the present layouts and needs no reader, but it allows fewer room names, cannot change a room's options or
 //! import a room, and has neither grants nor items with attributes.
+//!
+//! **Format 4** has no mentions, thread replies, descriptions, notification settings or restrictions.
 
 mod format_1_entries;
 mod format_1_rows;
 mod format_2;
+mod format_4;
 
 pub use format_1_entries::StoredBatch;
 pub use format_2::ATTRIBUTES_NEED_FORMAT_3;
+pub use format_4::CONVERSATIONS_NEED_FORMAT_5;

@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{RelationIndex, RoomApp, V1, V2, V3, V4, V5, read, read_v1};
+use super::{Conversation, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Item, RoomHash, RoomOptions, RowsError};
 
@@ -70,6 +70,7 @@ impl NameRow {
 /// version u8 = 4 │ as version 2 │ app: 0, or 1 and as in version 3 │ grants u32 │ managers u32 │ uncounted u64
 ///                │ admin items u64
 /// version u8 = 5 │ as version 4 │ relations: from u64, items u64, parts u64
+/// version u8 = 6 │ as version 4 │ relations: 0, or 1 and as in version 5 │ conversation
 /// ```
 ///
 /// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, versions 1 to 3 have no tallies, and such rows are written so. A room
@@ -104,6 +105,8 @@ pub struct RoomRow {
     pub tallies: Tallies,
     /// `None` until format 4 first appends to the room or reads a page of it.
     pub relations: Option<RelationIndex>,
+    /// Its receipts, and which rows of its description and its users' settings exist.
+    pub conversation: Conversation,
 }
 
 /// Counts that are zero in a room of plain messages without grants.
@@ -138,6 +141,7 @@ impl RoomRow {
             app: None,
             tallies: Tallies::default(),
             relations: None,
+            conversation: Conversation::default(),
         }
     }
 
@@ -158,6 +162,7 @@ impl RoomRow {
         self.next = item.offset.next();
         self.messages += 1;
         self.bytes += item.payload.bytes.len() as u64;
+        self.conversation.has_mentions_or_threads |= item.payload.has_mentions_or_thread();
     }
 
     /// Removes the first message, which has `bytes` bytes. The hash does not change: it covers removed messages too.
@@ -178,17 +183,20 @@ impl RoomRow {
 
     /// Enough for the value, unless the room has an app or many options.
     pub(crate) fn encoded_len_hint(&self) -> usize {
-        168 + self.name.as_str().len() + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
+        let conversation = if self.conversation == Conversation::default() { 0 } else { 24 };
+        168 + conversation + self.name.as_str().len() + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
     }
 
     /// Writes the row's value.
     pub(crate) fn put(&self, out: &mut impl BufMut) {
-        let has_tallies = self.tallies != Tallies::default() || self.relations.is_some();
+        let has_conversation = self.conversation != Conversation::default();
+        let has_tallies = self.tallies != Tallies::default() || self.relations.is_some() || has_conversation;
         if !has_tallies && let Some(value) = self.encode_format_1() {
             return out.put_slice(&value);
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
         out.put_u8(match self.app {
+            _ if has_conversation => V6,
             _ if self.relations.is_some() => V5,
             _ if has_tallies => V4,
             None if self.is_plain() => V1,
@@ -222,10 +230,16 @@ impl RoomRow {
             out.put_u64(self.tallies.uncounted);
             out.put_u64(self.tallies.admin_items);
         }
+        if has_conversation {
+            out.put_flag(self.relations.is_some());
+        }
         if let Some(RelationIndex { from, items, parts }) = self.relations {
             out.put_u64(from.get());
             out.put_u64(items);
             out.put_u64(parts);
+        }
+        if has_conversation {
+            self.conversation.put(out);
         }
     }
 
@@ -242,7 +256,7 @@ impl RoomRow {
         if Self::has_format_1_layout(value) {
             return Self::decode_format_1(key, value);
         }
-        read(key, value, V5, |version, row| {
+        read(key, value, V6, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
             if first < Offset::FIRST || first > next {
                 return Err("its offsets are out of order");
@@ -265,6 +279,7 @@ impl RoomRow {
                 app,
                 tallies: Tallies::default(),
                 relations: None,
+                conversation: Conversation::default(),
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);
@@ -281,12 +296,16 @@ impl RoomRow {
                     admin_items: row.u64()?,
                 };
             }
-            if version == V5 {
+            if version == V5 || (version == V6 && row.flag()?) {
                 read.relations =
                     Some(RelationIndex { from: row.offset()?, items: row.u64()?, parts: row.u64()? });
             }
-            let fits_older =
-                (version == V2 && read.is_plain()) || (version == V4 && read.tallies == Tallies::default());
+            if version == V6 {
+                read.conversation = Conversation::read(row)?;
+            }
+            let fits_older = (version == V2 && read.is_plain())
+                || (version == V4 && read.tallies == Tallies::default())
+                || (version == V6 && read.conversation == Conversation::default());
             if fits_older { Err("non-canonical encoding of a room") } else { Ok(read) }
         })
     }

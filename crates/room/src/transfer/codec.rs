@@ -18,6 +18,9 @@
 //!         13 │ user?                                      author
 //!         15 │ count u32 │ (life │ next u64) …            lineage
 //!         16 │ as 8 │ life │ offset u64                   grant with its origin
+//!         20 │ JSON? │ receipts flag                      description
+//!         21 │ user │ level u8 │ muted_until?             notification setting
+//!         22 │ user │ until u64                           restriction
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -26,6 +29,7 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::AppVersion;
 
 use super::{CatchUp, Header, Position, Record, Step};
+use crate::conversation_codec::{put_setting, read_setting};
 use crate::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 use crate::message_log::KnownId;
 use crate::row::{HoldRow, V1, V2, put_start, read_start};
@@ -140,10 +144,13 @@ impl Record {
                 }
                 Self::Grant { user, .. }
                 | Self::Author(Some(user))
+                | Self::Notify(user, _)
+                | Self::Restriction(user, _)
                 | Self::Sender(_, Sender { from: user, .. }) => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
                 Self::Lineage(ancestors) => ancestors.len() * ANCESTOR_LEN,
+                Self::Description { meta, .. } => meta.as_ref().map_or(0, Bytes::len),
             }
     }
 }
@@ -204,6 +211,21 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_time(*at);
             out.put_long_bytes(event);
         }
+        Record::Description { meta, receipts } => {
+            out.put_u8(20);
+            out.put_option(meta.as_ref(), |out, meta| out.put_long_bytes(meta));
+            out.put_flag(*receipts);
+        }
+        Record::Notify(user, setting) => {
+            out.put_u8(21);
+            out.put_name(user.as_str());
+            put_setting(out, *setting);
+        }
+        Record::Restriction(user, until) => {
+            out.put_u8(22);
+            out.put_name(user.as_str());
+            out.put_time(*until);
+        }
     }
 }
 
@@ -228,6 +250,9 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         13 => Record::Author(step.option(Reader::user)?),
         15 => Record::Lineage(read_ancestors(step)?),
         16 => Record::Grant { user: step.user()?, actions: step.actions()?, since: read_start(step, V2)? },
+        20 => Record::Description { meta: step.option(|step| step.text(whole))?, receipts: step.flag()? },
+        21 => Record::Notify(step.user()?, read_setting(step)?),
+        22 => Record::Restriction(step.user()?, step.time()?),
         _ => return Err("unknown kind of record"),
     })
 }

@@ -12,8 +12,8 @@ mod read;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, Ancestor, AppName, AppVersion, ConsumerId, GrantStart, LifeId, MessageId, Offset, Timestamp,
-    UserId,
+    Actions, Ancestor, AppName, AppVersion, ConsumerId, GrantStart, LifeId, MessageId, NotifySetting, Offset,
+    Timestamp, UserId,
 };
 
 pub use read::Records;
@@ -126,6 +126,17 @@ pub enum Record {
     Author(Option<UserId>),
     /// The history that the room continues. An export has it in its header. From format 4 on.
     Lineage(Vec<Ancestor>),
+    /// The room's description, which is its first record. From format 5 on.
+    Description {
+        /// A JSON object.
+        meta: Option<Bytes>,
+        /// Whether members see how far the others have read.
+        receipts: bool,
+    },
+    /// A user's notification setting. From format 5 on.
+    Notify(UserId, NotifySetting),
+    /// The end of a user's restriction. From format 5 on.
+    Restriction(UserId, Timestamp),
 }
 
 /// One command of an import. Each may be repeated after an unknown outcome.

@@ -10,7 +10,10 @@ use crate::keys::{self, LIFE_END};
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
-use crate::row::{self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row};
+use crate::row::{
+    self, Conversation, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row, decode_meta,
+    decode_restriction, decode_setting,
+};
 use crate::scan::{Order, scan_while};
 use crate::wire::{Reader, Reason};
 use crate::{Item, Rows, RowsError, Sender, Table};
@@ -25,6 +28,8 @@ pub struct Records {
     /// The ranges of keys that are left.
     ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
     messages: u64,
+    /// Whether the record of its description is still to come.
+    owes_description: bool,
 }
 
 impl Records {
@@ -52,7 +57,8 @@ impl Records {
             ranges.push_back((range.start, range.end));
         }
         ranges.retain(|(from, to)| from < to);
-        Ok(Some(Self { life, room, ranges, messages: 0 }))
+        let owes_description = room.conversation.has_meta || room.conversation.receipts;
+        Ok(Some(Self { life, room, ranges, messages: 0, owes_description }))
     }
 
     /// The room's header.
@@ -77,11 +83,14 @@ impl Records {
         Ok(has_row)
     }
 
-    /// Whether some grant's record has an origin, which needs format 5.
+    /// Whether some records may need format 5: those of a conversation, or a grant with an origin.
     ///
     /// # Errors
     /// The rows could not be read.
     pub fn need_format_5<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
+        if self.room.conversation != Conversation::default() {
+            return Ok(true);
+        }
         let grants = Table::Grant.of_life(self.life);
         let mut has_origin = false;
         scan_while(rows, (&grants.start, &grants.end), Order::Forward, |key, value| {
@@ -118,6 +127,9 @@ impl Records {
     /// # Errors
     /// The rows could not be read, or a message is missing.
     pub fn page<R: Rows>(&mut self, rows: &R, max_bytes: usize) -> Result<Option<Vec<Record>>, RowsError> {
+        if std::mem::take(&mut self.owes_description) {
+            return Ok(Some(vec![self.description(rows)?]));
+        }
         let Some((from, to)) = self.ranges.pop_front() else {
             let is_whole = self.messages == self.room.next.get() - self.room.first.get();
             let missing = || RowsError::corrupt(&keys::room(self.life), "some of its messages are missing");
@@ -134,6 +146,12 @@ impl Records {
             Ok(true)
         })?;
         Ok(Some(records))
+    }
+
+    fn description<R: Rows>(&self, rows: &R) -> Result<Record, RowsError> {
+        let key = keys::meta(self.life);
+        let meta = rows.get(&key)?.map(|value| decode_meta(&key, &value)).transpose()?;
+        Ok(Record::Description { meta, receipts: self.room.conversation.receipts })
     }
 
     fn record(&mut self, key: &[u8], value: &Bytes) -> Result<Option<Record>, RowsError> {
@@ -181,6 +199,11 @@ impl Records {
             Table::Sender => Some(Record::Sender(offset()?, Sender::decode(key, value)?)),
             Table::Author if rest.is_empty() => Some(Record::Author(None)),
             Table::Author => Some(Record::Author(Some(keys::read_user_key(key)?))),
+            Table::Notify => {
+                let (level, user) = keys::read_notify_key(key)?;
+                Some(Record::Notify(user, decode_setting(key, value, level)?))
+            }
+            Table::Restriction => Some(Record::Restriction(keys::read_user_key(key)?, decode_restriction(key, value)?)),
             Table::Tell => {
                 let (due, tell) = (keys::read_due_key(key)?, TellRow::decode(key, value)?);
                 let is_timer = due.life == self.life && tell.via() == Via::Timer;
@@ -204,6 +227,10 @@ fn rank(table: Table) -> Option<u8> {
         Table::Tell => Some(7),
         Table::Author => Some(8),
         Table::Sender => Some(9),
+        Table::Notify => Some(10),
+        Table::Restriction => Some(11),
+        // The description is read first, together with the room's receipts.
+        Table::Meta => None,
         // The header has these.
         Table::Name | Table::Room | Table::Lineage => None,
         // An import derives these.

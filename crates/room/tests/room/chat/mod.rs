@@ -1,12 +1,15 @@
 //! Grants, edits, redactions and erasures.
 
+mod conversations;
 mod edits;
 mod grants;
 mod lives;
+mod mentions;
 mod pages;
 mod random;
 mod reactions;
 mod removals;
+mod settings;
 mod streams;
 mod work;
 

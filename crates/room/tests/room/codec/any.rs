@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use roomkeeper_room::GrantChange;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
-use roomkeeper_room::row::Tallies;
+use roomkeeper_room::row::{Conversation, SettingCounts, Tallies};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
@@ -82,6 +82,7 @@ pub(crate) fn any_due() -> impl Strategy<Value = Due> {
         former,
         any_cursor().prop_map(DueKind::Cursor),
         any_tell_id().prop_map(DueKind::Tell),
+        any_user().prop_map(DueKind::Restriction),
     ];
     (any_time(), any_life(), what).prop_map(|(time, life, what)| Due { time, life, what })
 }
@@ -156,6 +157,7 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
            1 => asked().prop_map(Command::Rollback),
            1 => commit,
            1 => forward,
+           3 => super::conversation::any_command(),
            2 => vec(any_due(), 0..5).prop_map(Command::Sweep),
        ]
 }
@@ -223,6 +225,16 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
             age_due,
             app,
             tallies,
+            conversation: match bytes % 2 {
+                0 => Conversation::default(),
+                _ => Conversation {
+                    receipts: messages & 1 != 0,
+                    has_meta: messages & 2 != 0,
+                    has_mentions_or_threads: messages & 4 != 0,
+                    settings: SettingCounts([0, 1, tallies.grants, tallies.managers]),
+                    restrictions: kept as u32,
+                },
+            },
         }
     })
 }

@@ -3,6 +3,7 @@
 
 mod any;
 mod app;
+mod conversation;
 mod creating;
 mod frozen;
 
@@ -135,7 +136,7 @@ proptest! {
         cut_or_longer_is_corrupt(&share.encode(), 1, ShareRow::decode);
         cut_or_longer_is_corrupt(&CountRow(share.holds).encode(), 1, CountRow::decode);
         cut_or_longer_is_corrupt(&name.encode(), 1, NameRow::decode);
-        cut_or_longer_is_corrupt(&room.encode(), 5, RoomRow::decode);
+        cut_or_longer_is_corrupt(&room.encode(), 6, RoomRow::decode);
         cut_or_longer_is_corrupt(&known.encode(), 3, KnownId::decode);
         cut_or_longer_is_corrupt(&cursor.encode(), 2, CursorRow::decode);
         cut_or_longer_is_corrupt(&hold.encode(), 1, decode_hold);
@@ -155,7 +156,7 @@ proptest! {
     /// One encoding per value: a row that is read at all is written again as it was.
     #[test]
     fn rows_of_any_bytes_never_panic(bytes in vec(any::<u8>(), 0..150)) {
-        for version in [&[][..], &[1], &[2], &[3], &[4], &[5]] {
+        for version in [&[][..], &[1], &[2], &[3], &[4], &[5], &[6]] {
             let value = [version, &bytes].concat();
             if let Ok(row) = decode_tell(b"key", &value) {
                 prop_assert_eq!(row.encode(), &value);

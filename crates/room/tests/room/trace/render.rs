@@ -45,6 +45,9 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::Granted { .. }
         | Outcome::Erased { .. }
         | Outcome::PartlyErased { .. }
+        | Outcome::Described
+        | Outcome::NotifySet(_)
+        | Outcome::RestrictionSet
         | Outcome::Deferred => format!("{outcome:?}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
@@ -88,6 +91,8 @@ pub(crate) fn effect(effect: &Effect) -> String {
         | Effect::Redacted { .. }
         | Effect::Imported { .. }
         | Effect::Worked { .. }
+        | Effect::Described { .. }
+        | Effect::SettingChanged { .. }
         | Effect::Noticed => format!("  {effect:?}\n"),
     }
 }
@@ -160,6 +165,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),
         DueKind::Tombstone(_) => "tombstone".to_owned(),
+        DueKind::Restriction(user) => format!("restriction-{user}"),
         DueKind::Parts(_) => "parts".to_owned(),
         DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),

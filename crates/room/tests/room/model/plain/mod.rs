@@ -100,6 +100,9 @@ impl Model {
                 Ok(Outcome::Deleted { life })
             }
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
+            Command::CreateConversation(_) | Command::Describe(_) | Command::Notify(_) | Command::Restrict(_) => {
+                unreachable!("`chat/conversations.rs` and `chat/settings.rs` test them")
+            }
             Command::Trim(_) => unreachable!("the gateway's tests of `history_remove` cover it"),
             Command::SetOptions(set) => {
                 self.existing(&set.room, set.life)?;
@@ -259,6 +262,7 @@ impl Model {
             | DueKind::Grants(_)
             | DueKind::Refusal(_)
             | DueKind::Parts(_)
+            | DueKind::Restriction(_)
             | DueKind::Tombstone(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),

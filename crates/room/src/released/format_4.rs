@@ -1,0 +1,59 @@
+//! Detects commands and records that nodes of format 4 cannot read.
+
+use crate::transfer::Record;
+use crate::{Command, NewMessage};
+
+/// The refusal of those commands and records while the cluster has an earlier format than 5.
+pub const CONVERSATIONS_NEED_FORMAT_5: &str = "mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
+
+impl Command {
+    /// Whether it uses a feature of conversations. Applying checks the records of an import itself.
+    #[must_use]
+    pub fn needs_format_5(&self) -> bool {
+        match self {
+            Self::CreateConversation(_) | Self::Describe(_) | Self::Notify(_) | Self::Restrict(_) => true,
+            Self::Publish(publish) => any_needs_format_5(&publish.messages),
+            Self::Hold(hold) => any_needs_format_5(&hold.messages),
+            Self::Create(_)
+            | Self::Delete(_)
+            | Self::SetOptions(_)
+            | Self::Import(_)
+            | Self::Grant(_)
+            | Self::Erase(_)
+            | Self::Confirm(_)
+            | Self::Rollback(_)
+            | Self::Commit(_)
+            | Self::Forward(_)
+            | Self::Sweep(_)
+            | Self::Index(_) => false,
+            // Its sender checks the format.
+            Self::Trim(_) => false,
+        }
+    }
+}
+
+impl Record {
+    /// Whether it uses a feature of conversations.
+    #[must_use]
+    pub fn needs_format_5(&self) -> bool {
+        match self {
+            Self::Description { .. } | Self::Notify(..) | Self::Restriction(..) => true,
+            Self::Message(item) => item.payload.has_mentions_or_thread(),
+            Self::Hold(hold) => any_needs_format_5(&hold.messages),
+            Self::Leaf(_)
+            | Self::Id(..)
+            | Self::Cursor { .. }
+            | Self::Row { .. }
+            | Self::Timer { .. }
+            | Self::Sender(..)
+            | Self::Author(_)
+            | Self::Lineage(_) => false,
+            // An import removes the origin instead.
+            Self::Grant { .. } => false,
+        }
+    }
+}
+
+fn any_needs_format_5(messages: &[NewMessage]) -> bool {
+    messages.iter().any(|new| new.payload.has_mentions_or_thread())
+}

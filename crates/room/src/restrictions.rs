@@ -1,0 +1,146 @@
+//! Applies `restrict`, which keeps a user from publishing until a time.
+//!
+//! A restriction is independent of the user's grant, so leaving and returning does not end it. It has a due at its end, so that ended
+//! ones do not fill the room's limit.
+
+use roomkeeper_types::{Action, Offset, Timestamp, UserId};
+
+use crate::apply::{Applier, Stop, check_life};
+use crate::open::OpenRoom;
+use crate::overlay::Run;
+use crate::row::{decode_restriction, encode_restriction};
+use crate::{Authority, Due, DueKind, Effect, Outcome, Refusal, Restrict, Rows, RowsError, keys};
+
+/// Most restrictions of a room. Replicas agree on it: never change it.
+pub const RESTRICTIONS_MAX: u32 = 10_000;
+
+impl<R: Rows> Applier<'_, R> {
+    pub(crate) fn restrict(
+        &mut self,
+        now: Timestamp,
+        restrict: &Restrict,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let Restrict { room, life, from, authority, user, until } = restrict;
+        if until.millis() > Offset::MAX.get() {
+            return Err(Refusal::Malformed("until: expected a time below 2^53").into());
+        }
+        let slot = self.enter(room, false)?;
+        let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
+        check_life(*life, room.life)?;
+        room.check_takes_settings()?;
+        room.check_manager(run, from, *authority)?;
+        let until = (*until > now).then_some(*until);
+        if !room.is_managed_by_token(*authority) {
+            let restricts_manager = until.is_some() && room.actions_of(run, user, false)?.has(Action::Manage);
+            if user == from || restricts_manager {
+                return Err(Refusal::ProtectedManager(user.clone()).into());
+            }
+        }
+        if until.is_some() {
+            room.admit_restriction(run, user)?;
+        }
+        effects.extend(room.put_restriction(run, user, until)?);
+        Ok(Outcome::RestrictionSet)
+    }
+}
+
+impl OpenRoom {
+    /// Checks that a sender may describe the room, and restrict its users.
+    pub(crate) fn check_manager<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        from: &UserId,
+        authority: Authority,
+    ) -> Result<(), Stop> {
+        let is_manager = self.is_managed_by_token(authority)
+            || self.row.name.belongs_to(from)
+            || self.actions_of(run, from, false)?.has(Action::Manage);
+        if is_manager {
+            Ok(())
+        } else if self.is_granted() {
+            Err(Refusal::NoGrant(Action::Manage).into())
+        } else {
+            Err(Refusal::NeedsManage.into())
+        }
+    }
+
+    /// Whether the token alone makes its holder a manager here.
+    fn is_managed_by_token(&self, authority: Authority) -> bool {
+        match authority {
+            Authority::Exempt => true,
+            Authority::Manager => !self.is_granted(),
+            Authority::Member => false,
+        }
+    }
+
+    /// Refuses a sender who is restricted. Reads nothing in a room without restrictions.
+    pub(crate) fn check_unrestricted<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        now: Timestamp,
+    ) -> Result<(), Stop> {
+        match self.restriction(run, user)? {
+            Some(until) if until > now => Err(Refusal::Restricted { until }.into()),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Refuses a restriction that would be one too many.
+    pub(crate) fn admit_restriction<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<(), Stop> {
+        if self.row.conversation.restrictions >= RESTRICTIONS_MAX && self.restriction(run, user)?.is_none() {
+            return Err(Refusal::TooManyRestrictions.into());
+        }
+        Ok(())
+    }
+
+    /// The end of a user's restriction, which may have passed.
+    pub(crate) fn restriction<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<Option<Timestamp>, RowsError> {
+        if self.row.conversation.restrictions == 0 {
+            return Ok(None);
+        }
+        let key = keys::restriction(self.life, user);
+        run.get(&key)?.map(|value| decode_restriction(&key, &value)).transpose()
+    }
+
+    /// Replaces or lifts a user's restriction. `until` must lie in the future. Returns an effect if that changed anything.
+    pub(crate) fn put_restriction<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        until: Option<Timestamp>,
+    ) -> Result<Option<Effect>, RowsError> {
+        let former = self.restriction(run, user)?;
+        if former == until {
+            return Ok(None);
+        }
+        let life = self.life;
+        let due = |time| Due { time, life, what: DueKind::Restriction(user.clone()) };
+        if let Some(former) = former {
+            run.delete(keys::restriction(life, user));
+            run.delete_due(due(former));
+            self.row.conversation.restrictions -= 1;
+        }
+        if let Some(until) = until {
+            run.put(keys::restriction(life, user), encode_restriction(until));
+            run.put_due(due(until));
+            self.row.conversation.restrictions += 1;
+        }
+        self.changed = true;
+        Ok(Some(Effect::SettingChanged { room: self.row.name.clone(), user: user.clone() }))
+    }
+
+    /// Removes a user's restriction if it has ended.
+    pub(crate) fn expire_restriction<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        now: Timestamp,
+    ) -> Result<Option<Effect>, RowsError> {
+        match self.restriction(run, user)? {
+            Some(until) if until <= now => self.put_restriction(run, user, None),
+            Some(_) | None => Ok(None),
+        }
+    }
+}

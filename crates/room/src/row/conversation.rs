@@ -1,0 +1,140 @@
+//! Rows of a room's description, and of its users' notification settings and restrictions. From format 5 on.
+//!
+//! ```text
+//! meta           version u8 = 1 │ JSON
+//! notify         version u8 = 1 │ muted_until?      the key has the level
+//! restriction    version u8 = 1 │ until u64
+//! ```
+
+use bytes::{BufMut, Bytes};
+use roomkeeper_types::{NotifyLevel, NotifySetting, Timestamp};
+
+use super::{V1, read_v1};
+use crate::RowsError;
+use crate::wire::{Reader, Reason, WriteExt};
+
+const RECEIPTS: u8 = 1;
+const HAS_META: u8 = 2;
+const MENTIONS_OR_THREADS: u8 = 4;
+
+/// The part of a room's row that says which of these rows exist, so that nobody looks for the others.
+///
+/// ```text
+/// u8: 1 receipts + 2 has meta + 4 has mentions or threads │ settings: u32 for each level │ restrictions u32
+/// ```
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Conversation {
+    /// Whether members see how far the others have read.
+    pub receipts: bool,
+    /// Whether the room has a `meta`.
+    pub has_meta: bool,
+    /// Whether it has ever stored or held a message with mentions, or a reply that stays in its thread.
+    pub has_mentions_or_threads: bool,
+    /// Its notification settings.
+    pub settings: SettingCounts,
+    /// Its restrictions, including those that have ended and are not swept yet.
+    pub restrictions: u32,
+}
+
+impl Conversation {
+    /// Whether any user has a notification setting or a restriction.
+    #[must_use]
+    pub fn has_user_rows(self) -> bool {
+        self.settings.total() > 0 || self.restrictions > 0
+    }
+
+    pub(super) fn put(self, out: &mut impl BufMut) {
+        let flags = u8::from(self.receipts) * RECEIPTS
+            + u8::from(self.has_meta) * HAS_META
+            + u8::from(self.has_mentions_or_threads) * MENTIONS_OR_THREADS;
+        out.put_u8(flags);
+        self.settings.0.into_iter().for_each(|count| out.put_u32(count));
+        out.put_u32(self.restrictions);
+    }
+
+    pub(super) fn read(row: &mut Reader<'_>) -> Result<Self, Reason> {
+        let flags = row.u8()?;
+        if flags > RECEIPTS | HAS_META | MENTIONS_OR_THREADS {
+            return Err("a room has a flag of a later version");
+        }
+        Ok(Self {
+            receipts: flags & RECEIPTS != 0,
+            has_meta: flags & HAS_META != 0,
+            has_mentions_or_threads: flags & MENTIONS_OR_THREADS != 0,
+            settings: SettingCounts([row.u32()?, row.u32()?, row.u32()?, row.u32()?]),
+            restrictions: row.u32()?,
+        })
+    }
+}
+
+/// How many notification settings a room stores, by the stored number of their level.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SettingCounts(pub [u32; 4]);
+
+impl SettingCounts {
+    /// The settings with this level.
+    #[must_use]
+    pub fn at(self, level: NotifyLevel) -> u32 {
+        self.0[usize::from(level_code(level))]
+    }
+
+    /// The settings of all levels.
+    #[must_use]
+    pub fn total(self) -> u64 {
+        self.0.into_iter().map(u64::from).sum()
+    }
+
+    /// The levels that have settings.
+    pub(crate) fn levels(self) -> impl Iterator<Item = NotifyLevel> {
+        NotifyLevel::ALL.into_iter().filter(move |level| self.at(*level) > 0)
+    }
+
+    pub(crate) fn at_mut(&mut self, level: NotifyLevel) -> &mut u32 {
+        &mut self.0[usize::from(level_code(level))]
+    }
+}
+
+/// A level's number in keys and entries: never change one.
+pub(crate) const fn level_code(level: NotifyLevel) -> u8 {
+    match level {
+        NotifyLevel::Default => 0,
+        NotifyLevel::All => 1,
+        NotifyLevel::Mentions => 2,
+        NotifyLevel::None => 3,
+    }
+}
+
+pub(crate) fn read_level(bytes: &mut Reader<'_>) -> Result<NotifyLevel, Reason> {
+    let code = bytes.u8()?;
+    NotifyLevel::ALL.into_iter().find(|level| level_code(*level) == code).ok_or("a level is unknown")
+}
+
+pub(crate) fn encode_meta(meta: &[u8]) -> Bytes {
+    [&[V1], meta].concat().into()
+}
+
+/// Returns a slice of `value`.
+pub(crate) fn decode_meta(key: &[u8], value: &Bytes) -> Result<Bytes, RowsError> {
+    read_v1(key, value, |row| Ok(value.slice_ref(row.bytes(row.left())?)))
+}
+
+pub(crate) fn encode_setting(setting: NotifySetting) -> Bytes {
+    let mut out = vec![V1];
+    out.put_option(setting.muted_until, WriteExt::put_time);
+    out.into()
+}
+
+/// `level` is that of the key.
+pub(crate) fn decode_setting(key: &[u8], value: &[u8], level: NotifyLevel) -> Result<NotifySetting, RowsError> {
+    read_v1(key, value, |row| Ok(NotifySetting { level, muted_until: row.option(Reader::time)? }))
+}
+
+pub(crate) fn encode_restriction(until: Timestamp) -> Bytes {
+    let mut out = vec![V1];
+    out.put_time(until);
+    out.into()
+}
+
+pub(crate) fn decode_restriction(key: &[u8], value: &[u8]) -> Result<Timestamp, RowsError> {
+    read_v1(key, value, |row| row.time())
+}
