@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_consensus::{Role, Status};
 use roomkeeper_meta::{Format, MetaState};
-use roomkeeper_room::{Command, Outcome, Refusal};
+use roomkeeper_room::{CONVERSATIONS_NEED_FORMAT_5, Command, Outcome, Refusal};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, ShardId, Timestamp};
@@ -192,15 +192,23 @@ impl Ownership {
     ///
     /// If this future is dropped before it returns, the command is not queued and `done` is not called.
     pub async fn submit(&self, mut command: Command, done: Completion) {
-        if command.needs_format_3().is_some()
-            && self.inner.meta.borrow().format() == Format::UNMARKED
-            && let Err(why) = command.fit_format_2()
-        {
+        if let Err(why) = self.fit_format(&mut command) {
             // Not on the caller's stack.
             tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });
             return;
         }
         self.inner.queue.submit(command, done).await;
+    }
+
+    /// The format gate: returns why the cluster's format cannot store a command, in words for its sender.
+    fn fit_format(&self, command: &mut Command) -> Result<(), &'static str> {
+        if command.needs_format_5() && !self.has_format_5() {
+            return Err(CONVERSATIONS_NEED_FORMAT_5);
+        }
+        if command.needs_format_3().is_some() && self.inner.meta.borrow().format() == Format::UNMARKED {
+            return command.fit_format_2();
+        }
+        Ok(())
     }
 
     /// ReadIndex, then the rows: they hold everything acked before the call. Reading rows blocks: use
