@@ -1,7 +1,7 @@
 //! The attributes of items and the actions of grants, as an export writes them.
 
 use roomkeeper_room::Payload;
-use roomkeeper_types::{Action, Actions, Attributes, ItemKind, MessageId, StreamStep, UserId};
+use roomkeeper_types::{Action, Actions, Attributes, ItemKind, Mentions, MessageId, StreamStep, UserId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -15,6 +15,10 @@ pub(crate) struct AttributeFields {
     unread: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stream: Option<StreamStep>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mentions: Option<Mentions>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    thread: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     redacted: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,6 +36,8 @@ impl AttributeFields {
             reference: it.reference,
             unread: it.is_quiet.then_some(false),
             stream: it.stream,
+            mentions: it.mentions,
+            thread: it.in_thread,
             redacted: it.is_redacted,
             actions: names(it.actions),
             user: it.user,
@@ -41,7 +47,9 @@ impl AttributeFields {
 
     pub(crate) fn join(fields: Option<Self>, content: Payload) -> Result<Payload, String> {
         let Some(fields) = fields else { return Ok(content) };
-        let mut attributes = Attributes::of_message(fields.reference, fields.unread == Some(false));
+        let mut attributes = Attributes::of_message(fields.reference, fields.unread == Some(false))
+            .mentioning(fields.mentions)
+            .staying_in_thread(fields.thread);
         attributes.kind = fields.kind.as_deref().map_or(ItemKind::Message, ItemKind::from_name);
         (attributes.is_redacted, attributes.user) = (fields.redacted, fields.user);
         attributes.stream = fields.stream;

@@ -9,8 +9,8 @@ use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
 use roomkeeper_types::{
-    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId, Offset,
-    Origin, RoomName, Timestamp, UserId, Via,
+    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId, NotifyLevel,
+    NotifySetting, Offset, Origin, RoomName, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -28,6 +28,14 @@ type Json = Box<RawValue>;
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Line {
     Export(HeaderLine),
+    Description {
+        #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+        meta: Option<Json>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        meta_text: Option<String>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        receipts: bool,
+    },
     Leaf(String),
     Message {
         offset: Offset,
@@ -96,6 +104,16 @@ pub(crate) enum Line {
         from: UserId,
         #[serde(default, skip_serializing_if = "is_default")]
         via: Via,
+    },
+    Notify {
+        user: UserId,
+        level: NotifyLevel,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        muted_until: Option<Timestamp>,
+    },
+    Restriction {
+        user: UserId,
+        until: Timestamp,
     },
     End {
         /// Lines between the header and this one.
@@ -277,6 +295,13 @@ impl Line {
             Record::Sender(offset, Sender { from, via }) => Self::Sender { offset, from, via },
             Record::Row { key, value } => Self::Row { key: text(&key)?.to_owned(), value: json(&value)? },
             Record::Timer { id, at, event } => Self::Timer { id, at, event: json(&event)? },
+            Record::Description { meta, receipts } => {
+                let content = meta.map(|bytes| split(&Payload { kind: PayloadKind::Json, bytes })).transpose()?;
+                let (meta, meta_text, _) = content.unwrap_or_default();
+                Self::Description { meta, meta_text, receipts }
+            }
+            Record::Notify(user, NotifySetting { level, muted_until }) => Self::Notify { user, level, muted_until },
+            Record::Restriction(user, until) => Self::Restriction { user, until },
         })
     }
 
@@ -349,6 +374,18 @@ impl Line {
             Self::Sender { offset, from, via } => Record::Sender(offset, Sender { from, via }),
             Self::Row { key, value } => Record::Row { key: key.into(), value: bytes(value) },
             Self::Timer { id, at, event } => Record::Timer { id, at, event: bytes(event) },
+            Self::Description { meta, meta_text, receipts } => {
+                let meta = match (meta, meta_text) {
+                    (meta, None) => meta,
+                    (None, Some(text)) => {
+                        Some(RawValue::from_string(text).map_err(|error| format!("meta_text is not JSON: {error}"))?)
+                    }
+                    (Some(_), Some(_)) => return Err("expected at most one of meta and meta_text".to_owned()),
+                };
+                Record::Description { meta: meta.map(bytes), receipts }
+            }
+            Self::Notify { user, level, muted_until } => Record::Notify(user, NotifySetting { level, muted_until }),
+            Self::Restriction { user, until } => Record::Restriction(user, until),
         })
     }
 }

@@ -13,6 +13,7 @@ pub(crate) struct Shard {
     pub(crate) rows: MemRows,
     pub(crate) now: u64,
     pub(crate) epoch: u64,
+    pub(crate) rules: Rules,
     index: u64,
 }
 
@@ -34,7 +35,7 @@ pub(crate) fn parse(export: impl AsRef<[u8]>) -> Result<Vec<(usize, Part)>, Stri
 
 impl Shard {
     pub(crate) fn new() -> Self {
-        Self { rows: MemRows::default(), now: 1_000, epoch: 2, index: 0 }
+        Self { rows: MemRows::default(), now: 1_000, epoch: 2, rules: Rules::Format5, index: 0 }
     }
 
     /// The life that the next command creates.
@@ -52,7 +53,7 @@ impl Shard {
             let batch = Batch {
                 time: Timestamp(self.now),
                 quotas: Quotas::NONE,
-                rules: Rules::Format5,
+                rules: self.rules,
                 commands: vec![command],
             };
             outcomes
