@@ -18,6 +18,9 @@ mod record;
 mod steps;
 mod survey;
 
+#[cfg(test)]
+mod settings_test;
+
 // Erasing in a restored shard, before it serves.
 mod replay;
 

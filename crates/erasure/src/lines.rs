@@ -3,11 +3,14 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use roomkeeper_room::{Item, PayloadKind, Rows, RowsError, read};
-use roomkeeper_types::{Actions, ConsumerId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Actions, ConsumerId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp,
+    UserId, Via,
+};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use crate::walk::{Entry, Room, Visitor};
+use crate::walk::{Entry, Room, Settings, Visitor};
 
 /// Changes when an existing line changes its meaning.
 pub(crate) const VERSION: u32 = 1;
@@ -17,9 +20,21 @@ pub(crate) const VERSION: u32 = 1;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line<'a> {
     Export { version: u32, user: &'a UserId, time: Timestamp },
-    PrivateRoom { room: &'a RoomName, created: Timestamp },
+    PrivateRoom {
+        room: &'a RoomName,
+        created: Timestamp,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        meta: Option<Box<RawValue>>,
+    },
     Grant { room: &'a RoomName, actions: Actions, since: Offset },
     Cursor { room: &'a RoomName, consumer: &'a ConsumerId, offset: Offset },
+    Notify {
+        room: &'a RoomName,
+        level: NotifyLevel,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        muted_until: Option<Timestamp>,
+    },
+    Restriction { room: &'a RoomName, until: Timestamp },
     Hold(ItemLine<'a>),
     Item(ItemLine<'a>),
     End { lines: u64 },
@@ -42,6 +57,10 @@ pub(crate) struct ItemLine<'a> {
     #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
     reference: Option<MessageId>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    mentions: Option<Mentions>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    thread: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     redacted: bool,
@@ -61,11 +80,6 @@ impl<'a> ItemLine<'a> {
     fn of(room: &'a RoomName, item: &'a Item) -> Result<Self, RowsError> {
         let (attributes, content) = item.payload.split();
         let attributes = attributes.unwrap_or_default();
-        let json = || {
-            // JSON has line breaks only as white space.
-            let text = String::from_utf8_lossy(&content.bytes).replace(['\n', '\r'], " ");
-            RawValue::from_string(text).map_err(|error| RowsError::Io(error.into()))
-        };
         Ok(Self {
             room,
             offset: (item.offset >= Offset::FIRST).then_some(item.offset),
@@ -76,12 +90,25 @@ impl<'a> ItemLine<'a> {
             sent: item.sent,
             via: (item.via != Via::Client).then_some(item.via),
             reference: attributes.reference,
+            mentions: attributes.mentions,
+            thread: attributes.in_thread,
             user: attributes.user,
             redacted: attributes.is_redacted,
-            data: (content.kind == PayloadKind::Json).then(json).transpose()?,
+            data: (content.kind == PayloadKind::Json).then(|| json(&content.bytes)).transpose()?,
             data_b64: (content.kind == PayloadKind::Binary).then(|| STANDARD.encode(&content.bytes)),
         })
     }
+}
+
+/// JSON has line breaks only as white space, so it fits on one line without them.
+fn json(bytes: &[u8]) -> Result<Box<RawValue>, RowsError> {
+    let text = String::from_utf8_lossy(bytes).replace(['\n', '\r'], " ");
+    RawValue::from_string(text).map_err(|error| RowsError::Io(error.into()))
+}
+
+fn meta_of<R: Rows>(rows: &R, room: &Room) -> Result<Option<Box<RawValue>>, RowsError> {
+    let Some(info) = read::life(rows, room.life)? else { return Ok(None) };
+    read::meta(rows, &info)?.as_deref().map(json).transpose()
 }
 
 /// Writes the lines for what a walk finds of one user.
@@ -93,7 +120,8 @@ pub(crate) struct Collector {
 impl Visitor for Collector {
     const READS_APP_ROWS: bool = false;
 
-    fn visit<R: Rows>(&mut self, rows: &R, Room { life, row }: &Room, entry: Entry) -> Result<(), RowsError> {
+    fn visit<R: Rows>(&mut self, rows: &R, visited: &Room, entry: Entry) -> Result<(), RowsError> {
+        let Room { life, row } = visited;
         let Self { user, lines } = self;
         let (room, user) = (&row.name, &*user);
         let mut write = |line: Line<'_>| line.write(lines).map_err(|error| RowsError::Io(error.into()));
@@ -109,10 +137,17 @@ impl Visitor for Collector {
         match entry {
             Entry::Begin => {
                 if is_private() {
-                    write(Line::PrivateRoom { room, created: row.created })?;
+                    write(Line::PrivateRoom { room, created: row.created, meta: meta_of(rows, visited)? })?;
                 }
                 if let Some(grant) = read::grant(rows, *life, user)? {
                     write(Line::Grant { room, actions: grant.actions, since: grant.since.offset() })?;
+                }
+                let Settings { notify, restricted_until } = visited.settings(rows, user)?;
+                if notify != NotifySetting::default() {
+                    write(Line::Notify { room, level: notify.level, muted_until: notify.muted_until })?;
+                }
+                if let Some(until) = restricted_until {
+                    write(Line::Restriction { room, until })?;
                 }
             }
             Entry::Cursor(cursor, offset) if cursor.user == *user => {

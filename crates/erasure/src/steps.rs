@@ -25,12 +25,14 @@ pub(crate) enum Step {
 impl Work {
     pub(crate) fn steps(&self, room: &RoomName, life: LifeId, user: &UserId) -> Vec<Step> {
         let last = self.last.unwrap_or_default();
-        // Items stay as a trace, unlike cursors and holds.
-        let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty();
-        let tells_first = self.has_app && removes_traces && !last.needs_item && !last.is_session;
+        // Items stay as a trace, unlike cursors, holds and settings.
+        let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty() || last.has_settings;
+        let has_app = self.has_app || last.has_app;
+        let tells_first = has_app && removes_traces && !last.needs_item && !last.is_session;
         let mut steps = Vec::from_iter(tells_first.then_some(Step::TellApp { is_last: last.has_app }));
         let longest = self.offsets.len().max(self.consumers.len()).max(self.holds.len());
-        let count = longest.div_ceil(STEP_MAX).max(usize::from(last.has_grant || last.needs_item));
+        let needs_step = last.has_grant || last.has_settings || last.needs_item;
+        let count = longest.div_ceil(STEP_MAX).max(usize::from(needs_step));
         steps.extend((0..count).map(|step| {
             Step::Erase(Erase {
                 offsets: chunk(&self.offsets, step),
@@ -46,7 +48,7 @@ impl Work {
     }
 }
 
-/// A step that only revokes the user's grant.
+/// A step that only removes the user's grant and settings.
 pub(crate) fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
     Erase {
         room,

@@ -10,7 +10,7 @@ use roomkeeper_room::{Authorship, HoldId, Item, Rows, RowsError, authorship, rea
 use roomkeeper_types::{Access, ConsumerId, ItemKind, LifeId, Offset, RoomName, UserId, Via};
 use serde::{Deserialize, Serialize};
 
-use crate::walk::{Entry, Room, Visitor};
+use crate::walk::{Entry, Room, Settings, Visitor};
 
 /// What to do for one user in one room, as far as one page shows.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,9 @@ pub(crate) struct Work {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Findings {
     pub(crate) has_grant: bool,
+    /// Whether the user has a notification setting or a restriction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_settings: bool,
     /// Whether readers may have cached content that no `erasure` item has told them to drop.
     pub(crate) needs_item: bool,
     /// Whether the room has an app, which must be told.
@@ -107,6 +110,9 @@ impl Survey {
         for (index, user) in self.users.iter().enumerate() {
             if room.row.options.access == Access::Granted && read::grant(rows, room.life, user)?.is_some() {
                 self.known.insert(index, Findings { has_grant: true, ..Findings::default() });
+            }
+            if room.settings(rows, user)? != Settings::default() {
+                self.known.entry(index).or_default().has_settings = true;
             }
         }
         Ok(())

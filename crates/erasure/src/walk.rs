@@ -10,7 +10,7 @@ use roomkeeper_cluster::{Ownership, Reads, SubmitError};
 use roomkeeper_room::read::{self, AppRange, NameRange, Names, OpenHold};
 use roomkeeper_room::row::{CursorRow, RoomRow};
 use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, Table, keys};
-use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, UserId};
+use roomkeeper_types::{ConsumerId, LifeId, NotifySetting, Offset, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -91,7 +91,9 @@ impl Part {
             // Items come last.
             Table::Message => None,
             // Visitors look these up by user.
-            Table::Name | Table::Room | Table::Grant | Table::Author => None,
+            Table::Name | Table::Room | Table::Grant | Table::Author | Table::Notify | Table::Restriction => None,
+            // It belongs to the room, and not to the manager who set it.
+            Table::Meta => None,
             // These follow the rows that they index or count.
             Table::Id
             | Table::Sender
@@ -126,6 +128,25 @@ impl Part {
 pub(crate) struct Room {
     pub(crate) life: LifeId,
     pub(crate) row: RoomRow,
+}
+
+/// What a room stores about a user beside a grant.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct Settings {
+    pub(crate) notify: NotifySetting,
+    pub(crate) restricted_until: Option<Timestamp>,
+}
+
+impl Room {
+    /// Reads nothing if no user of the room has any.
+    pub(crate) fn settings<R: Rows>(&self, rows: &R, user: &UserId) -> Result<Settings, RowsError> {
+        let info = if self.row.conversation.has_user_rows() { read::life(rows, self.life)? } else { None };
+        let Some(info) = info else { return Ok(Settings::default()) };
+        Ok(Settings {
+            notify: read::notify_setting(rows, &info, user)?,
+            restricted_until: read::restriction(rows, &info, user)?,
+        })
+    }
 }
 
 /// What a walk finds in a room.
