@@ -89,6 +89,31 @@ pub fn is_disk_full(error: &Error) -> bool {
     error.code == ErrorCode::Unavailable && error.message.starts_with(&disk_full().message)
 }
 
+/// Why an owner keeps its room, but takes no publishes for now. Sending them to it again at once would not help.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Outage {
+    /// Its disk is full.
+    Disk,
+    /// A check of the room has failed.
+    Check,
+}
+
+impl Outage {
+    /// The outage that an error reports. As for [`is_disk_full`], only the text says so.
+    pub(crate) fn of(error: &Error) -> Option<Self> {
+        let is_reported = |outage: &Self| error.message.starts_with(&outage.error().message);
+        [Self::Disk, Self::Check].into_iter().find(is_reported).filter(|_| error.code == ErrorCode::Unavailable)
+    }
+
+    /// Relaying nodes recognise these texts, so they must not change.
+    pub(crate) fn error(self) -> Error {
+        match self {
+            Self::Disk => disk_full(),
+            Self::Check => Error::new(ErrorCode::Unavailable, "the room's check is unavailable"),
+        }
+    }
+}
+
 /// The rows could not be read. The reason is for the operator's log, not for clients.
 pub fn unreadable(error: &RowsError) -> Error {
     tracing::error!(%error, "rows are unreadable");

@@ -29,6 +29,7 @@ mod rooms;
 
 mod app_runtime;
 pub mod audit;
+mod checks;
 mod config;
 pub mod customers;
 mod draining;
@@ -39,12 +40,14 @@ pub mod limits;
 pub mod metrics;
 mod mirrors;
 mod router;
+mod search;
 mod summaries;
 mod tenures;
 mod visibility;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline};
+pub use checks::{Check, CheckAnswer, Checks};
 pub use client::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
 pub use connection::{
@@ -57,4 +60,5 @@ pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
+pub use search::{SearchConfig, SearchPage, Searches};
 pub use visibility::{Reader, Visibility};

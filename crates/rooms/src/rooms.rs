@@ -21,6 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::app_runtime::AppRuntime;
 use crate::audit::Audit;
+use crate::checks::Checks;
 use crate::config::GatewayConfig;
 use crate::customers::{Customers, Exchange, LocalNode, Nodes};
 use crate::draining::Draining;
@@ -31,6 +32,7 @@ use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
 use crate::mirrors::{Mirrors, Node};
 use crate::router::{Router, spread};
+use crate::search::Searches;
 use crate::summaries::Summaries;
 use crate::tenures::Tenures;
 
@@ -52,6 +54,8 @@ pub struct Rooms {
     pub limiter: Limiter,
     /// The limits of single users and prefixes of rooms.
     pub customers: Customers,
+    /// The backends that may refuse a message.
+    pub checks: Arc<Checks>,
     pub(crate) admission: Admission,
     pub(crate) publishes: PublishBudget,
     /// Verifies clients.
@@ -75,6 +79,8 @@ pub struct Rooms {
     /// Fan-out for the subscriptions that outlast an owner.
     pub(crate) mirrors: Mirrors,
     pub(crate) summaries: Summaries,
+    /// The filters and the queue of searches.
+    pub searches: Searches,
     pub(crate) tenures: Tenures,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
@@ -131,7 +137,9 @@ impl Rooms {
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             summaries: Summaries::new(parts, reads.clone(), limiter.work.clone()),
+            searches: Searches::new(&hub, metrics.limited.clone()),
             customers: Customers::new(&hub),
+            checks: Checks::new(reads.clone()),
             tenures: Tenures::new(host.clone()),
             host,
             admission: Admission::new(&config, metrics.limited.clone()),

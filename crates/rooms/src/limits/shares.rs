@@ -42,7 +42,12 @@ impl QueueShare {
     /// Waits for a place, which is held until the log has decided. Cancel-safe.
     pub(crate) async fn enter(&self, publish: &Publish) -> OwnedSemaphorePermit {
         let bytes: usize = publish.messages.iter().map(|message| message.data.bytes().len()).sum();
-        let units = u32::try_from(publish.messages.len() + bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
+        self.enter_sized((publish.messages.len(), bytes)).await
+    }
+
+    /// The same for a publish of this many messages and bytes.
+    pub(crate) async fn enter_sized(&self, (messages, bytes): (usize, usize)) -> OwnedSemaphorePermit {
+        let units = u32::try_from(messages + bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
         self.0.clone().acquire_many_owned(units.min(UNITS_MAX)).await.expect("the semaphore is never closed")
     }
 }

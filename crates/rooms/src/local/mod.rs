@@ -1,6 +1,7 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod app_rows;
+mod checked;
 mod create;
 mod cursors;
 mod grants;
@@ -12,13 +13,14 @@ mod manage;
 mod page;
 mod proofs;
 mod read;
+mod search;
 mod signal;
 mod transfer;
 mod write;
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::from_memory;
@@ -28,6 +30,7 @@ use roomkeeper_room::{GrantChange, Refusal, RowsError};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{Action, Actions, RoomName, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::task::TaskTracker;
 
 use crate::errors;
 use crate::host::{Owned, View};
@@ -36,6 +39,7 @@ use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
 pub use app_rows::RowsQuery;
+pub(crate) use checked::Waiter;
 pub(crate) use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
@@ -74,6 +78,8 @@ struct Learned {
     is_elsewhere: AtomicBool,
     /// The room has no app. Remembered so that its row is not read for each publish.
     has_no_app: AtomicBool,
+    /// Has a token for each publish that waits for a check. Made for the first one.
+    in_checks: OnceLock<TaskTracker>,
 }
 
 impl LocalRoom {
@@ -262,6 +268,7 @@ impl LocalRoom {
             Command::Signal(signal) => self.signal(identity, signal).await.map(|()| Reply::Signal)?,
             Command::History(history) => Reply::History(self.history(identity, &history).await?),
             Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
+            Command::Search(search) => Reply::Search(self.search(identity, &search).await?),
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => {
                 Reply::Create(self.create(identity, &create.options, create.app).await?)

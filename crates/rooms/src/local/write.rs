@@ -61,11 +61,16 @@ impl LocalRoom {
         let count = publish.messages.len();
         let admitted = self.admit_publish(identity, &publish, Instant::now(), None).await;
         let reservation = admitted.map_err(|denied| denied.error)?;
-        let share = self.rooms.limiter.queue_share(self.owned.shard(), identity.user());
-        let entering = OptionFuture::from(share.as_ref().map(|share| share.enter(&publish)));
-        let place = tokio::time::timeout_at(deadline, entering).await.map_err(|_| errors::timed_out())?;
-        let command = self.publish_command(identity, publish, create);
-        let outcome = self.submit_until(command, deadline, (reservation, place)).await?;
+        let outcome = if self.is_checked(identity) {
+            let command = self.publish_command(identity, publish, create);
+            Box::pin(self.submit_to_checks(identity, command, deadline, reservation)).await?
+        } else {
+            let share = self.rooms.limiter.queue_share(self.owned.shard(), identity.user());
+            let entering = OptionFuture::from(share.as_ref().map(|share| share.enter(&publish)));
+            let place = tokio::time::timeout_at(deadline, entering).await.map_err(|_| errors::timed_out())?;
+            let command = self.publish_command(identity, publish, create);
+            self.submit_until(command, deadline, (reservation, place)).await?
+        };
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
             _ => None,
@@ -83,6 +88,7 @@ impl LocalRoom {
         reservation: Reservation,
     ) -> Result<Outcome, Error> {
         let deadline = Instant::now() + self.rooms.config().command_timeout;
+        self.await_checks(deadline).await?;
         match self.submit_until(command, deadline, reservation).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
@@ -119,6 +125,11 @@ impl LocalRoom {
     /// After `deadline` the outcome is ignored.
     pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
         done.trace().end_stage("route");
+        self.propose_checked(command, deadline, done).await;
+    }
+
+    /// The part of [`LocalRoom::propose`] that follows the room's checks.
+    pub(super) async fn propose_checked(&self, command: Command, deadline: Instant, done: Completion) {
         let (apps, has_no_app) = (&self.rooms.apps, &self.learned.has_no_app);
         if matches!(command, Command::Publish(_) | Command::Hold(_))
             && apps.may_have_app(&self.name, has_no_app)

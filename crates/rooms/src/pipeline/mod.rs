@@ -42,7 +42,7 @@ use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::client::{Client, Outgoing, Responder};
 use crate::customers::{Denial, Reservation};
-use crate::errors;
+use crate::errors::{self, Outage};
 use crate::limits::{Exceeded, Publisher, Turn, needs_turn};
 use crate::local::LocalRoom;
 use admit::Urgent;
@@ -195,7 +195,7 @@ impl Pipeline {
     pub(crate) async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
         if self.is_over() && Box::pin(self.lose()).await == Flow::End {
             // Before the client is closed.
-            let error = if self.window.is_disk_full() { errors::disk_full() } else { errors::no_owner() };
+            let error = self.window.outage().map_or_else(errors::no_owner, Outage::error);
             responder.answer(Err(error));
             return self.close();
         }
@@ -489,9 +489,9 @@ impl Pipeline {
 
     /// Closes a bound client.
     fn close(&self) -> Flow {
-        match self.window.is_disk_full() {
-            true => self.client.close_with(CloseCode::Moved, errors::disk_full().message),
-            false => self.client.close_with(CloseCode::Moved, "the room has another owner"),
+        match self.window.outage() {
+            Some(outage) => self.client.close_with(CloseCode::Moved, outage.error().message),
+            None => self.client.close_with(CloseCode::Moved, "the room has another owner"),
         }
         Flow::End
     }

@@ -163,7 +163,7 @@ impl Pipeline {
             // What was proposed in time may still be committed.
             drop(timeout_at(deadline, self.window.settled()).await);
         }
-        let is_refused = self.window.is_disk_full() && keeps_room(&upstream);
+        let is_refused = self.window.outage().is_some() && keeps_room(&upstream);
         let moved = !upstream.is_current() && !is_refused;
         let resend = moved && !self.client.is_relay;
         let in_flight = self.window.first_deadline().is_some();
@@ -179,7 +179,7 @@ impl Pipeline {
                 // Before `moved`, so that a relaying node learns the cause and does not resend.
                 self.window.give_up();
             }
-            // A bound client would report `moved` instead of the full disk. Closing its socket is enough.
+            // A bound client would report `moved` instead of the outage. Closing its socket is enough.
             let needs_hint = if self.client.is_bound { !is_refused } else { received || fenced };
             if self.leaving.is_none() && needs_hint {
                 let stale = moved.then(|| upstream.tenure());

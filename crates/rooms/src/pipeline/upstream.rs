@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, OptionFuture};
+use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Error, Join, JoinOk, OwnerHint, Publish, Reply};
+use roomkeeper_room::Outcome;
 
 use super::joins::{Begun, Joining, Served, is_served_by_owner};
 use super::released;
@@ -15,7 +17,7 @@ use crate::client::{Client, Responder};
 use crate::errors;
 use crate::host::{Completion, Tenure};
 use crate::limits::QueueShare;
-use crate::local::LocalRoom;
+use crate::local::{LocalRoom, Waiter};
 use crate::metrics::ServedBy;
 use crate::subscription::{DeliveredFrom, Opened, Subscription};
 
@@ -172,8 +174,12 @@ impl LocalUpstream {
 
     /// Hands a publish to the shard. Waits while the shard's queue or the user's share of it is full, which holds up the client.
     pub(crate) async fn publish(&mut self, client: &Client, publish: Publish, answer: InFlight) {
-        let (count, deadline, sequence) = (publish.messages.len(), answer.deadline, answer.sequence.clone());
         let identity = client.identity();
+        if self.room.is_checked(&identity) {
+            // Boxed, because an idle client's task is as large as its largest future.
+            return Box::pin(publish_checked(&self.room, &identity, publish, answer)).await;
+        }
+        let (count, deadline, sequence) = (publish.messages.len(), answer.deadline, answer.sequence.clone());
         if self.share.is_none() {
             self.share = self.room.rooms.limiter.queue_share(self.room.owned.shard(), identity.user());
         }
@@ -200,6 +206,23 @@ impl LocalUpstream {
             self.room.execute((&client.identity(), client.address()), command, deadline.reply).await;
         executed.map_err(|failure| failure.error)
     }
+}
+
+/// Hands a publish to its room's checks.
+async fn publish_checked(room: &Arc<LocalRoom>, identity: &Identity, publish: Publish, answer: InFlight) {
+    let count = publish.messages.len();
+    let create = room.options_if_missing(identity, &publish);
+    let command = room.publish_command(identity, publish, create);
+    let owner = room.clone();
+    let waiter = Waiter {
+        deadline: answer.deadline,
+        sequence: answer.sequence.clone(),
+        trace: answer.trace.clone(),
+        reply: Box::new(move |outcome: Result<Outcome, Error>| {
+            answer.give(outcome.and_then(|outcome| owner.published(outcome, count)).map(Reply::Publish));
+        }),
+    };
+    room.enter_checks(identity, command, waiter).await;
 }
 
 async fn subscribe(room: &LocalRoom, client: &Client, join: &Join) -> Result<(JoinOk, Subscription), Error> {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::client::Responder;
 use crate::customers::Reservation;
-use crate::errors;
+use crate::errors::{self, Outage};
 use crate::host::Sequence;
 use crate::limits::Turn;
 
@@ -39,8 +39,8 @@ struct State {
     /// Since when no publish is taken.
     fenced: Option<Instant>,
     broken: bool,
-    /// Whether the owner's full disk broke the window. It stays set while the window is fenced for that reason.
-    is_disk_full: bool,
+    /// The owner's outage that broke the window. It stays set while the window is fenced for that reason.
+    outage: Option<Outage>,
     /// Incremented for each owner that gets the publishes; outcomes of earlier rounds are ignored.
     round: u64,
     /// Replaced when the publishes in flight are given up or go to the next owner.
@@ -103,7 +103,7 @@ impl Window {
     pub(crate) fn again(self: &Arc<Self>) -> Vec<(Publish, InFlight)> {
         let mut state = self.state.lock();
         state.broken = false;
-        state.is_disk_full = false;
+        state.outage = None;
         state.round += 1;
         state.sequence = Sequence::default();
         let (round, sequence) = (state.round, state.sequence.clone());
@@ -137,14 +137,14 @@ impl Window {
         self.state.lock().broken
     }
 
-    /// Whether it is broken or fenced because the owner's disk is full.
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.state.lock().is_disk_full
+    /// The owner's outage, if that is why it is broken or fenced.
+    pub(crate) fn outage(&self) -> Option<Outage> {
+        self.state.lock().outage
     }
 
     /// The error for publishes behind the one that failed.
     pub(crate) fn fence_error(&self) -> Error {
-        if self.is_disk_full() { errors::fenced_by(errors::disk_full().message) } else { errors::fenced() }
+        self.outage().map_or_else(errors::fenced, |outage| errors::fenced_by(outage.error().message))
     }
 
     /// Whether no publish is taken.
@@ -203,7 +203,7 @@ impl Window {
     pub(crate) fn reopen(&self) {
         let mut state = self.state.lock();
         if state.fenced.take().is_some() {
-            state.is_disk_full = false;
+            state.outage = None;
         }
     }
 
@@ -240,7 +240,7 @@ impl Window {
         if let Some(error) = result.as_ref().err().filter(|error| open(error)) {
             state.pending.entry(number).and_modify(|pending| pending.cause = Some(error.message.clone()));
             state.broken = true;
-            state.is_disk_full = errors::is_disk_full(error);
+            state.outage = Outage::of(error);
             state.round += 1;
             drop(state);
             return self.notify_failure();

@@ -1,0 +1,130 @@
+//! A publish that waits for its checks, and the ways in which it ends.
+
+use futures::future::BoxFuture;
+use roomkeeper_protocol::Error;
+use roomkeeper_room::{Command, NewMessage, Outcome};
+use roomkeeper_telemetry::Trace;
+use roomkeeper_types::{LifeId, Offset, RoomName, UserId};
+use tokio::time::Instant;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use crate::errors;
+use crate::host::{Completion, Owned, Sequence, SubmitError, Tenure};
+use crate::limits::QueueShare;
+
+/// No room has this next offset, so a publish that expects it is never stored.
+const NO_OFFSET: Offset = Offset(0);
+
+/// Receives the log's outcome, or the error of a publish that did not reach the log. Must not block.
+pub(crate) type Reply = Box<dyn FnOnce(Result<Outcome, Error>) + Send>;
+/// Hands an accepted publish to the room's app, or to the log.
+type Propose = Box<dyn FnOnce(Command, Completion) -> BoxFuture<'static, ()> + Send>;
+
+/// Names the queue of one sender in one room, during one ownership.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct QueueKey {
+    tenure: Tenure,
+    pub(super) room: RoomName,
+    pub(super) from: UserId,
+}
+
+/// A publish that waits for its checks.
+pub(crate) struct Job {
+    pub(crate) owned: Owned,
+    pub(crate) room: RoomName,
+    pub(crate) from: UserId,
+    /// A publish or a hold.
+    pub(crate) command: Command,
+    /// When the sender stops waiting.
+    pub(crate) deadline: Instant,
+    pub(crate) sequence: Sequence,
+    pub(crate) trace: Trace,
+    /// Entered after the checks, so that a slow one takes no place from the sender's other rooms.
+    pub(crate) share: Option<QueueShare>,
+    pub(crate) propose: Propose,
+    pub(crate) reply: Reply,
+    /// Keeps the pipeline's later commands behind this one.
+    pub(crate) _place_in_order: TaskTrackerToken,
+}
+
+impl Job {
+    pub(super) fn key(&self) -> QueueKey {
+        QueueKey { tenure: self.owned.tenure(), room: self.room.clone(), from: self.from.clone() }
+    }
+
+    pub(super) fn messages(&self) -> &[NewMessage] {
+        match &self.command {
+            Command::Publish(publish) => &publish.messages,
+            Command::Hold(hold) => &hold.messages,
+            _ => &[],
+        }
+    }
+
+    /// The life that it names.
+    pub(super) fn life(&self) -> Option<LifeId> {
+        match &self.command {
+            Command::Publish(publish) => publish.life,
+            Command::Hold(hold) => hold.life,
+            _ => None,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.messages().iter().map(|new| new.payload.bytes.len()).sum()
+    }
+
+    /// Whether an earlier publish of its pipeline has an unknown result, so that this one must not be stored.
+    pub(super) fn is_behind_failure(&self) -> bool {
+        self.in_sequence().is_behind_failure()
+    }
+
+    /// Ends it with an unknown result, which also stops the later publishes of its pipeline.
+    pub(super) fn fail(self, error: Error) {
+        self.in_sequence().complete(Err(SubmitError::NotProposed));
+        (self.reply)(Err(error));
+    }
+
+    /// Ends it with a definite refusal.
+    pub(super) fn refuse(self, error: Error) {
+        (self.reply)(Err(error));
+    }
+
+    /// Hands it on to be stored. `undecided` is held until the log has answered.
+    pub(super) async fn store(self, undecided: Option<TaskTrackerToken>) {
+        let size = (self.messages().len(), self.bytes());
+        let Self { command, sequence, trace, share, propose, reply, .. } = self;
+        let place = match share {
+            Some(share) => Some(share.enter_sized(size).await),
+            None => None,
+        };
+        let done = Completion::new(move |outcome| {
+            drop(place);
+            reply(outcome.map_err(|error| errors::unsubmitted(&error)));
+            drop(undecided);
+        });
+        propose(command, done.in_sequence(sequence).traced(trace)).await;
+    }
+
+    /// Lets the log answer an unchecked publish. It bypasses the app, and stores nothing even if the room with this `life` has changed
+    /// since it was read.
+    pub(super) async fn probe(mut self, life: Option<LifeId>, undecided: TaskTrackerToken) {
+        match &mut self.command {
+            Command::Publish(publish) => {
+                publish.life = publish.life.or(life);
+                publish.expect = Some(NO_OFFSET);
+            }
+            Command::Hold(hold) => hold.life = hold.life.or(life),
+            _ => {}
+        }
+        let owned = self.owned.clone();
+        self.propose = Box::new(move |command: Command, done: Completion| -> BoxFuture<'static, ()> {
+            Box::pin(async move { owned.submit(command, done).await })
+        });
+        self.store(Some(undecided)).await;
+    }
+
+    /// A completion without a receiver, which reads or sets the state of the sequence.
+    fn in_sequence(&self) -> Completion {
+        Completion::new(|_| {}).in_sequence(self.sequence.clone())
+    }
+}

@@ -1,0 +1,106 @@
+//! Decides from the rows which publishes no check gets to see: retries, and those of senders who may not publish.
+//!
+//! The log would refuse such senders too, but by then they may have a grant, and their unchecked messages would be stored.
+
+use roomkeeper_protocol::{Error, RefusedItem};
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::{Command, NewMessage, Refusal, RowsError};
+use roomkeeper_types::{Access, Action, ItemKind, LifeId, Timestamp, UserId};
+
+use super::job::{Job, QueueKey};
+use crate::errors;
+use crate::host::View;
+
+/// What a round needs to know of a publish.
+pub(super) struct Subject {
+    pub(super) messages: Vec<NewMessage>,
+    life: Option<LifeId>,
+    is_hold: bool,
+    is_exempt: bool,
+}
+
+impl Subject {
+    pub(super) fn of(job: &Job) -> Self {
+        Self {
+            messages: job.messages().to_vec(),
+            life: job.life(),
+            is_hold: matches!(job.command, Command::Hold(_)),
+            is_exempt: matches!(&job.command, Command::Publish(publish) if publish.is_exempt),
+        }
+    }
+
+    /// All messages of a publish have the same kind.
+    pub(super) fn is_redaction(&self) -> bool {
+        let attributes = self.messages.first().and_then(|new| new.payload.attributes());
+        attributes.is_some_and(|attributes| attributes.kind == ItemKind::Redaction)
+    }
+}
+
+/// What becomes of a publish.
+#[derive(Clone)]
+pub(super) enum Decision {
+    /// No check applies to its room.
+    Bypass,
+    /// It goes on to be stored.
+    Accept,
+    /// The log answers it and stores nothing, as long as the room has this life.
+    Probe(Option<LifeId>),
+    /// Its sender may not publish.
+    Forbid(Error),
+    /// A check refuses these messages, of which there is at least one.
+    Refuse(Vec<RefusedItem>),
+    /// Its result is unknown.
+    Fail(Error),
+}
+
+/// One entry for each publish. `None`: the checks decide.
+pub(super) fn screen(
+    rows: &View,
+    key: &QueueKey,
+    subjects: &[Subject],
+    now: Timestamp,
+) -> Result<Vec<Option<Decision>>, RowsError> {
+    let Some(room) = read::room(rows, &key.room)? else {
+        // Another shard may have stored it, so it must not be refused here.
+        let is_elsewhere = read::forward(rows, &key.room)?.is_some();
+        let decide = |it: &Subject| (is_elsewhere || it.life.is_some()).then_some(Decision::Probe(None));
+        return Ok(subjects.iter().map(decide).collect());
+    };
+    let prohibition = prohibition(rows, &room, &key.from, now)?;
+    let mut decisions = Vec::with_capacity(subjects.len());
+    for subject in subjects {
+        decisions.push(if subject.is_redaction() {
+            None
+        } else if stores_nothing(rows, &room, subject)? {
+            Some(Decision::Probe(Some(room.life)))
+        } else {
+            prohibition.clone().filter(|_| !subject.is_exempt).map(Decision::Forbid)
+        });
+    }
+    Ok(decisions)
+}
+
+/// Whether the log would answer it as a duplicate, or refuse it for a reason that lasts.
+fn stores_nothing(rows: &View, room: &RoomInfo, subject: &Subject) -> Result<bool, RowsError> {
+    let is_of_other_life = subject.life.is_some_and(|life| life != room.life);
+    if is_of_other_life || (subject.is_hold && room.options.access == Access::Granted) {
+        return Ok(true);
+    }
+    for new in &subject.messages {
+        if read::knows(rows, room.life, new.id)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Why the user may not publish without an exempt token.
+fn prohibition(rows: &View, room: &RoomInfo, user: &UserId, now: Timestamp) -> Result<Option<Error>, RowsError> {
+    let may_publish = room.options.access == Access::Token
+        || read::grant(rows, room.life, user)?.is_some_and(|grant| grant.actions.has(Action::Publish));
+    if !may_publish {
+        return Ok(Some(errors::no_grant(Action::Publish)));
+    }
+    let until = read::restriction(rows, room, user)?.filter(|until| *until > now);
+    Ok(until.map(|until| errors::refused(&Refusal::Restricted { until })))
+}

@@ -1,0 +1,98 @@
+//! Sends a publish through its room's [checks](crate::checks), and keeps later commands behind it.
+
+use futures::future::BoxFuture;
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::Error;
+use roomkeeper_room::{Command, Outcome};
+use roomkeeper_telemetry::Trace;
+use roomkeeper_types::Via;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::task::TaskTracker;
+
+use super::LocalRoom;
+use crate::checks::{Job, Reply};
+use crate::customers::Reservation;
+use crate::errors;
+use crate::host::{Completion, Sequence};
+
+/// The sender's side of a publish.
+pub(crate) struct Waiter {
+    pub(crate) deadline: Instant,
+    pub(crate) sequence: Sequence,
+    pub(crate) trace: Trace,
+    pub(crate) reply: Reply,
+}
+
+impl LocalRoom {
+    /// Whether a publish must take [`LocalRoom::enter_checks`]. That is also so if its check was just removed, and an earlier publish
+    /// still waits there.
+    pub(crate) fn is_checked(&self, identity: &Identity) -> bool {
+        let checks = &self.rooms.checks;
+        let has_earlier = || self.learned.in_checks.get().is_some_and(|earlier| !earlier.is_empty());
+        checks.is_in_use()
+            && identity.via() == Via::Client
+            && !self.name.is_audit()
+            && (checks.may_cover(&self.name) || has_earlier())
+    }
+
+    /// Queues a publish or a hold for the checks, which propose it if they accept it. Waits while their queue is full.
+    pub(crate) async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
+        let Waiter { deadline, sequence, trace, reply } = waiter;
+        trace.end_stage("route");
+        let room = self.clone();
+        let propose = move |command: Command, done: Completion| -> BoxFuture<'static, ()> {
+            Box::pin(async move { room.propose_checked(command, deadline, done).await })
+        };
+        let in_checks = self.learned.in_checks.get_or_init(|| {
+            let tracker = TaskTracker::new();
+            // A closed tracker can be waited for, and still hands out tokens.
+            tracker.close();
+            tracker
+        });
+        let job = Job {
+            owned: self.owned.clone(),
+            room: self.name.clone(),
+            from: identity.user().clone(),
+            command,
+            deadline,
+            sequence,
+            trace,
+            share: self.rooms.limiter.queue_share(self.owned.shard(), identity.user()),
+            propose: Box::new(propose),
+            reply,
+            _place_in_order: in_checks.token(),
+        };
+        self.rooms.checks.enter(job).await;
+    }
+
+    /// The same for a single publish, whose outcome is awaited until `deadline`.
+    pub(super) async fn submit_to_checks(
+        &self,
+        identity: &Identity,
+        command: Command,
+        deadline: Instant,
+        reservation: Reservation,
+    ) -> Result<Outcome, Error> {
+        let (done, outcome) = oneshot::channel();
+        let turn = self.turn.clone();
+        let reply: Reply = Box::new(move |outcome| {
+            drop(reservation);
+            drop(turn);
+            // After a timeout the receiver is gone.
+            drop(done.send(outcome));
+        });
+        let waiter = Waiter { deadline, sequence: Sequence::default(), trace: self.trace.clone(), reply };
+        let ended = async {
+            self.enter_checks(identity, command, waiter).await;
+            outcome.await.unwrap_or_else(|_| Err(errors::no_owner()))
+        };
+        timeout_at(deadline, ended).await.unwrap_or_else(|_| Err(errors::timed_out()))
+    }
+
+    /// Waits until the pipeline's publishes have left the checks, so that a `confirm` does not overtake its hold.
+    pub(super) async fn await_checks(&self, deadline: Instant) -> Result<(), Error> {
+        let Some(earlier) = self.learned.in_checks.get() else { return Ok(()) };
+        timeout_at(deadline, earlier.wait()).await.map_err(|_| errors::timed_out())
+    }
+}
