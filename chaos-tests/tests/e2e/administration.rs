@@ -184,6 +184,7 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         (Method::POST, "/v1/session-key?end_sessions=true", Value::Null, Role::Admin),
         (Method::POST, "/v1/upgrade", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/services/none", Value::Null, Role::Admin),
+        (Method::DELETE, "/v1/checks/none", Value::Null, Role::Admin),
         (Method::PUT, "/v1/token-keys/main-2", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/token-keys/none", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/webhooks/none", Value::Null, Role::Admin),

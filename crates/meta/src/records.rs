@@ -40,17 +40,26 @@ pub enum RecordTable {
     TokenKeys = 4,
     /// The newest backup of the cluster, in one record.
     Backups = 5,
+    /// The checks of messages, in one record.
+    Checks = 6,
 }
 
 impl RecordTable {
-    const ALL: [Self; 6] =
-        [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits, Self::TokenKeys, Self::Backups];
+    const ALL: [Self; 7] = [
+        Self::Webhooks,
+        Self::Erasures,
+        Self::Services,
+        Self::Limits,
+        Self::TokenKeys,
+        Self::Backups,
+        Self::Checks,
+    ];
 
     /// The first format that has the table.
     pub const fn since(self) -> Format {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
-            Self::Limits | Self::TokenKeys | Self::Backups => Format(5),
+            Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks => Format(5),
         }
     }
 
@@ -58,7 +67,7 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services => 32,
-            Self::TokenKeys | Self::Backups => 1,
+            Self::TokenKeys | Self::Backups | Self::Checks => 1,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
@@ -74,6 +83,7 @@ impl fmt::Display for RecordTable {
             Self::Limits => "limits",
             Self::TokenKeys => "token keys",
             Self::Backups => "records of backups",
+            Self::Checks => "checks",
         })
     }
 }

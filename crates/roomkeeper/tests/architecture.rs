@@ -50,7 +50,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("monitoring", "types text telemetry auth net cluster backup rooms admin platform"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),
-    ("services", "types auth cluster apps outbound admin"),
+    ("services", "types telemetry auth room cluster rooms apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),

@@ -13,6 +13,7 @@ use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_types::AppName;
 use serde::{Deserialize, Serialize};
 
+use crate::checks::users_of;
 use crate::definition::{Definition, ServiceName};
 
 /// The list of services on the admin port. Each service is below it, by name.
@@ -48,7 +49,7 @@ const ADD: Route = Route::new(
     Role::Admin,
     r#"Takes `{"url", "headers"?, "apps"?}`, and adds or replaces the service."#,
 );
-const REMOVE: Route = Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service.");
+const REMOVE: Route = Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service, unless a check uses it.");
 
 /// The routes for the admin port.
 pub fn routes(node: Node) -> Routes {
@@ -97,6 +98,11 @@ async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<St
     let unknown =
         || Refused::conflict(format!("there is no service {name}: `roomkeeper service list` shows all"));
     let present = record_of(&node, &name).ok_or_else(unknown)?;
+    if let Some(check) = users_of(&node, &name).map_err(Refused::conflict)?.first() {
+        return Err(Refused::conflict(format!(
+            "the check {check} uses the service {name}: run `roomkeeper check remove {check}` first"
+        )));
+    }
     set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
 }
 

@@ -30,6 +30,8 @@ pub enum JobKind {
     Webhook,
     /// Calls one service.
     Call,
+    /// Asks the service of one check.
+    Check,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -47,6 +49,7 @@ impl JobKind {
             Self::Erasure => "erasure",
             Self::Webhook => "webhook",
             Self::Call => "call",
+            Self::Check => "check",
             Self::Other => "other",
         }
     }
@@ -54,7 +57,7 @@ impl JobKind {
     /// A job that does not retry by itself may never run again on this node, so it is forgotten after this long without a report.
     fn lifetime(self) -> Option<Duration> {
         match self {
-            Self::Call => Some(Duration::from_secs(3_600)),
+            Self::Call | Self::Check => Some(Duration::from_secs(3_600)),
             Self::Backup
             | Self::Verify
             | Self::Prune
@@ -71,7 +74,7 @@ impl JobKind {
 pub struct JobStatus {
     /// What it does.
     pub kind: JobKind,
-    /// Its webhook or service, or empty.
+    /// Its webhook, service or check, or empty.
     pub name: String,
     /// The age of its last success since the node started.
     pub success_age_s: Option<u64>,

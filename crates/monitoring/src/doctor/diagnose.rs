@@ -412,6 +412,10 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
             "Calling the service",
             "Repair the service, or its URL and key. `roomkeeper app logs` has the failed calls.",
         ),
+        JobKind::Check => (
+            "The check",
+            "Repair its service. `roomkeeper check list` names it, and says what becomes of messages meanwhile.",
+        ),
         JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
     };
     let nodes: Vec<NodeId> = statuses.iter().map(|(node, _)| *node).collect();

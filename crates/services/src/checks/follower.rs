@@ -1,0 +1,126 @@
+//! Keeps this node's checks equal to the cluster's.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prometheus_client::registry::Registry;
+use roomkeeper_admin::Routes;
+use roomkeeper_apps::Service;
+use roomkeeper_cluster::{JobKind, Node, OperateError, RecordTable, Records};
+use roomkeeper_outbound::Client;
+use roomkeeper_rooms::{Check, Checks};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::admin;
+use super::definition::{KEY, TABLE, decode, record_in, record_of};
+use super::metrics::CheckMetrics;
+use super::service_check::ServiceCheck;
+use crate::definition::Definition;
+use crate::directory::HttpService;
+
+/// Between two attempts to reach meta's leader.
+const RETRY: Duration = Duration::from_millis(100);
+
+struct Follower {
+    node: Node,
+    checks: Arc<Checks>,
+    client: Client,
+    metrics: CheckMetrics,
+    /// The record whose checks apply. Empty if there is none.
+    applied: watch::Sender<Bytes>,
+    /// The names of those checks.
+    names: Vec<String>,
+}
+
+/// Applies the cluster's checks on this node until `stop`, and returns their routes for the admin port. Call it before the node serves
+/// clients: their publishes then wait until it knows the checks.
+pub fn start(
+    node: Node,
+    checks: Arc<Checks>,
+    client: Client,
+    registry: &mut Registry,
+    stop: CancellationToken,
+) -> Routes {
+    checks.suspend();
+    let metrics = CheckMetrics::default();
+    metrics.register(registry);
+    let (applied, shown) = watch::channel(Bytes::new());
+    node.serve_progress(TABLE, move || shown.borrow().clone());
+    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new() };
+    tokio::spawn(stop.run_until_cancelled_owned(follower.run()));
+    admin::routes(node)
+}
+
+impl Follower {
+    async fn run(mut self) {
+        self.catch_up().await;
+        let mut changes = self.node.records();
+        let mut loaded: Option<Records> = None;
+        loop {
+            let records = of_checks_and_services(&changes.borrow_and_update());
+            if loaded.as_ref() != Some(&records) {
+                self.load(&records);
+                loaded = Some(records);
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Returns when this node's record is the cluster's. A node that was away may own shards before it has applied meta's log.
+    async fn catch_up(&self) {
+        loop {
+            let record = record_of(&self.node);
+            // Setting a record to its expected value only compares it.
+            match self.node.set_record(TABLE, KEY.to_owned(), record.clone(), record).await {
+                Ok(true) => return,
+                Ok(false) => {}
+                // The cluster's format has no checks.
+                Err(OperateError::Refused(_)) if !self.node.has_format_5() => return,
+                Err(error) => tracing::warn!(%error, "publishes wait until this node knows the cluster's checks"),
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    fn load(&mut self, records: &Records) {
+        let record = record_in(records);
+        let definitions = match decode(record.as_deref()) {
+            Ok(definitions) => definitions,
+            Err(why) => {
+                tracing::error!(why, "the checks cannot be loaded");
+                return self.checks.suspend();
+            }
+        };
+        let jobs = self.node.jobs();
+        for removed in self.names.iter().filter(|name| !definitions.contains_key(*name)) {
+            jobs.job(JobKind::Check, removed).remove();
+        }
+        self.names = definitions.keys().cloned().collect();
+        let mut checks: Vec<Arc<dyn Check>> = Vec::with_capacity(definitions.len());
+        for (name, definition) in definitions {
+            let service = self.service(records, &definition.service);
+            let job = jobs.job(JobKind::Check, &name);
+            checks.push(Arc::new(ServiceCheck::new(definition, service, self.metrics.clone(), job)));
+        }
+        self.checks.replace(checks);
+        self.applied.send_replace(record.unwrap_or_default());
+    }
+
+    fn service(&self, records: &Records, name: &str) -> Result<Arc<dyn Service>, String> {
+        let record = records.get(&(RecordTable::Services, name.to_owned()));
+        let record = record.ok_or_else(|| format!("there is no service {name}"))?;
+        let definition = Definition::decode(record).map_err(|why| format!("the service {name}: {why}"))?;
+        Ok(Arc::new(HttpService { definition, client: self.client.clone() }))
+    }
+}
+
+/// A change of any other record must not replace the checks, whose limits would begin anew.
+fn of_checks_and_services(records: &Records) -> Records {
+    let relevant = records.iter().filter(|((table, _), _)| [TABLE, RecordTable::Services].contains(table));
+    relevant.map(|(id, record)| (id.clone(), record.clone())).collect()
+}
