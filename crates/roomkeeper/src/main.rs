@@ -10,6 +10,7 @@ mod audit;
 mod backup;
 mod bench;
 mod cert;
+mod check;
 mod config;
 mod dev;
 mod doctor;
@@ -91,8 +92,10 @@ enum Command {
     Limit(limit::LimitCommand),
     /// Send the messages of rooms to your backend
     Webhook(webhook::WebhookArgs),
-    /// Name the HTTP services that apps may call
+    /// Name the HTTP services that apps and checks may call
     Service(service::ServiceArgs),
+    /// Let your backend refuse messages before they are stored
+    Check(check::CheckArgs),
     /// Deploy and manage apps, and read their logs
     App(app::AppArgs),
     /// Show the audit log, and export or verify proofs of messages
@@ -203,6 +206,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Limit(command) => limit::run(command).await,
         Command::Webhook(args) => webhook::run(args).await,
         Command::Service(args) => service::run(args).await,
+        Command::Check(args) => check::run(args).await,
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),

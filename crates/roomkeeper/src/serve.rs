@@ -27,7 +27,7 @@ use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_monitoring::doctor::Monitor;
 use roomkeeper_monitoring::{Log, export_traces, metrics};
 use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
-use roomkeeper_rooms::Hub;
+use roomkeeper_rooms::{Hub, SearchConfig};
 use roomkeeper_sandbox::Program;
 use roomkeeper_types::{AppLimits, AppLine};
 use tokio::io::AsyncReadExt;
@@ -356,6 +356,11 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
     backup_metrics.register(&mut registry);
     let rooms = gateway.rooms();
+    rooms.searches.configure(SearchConfig {
+        memory: config.search.memory.into(),
+        scrub_interval: config.disk.scrub_interval.into(),
+        ..SearchConfig::default()
+    });
     if let Some((collector, one_in)) = collector {
         tokio::spawn(export_traces(
             rooms.tracer.enable(one_in),
@@ -366,6 +371,13 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
     let scheduled = schedule
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
+    let checks = roomkeeper_services::checks::start(
+        node.clone(),
+        rooms.checks.clone(),
+        outbound.clone(),
+        &mut registry,
+        stop.clone(),
+    );
     let webhooks =
         roomkeeper_webhooks::start(node.clone(), rooms.clone(), outbound, &mut registry, stop.clone());
     let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
@@ -376,6 +388,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(backups::routes(backups, node.clone()))
         .merge(webhooks)
         .merge(roomkeeper_services::routes(node.clone()))
+        .merge(checks)
         .merge(erasure)
         .merge(limits)
         .merge(figures.clone())

@@ -54,7 +54,7 @@ enum ServiceCommand {
         #[command(flatten)]
         cluster: Cluster,
     },
-    /// Remove a service. Later calls to it fail with `not_configured`
+    /// Remove a service that no check uses. Later calls to it fail with `not_configured`
     Remove {
         /// The service
         #[arg(value_parser = input::value::<ServiceName>)]
