@@ -4,6 +4,7 @@ mod centrifuge;
 mod clock;
 mod cluster;
 mod gate;
+mod moderator;
 #[path = "../../../../consensus/tests/consensus/support/panics.rs"]
 mod panics;
 mod rest;
@@ -34,6 +35,7 @@ pub(crate) use centrifuge::{API_KEY, Centrifuge};
 pub(crate) use clock::now;
 pub(crate) use cluster::{Cluster, FakeNode, Log};
 pub(crate) use gate::Gate;
+pub(crate) use moderator::Moderator;
 pub(crate) use rest::Rest;
 pub(crate) use scrape::Scrape;
 pub(crate) use services::{Body, Posted};
