@@ -10,8 +10,8 @@ use reqwest::Method;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_types::{Offset, RoomName};
 use roomkeeper_webhooks::{
-    AddWebhook, BatchLimits, Blocker, Endpoint, Incident, Listed, Listing, PATH, RotateSecret, Secret,
-    SkipItem, WebhookName,
+    AddWebhook, BatchLimits, Blocker, Endpoint, Incident, Listed, Listing, NotifyOptions, PATH, RotateSecret,
+    Secret, SkipItem, WebhookName,
 };
 
 use crate::cli::admin::{AdminArgs, AdminReply};
@@ -45,7 +45,7 @@ enum WebhookCommand {
         /// Sign with the whsec_ secret in this file instead of a new one
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         secret_file: Option<PathBuf>,
-        /// Change the URL, secret and batch size of an existing webhook, and keep its undelivered messages
+        /// Change the URL, secret, batch size and notification options of an existing webhook, and keep its undelivered messages
         #[arg(long)]
         replace: bool,
         /// Most items in a request [default: no limit]
@@ -54,6 +54,8 @@ enum WebhookCommand {
         /// Approximate size of a request, up to 1MiB [default: 64KiB]
         #[arg(long, value_name = "SIZE", value_parser = batch_bytes)]
         batch_bytes: Option<NonZeroUsize>,
+        #[command(flatten)]
+        notify: NotifyArgs,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -104,6 +106,33 @@ enum WebhookCommand {
 }
 
 #[derive(Debug, Args)]
+struct NotifyArgs {
+    /// Post the users who have not read the messages, instead of every message
+    #[arg(long)]
+    notify: bool,
+    /// How long users have to read a message, from 1s to 1day [default: 10s]
+    #[arg(long, requires = "notify", value_name = "TIME", value_parser = input::value::<humantime::Duration>)]
+    delay: Option<humantime::Duration>,
+    /// How often a busy room reminds users who still have not read [default: 15m]
+    #[arg(long, requires = "notify", value_name = "TIME", value_parser = input::value::<humantime::Duration>)]
+    repeat: Option<humantime::Duration>,
+    /// Leave the messages' data and the room's description out of notifications
+    #[arg(long, requires = "notify")]
+    no_content: bool,
+}
+
+impl NotifyArgs {
+    fn options(&self) -> Option<NotifyOptions> {
+        let defaults = NotifyOptions::default();
+        self.notify.then(|| NotifyOptions {
+            delay_ms: self.delay.map_or(defaults.delay_ms, millis),
+            repeat_ms: self.repeat.map_or(defaults.repeat_ms, millis),
+            content: !self.no_content,
+        })
+    }
+}
+
+#[derive(Debug, Args)]
 struct Cluster {
     #[command(flatten)]
     admin: AdminArgs,
@@ -122,6 +151,7 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             replace,
             batch_items,
             batch_bytes,
+            notify,
             cluster: Cluster { admin, connect },
         } => {
             let secret = secret_file.as_deref().map_or_else(|| Ok(Secret::generate()), read_secret)?;
@@ -131,6 +161,7 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
                 secret,
                 replace,
                 batch: BatchLimits { items: batch_items, bytes: batch_bytes },
+                notify: notify.options(),
             };
             let reply = admin.ask_with(&connect, Method::PUT, &format!("{PATH}/{name}"), &add).await?;
             if reply == AdminReply::Done {
@@ -152,8 +183,7 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
         }
         WebhookCommand::Rotate { name, overlap, secret_file, cluster: Cluster { admin, connect } } => {
             let secret = secret_file.as_deref().map_or_else(|| Ok(Secret::generate()), read_secret)?;
-            let rotate =
-                RotateSecret { secret, overlap_ms: u64::try_from(overlap.as_millis()).unwrap_or(u64::MAX) };
+            let rotate = RotateSecret { secret, overlap_ms: millis(overlap) };
             let reply =
                 admin.ask_with(&connect, Method::POST, &format!("{PATH}/{name}/secret"), &rotate).await?;
             if reply == AdminReply::Done {
@@ -190,6 +220,10 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
     Ok(NO)
 }
 
+fn millis(time: humantime::Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 fn batch_bytes(text: &str) -> Result<NonZeroUsize, String> {
     let bytes = usize::try_from(roomkeeper_text::parse_size(text)?)
         .ok()
@@ -221,7 +255,11 @@ fn show(Listing { webhooks, unanswered, time }: &Listing) {
         table.add_row([name, &rooms, url, state, &delivered, &pending, &span(progress.lag_ms), &missed]);
     }
     print::show(&table);
-    for Listed { name, progress, .. } in webhooks {
+    for Listed { name, notify, progress, .. } in webhooks {
+        if let Some(NotifyOptions { delay_ms, repeat_ms, content }) = *notify {
+            let content = if content { "with" } else { "without" };
+            println!("{name}: notifies after {}, repeats after {}, {content} content", span(delay_ms), span(repeat_ms));
+        }
         for (what, incident) in [("last error", &progress.last_error), ("last missed", &progress.last_missed)]
         {
             let Some(Incident { time: then, room, message }) = incident else { continue };

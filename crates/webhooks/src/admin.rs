@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::progress::{Incident, Progress};
 use crate::supervisor::records_of;
-use crate::webhook::{BatchLimits, Secret, Webhook, WebhookName};
+use crate::webhook::{BatchLimits, NotifyOptions, Secret, Webhook, WebhookName};
 
 /// The list of webhooks on the admin port. Each webhook is below it, by name.
 pub const PATH: &str = "/v1/webhooks";
@@ -46,6 +46,9 @@ pub struct AddWebhook {
     /// The size of its requests. An existing webhook keeps the limits that are not given.
     #[serde(default, skip_serializing_if = "BatchLimits::is_unset")]
     pub batch: BatchLimits,
+    /// Makes it a notifying webhook. An existing webhook cannot change its kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<NotifyOptions>,
 }
 
 /// The body of `POST /v1/webhooks/NAME/secret`.
@@ -93,6 +96,9 @@ pub struct Listed {
     /// The size of its requests.
     #[serde(default)]
     pub batch: BatchLimits,
+    /// Present if it notifies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<NotifyOptions>,
     /// Summed over the nodes.
     #[serde(flatten)]
     pub progress: Progress,
@@ -104,7 +110,7 @@ const ADD: Route = Route::new(
     Put,
     "/v1/webhooks/{name}",
     Role::Admin,
-    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace` and `"batch": {"items": 10, "bytes": 8000}`."#,
+    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace`, `"batch": {"items": 10, "bytes": 8000}` and `"notify": {"delay_ms": 10000, "repeat_ms": 900000, "content": true}`."#,
 );
 const REMOVE: Route =
     Route::new(Delete, "/v1/webhooks/{name}", Role::Admin, "Removes the webhook, and drops its backlog.");
@@ -138,8 +144,9 @@ async fn list(State(node): State<Node>) -> Json<Listing> {
     for (name, record) in records {
         let mut listed = Listed { name, ..Listed::default() };
         match Webhook::decode(&record) {
-            Ok(Webhook { since, rooms, url, batch, .. }) => {
+            Ok(Webhook { since, rooms, url, batch, notify, .. }) => {
                 listed.batch = batch;
+                listed.notify = notify;
                 (listed.since, listed.rooms, listed.url) = (since, rooms, url.to_string())
             }
             Err(why) => {
@@ -168,12 +175,15 @@ async fn add(
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
     let name = check_name(&name)?;
     let example = r#"{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
-    let AddWebhook { rooms, url, secret, replace, batch } = parse(&body, example)?;
+    let AddWebhook { rooms, url, secret, replace, batch, notify } = parse(&body, example)?;
     if batch.bytes.is_some_and(|bytes| bytes.get() > BatchLimits::BYTES_MAX) {
         return Err(Refused::bad_request("a batch has at most 1 MiB"));
     }
     if !batch.is_unset() {
         check_format(&node)?;
+    }
+    if let Some(options) = notify {
+        check_notify(options, node.has_format_5())?;
     }
     if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
         return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
@@ -190,12 +200,19 @@ async fn add(
             "the webhook {name} exists with other rooms, which cannot change: {fix}"
         )));
     }
+    if present.is_some() && webhook.notify.is_some() != notify.is_some() {
+        let kind = if notify.is_some() { "without" } else { "with" };
+        return Err(Refused::conflict(format!(
+            "the webhook {name} was added {kind} --notify, which cannot change: use another name, or remove it first"
+        )));
+    }
     let former = webhook.clone();
     if secret != former.secret {
         webhook.former_secrets.clear();
     }
     webhook.url = url;
     webhook.secret = secret;
+    webhook.notify = notify;
     webhook.batch =
         BatchLimits { items: batch.items.or(former.batch.items), bytes: batch.bytes.or(former.batch.bytes) };
     if present.is_some() && webhook != former && !replace {
@@ -262,6 +279,13 @@ fn check_format(node: &Node) -> Result<(), Refused> {
     node.has_format_4().then_some(()).ok_or_else(|| Refused::conflict(why))
 }
 
+/// An earlier release would ignore `notify` in the record, and post every item.
+fn check_notify(options: NotifyOptions, has_format_5: bool) -> Result<(), Refused> {
+    options.check().map_err(Refused::bad_request)?;
+    let why = "a notifying webhook needs format 5: upgrade every node, then run `roomkeeper upgrade finish`";
+    has_format_5.then_some(()).ok_or_else(|| Refused::conflict(why))
+}
+
 fn decode(name: &str, record: &[u8]) -> Result<Webhook, Refused> {
     Webhook::decode(record).map_err(|why| Refused::conflict(format!("{name}: {why}: remove it first")))
 }
@@ -302,4 +326,21 @@ async fn progress_of_all(node: &Node) -> Vec<(NodeId, Result<BTreeMap<String, Pr
     let parse = |json: Bytes| serde_json::from_slice(&json).map_err(|error| error.to_string());
     let answers = node.progress_of_all(RecordTable::Webhooks).await;
     answers.into_iter().map(|(node, answer)| (node, answer.and_then(parse))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notifying_webhook_needs_format_5_and_times_within_bounds() {
+        let refusal = |json: &str, has_format_5: bool| {
+            format!("{:?}", check_notify(serde_json::from_str(json).unwrap(), has_format_5).unwrap_err())
+        };
+        assert!(check_notify(NotifyOptions::default(), true).is_ok());
+        assert!(refusal("{}", false).contains("upgrade finish"));
+        assert!(refusal(r#"{"delay_ms": 999}"#, true).contains("delay"));
+        assert!(refusal(r#"{"delay_ms": 86400001}"#, true).contains("delay"));
+        assert!(refusal(r#"{"repeat_ms": 0}"#, true).contains("repeat"));
+    }
 }

@@ -7,15 +7,19 @@
 //!
 //! A room that is not idle is in exactly one of these queues or in one job, which keeps its requests in order.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+mod rounds;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
 
+use self::rounds::due_after;
 use crate::batch_size::BatchSize;
 use crate::inbox::Notice;
 use crate::jobs::{Attempt, Attempted, Sent};
+use crate::notify::Rest;
 use crate::progress::{Blocker, Progress};
 use crate::rows::Position;
 use crate::throttle::{Lane, backoff};
@@ -69,6 +73,12 @@ struct Room {
     batch_size: BatchSize,
     /// The item that failed alone in the last attempt.
     blocker: Option<Offset>,
+    /// When the next round of a notifying webhook may start.
+    due: Option<Instant>,
+    /// Where its present round continues.
+    rest: Option<Box<Rest>>,
+    /// See [`Notice::skips_import`].
+    skips_import: bool,
 }
 
 impl Room {
@@ -93,6 +103,12 @@ pub(crate) struct Backlog {
     ready: [VecDeque<Ticket>; 2],
     delayed: BTreeSet<(Instant, Ticket)>,
     saves: VecDeque<(Instant, Ticket)>,
+    /// The delay of a notifying webhook.
+    round_delay: Option<Duration>,
+    /// No further room waits for its round while `delayed` has this many.
+    waiting_max: usize,
+    /// When to scan the shards whose rooms could not wait here.
+    revisits: BTreeMap<ShardId, Instant>,
     pub(crate) progress: Progress,
 }
 
@@ -101,6 +117,10 @@ fn find(rooms: &mut HashMap<LifeId, Room>, ticket: Ticket) -> Option<&mut Room> 
 }
 
 impl Backlog {
+    pub(crate) fn new(round_delay: Option<Duration>, rooms_max: usize) -> Self {
+        Self { round_delay, waiting_max: rooms_max / 2, ..Self::default() }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.rooms.len()
     }
@@ -112,7 +132,7 @@ impl Backlog {
     pub(crate) fn note(
         &mut self,
         life: LifeId,
-        Notice { shard, room: name, appended }: Notice,
+        Notice { shard, room: name, appended, skips_import }: Notice,
         time: Timestamp,
     ) {
         let first_seen = appended.as_ref().map(|appended| appended.start);
@@ -120,9 +140,14 @@ impl Backlog {
         if let Some(room) = self.rooms.get_mut(&life) {
             if room.pending() == 0 {
                 room.oldest = time;
+                room.due = self.round_delay.map(|delay| Instant::now() + delay);
             }
             if room.phase == Phase::Unloaded(None) {
                 (room.phase, room.next) = (Phase::Unloaded(first_seen), next);
+            }
+            // The position may have been read after this append, and taken it for a part of the import.
+            if room.skips_import && first_seen.is_some() {
+                room.next = room.next.min(next);
             }
             room.end = room.end.max(end);
             if room.phase == Phase::Idle {
@@ -147,6 +172,9 @@ impl Backlog {
             failures: 0,
             batch_size: BatchSize::default(),
             blocker: None,
+            due: None,
+            rest: None,
+            skips_import,
         };
         self.rooms.insert(life, room);
         self.unloaded.push_back(ticket);
@@ -170,11 +198,18 @@ impl Backlog {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         match read {
             Ok(Some(Position { pending, is_stored, oldest })) => {
+                // The rows do not say where the import of a generated file ends.
+                let start = match room.phase {
+                    _ if !room.skips_import => pending.start,
+                    Phase::Unloaded(Some(first_seen)) => first_seen,
+                    Phase::Unloaded(None) | Phase::Active | Phase::Idle => pending.end,
+                };
                 (room.phase, room.failures) = (Phase::Active, 0);
-                (room.next, room.end) = (pending.start, room.end.max(pending.end));
+                (room.next, room.end) = (start, room.end.max(pending.end));
                 room.oldest = oldest.unwrap_or(room.oldest);
+                room.due = self.round_delay.map(|delay| due_after(delay, room.oldest, time));
                 // Otherwise the start is saved even if nothing is delivered, so that a new owner can tell what retention removed.
-                room.saved = (is_stored || room.pending() == 0).then_some(room.next);
+                room.saved = (is_stored || room.pending() == 0).then_some(pending.start);
                 self.advance(ticket);
                 self.settle(ticket);
             }
@@ -193,6 +228,7 @@ impl Backlog {
                 life: ticket.life,
                 next: room.next,
                 end: room.retry_end,
+                rest: room.rest.clone(),
                 items_max: room.batch_size.items_max(),
             },
         ))
@@ -202,6 +238,7 @@ impl Backlog {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         let Sent { missed, is_skip, end, room_end, times, response } = match attempted {
             Attempted::Sent(sent) => sent,
+            Attempted::Stepped(step) => return self.stepped(ticket, step, time),
             Attempted::Gone => return self.drop_deleted(ticket, time),
             Attempted::Postponed => return self.delay(ticket, POSTPONE),
             Attempted::Unreadable(failure) => return self.fail(ticket, &failure, time),
@@ -298,7 +335,8 @@ impl Backlog {
             failing += u64::from(room.failures > 0);
         }
         (self.progress.lag_items, self.progress.failing_rooms) = (items, failing);
-        self.progress.lag_ms = time.millis() - oldest.millis();
+        let intended_ms = self.round_delay.map_or(0, |delay| delay.as_millis() as u64);
+        self.progress.lag_ms = (time.millis() - oldest.millis()).saturating_sub(intended_ms);
         let blocker = |room: &Room| {
             Some(Blocker { offset: room.blocker?, room: room.name.clone(), life: room.ticket.life })
         };
@@ -314,6 +352,8 @@ impl Backlog {
             self.unloaded.push_back(ticket);
         } else if room.pending() == 0 {
             room.phase = Phase::Idle;
+        } else if let Some(due) = room.due.filter(|due| *due > Instant::now()) {
+            self.wait(ticket, due);
         } else {
             room.phase = Phase::Active;
             let lane = if room.failures == 0 { Lane::Healthy } else { Lane::Retry };
@@ -348,7 +388,8 @@ impl Backlog {
     }
 
     fn drop_deleted(&mut self, ticket: Ticket, time: Timestamp) {
-        if let Some(mut room) = self.rooms.remove(&ticket.life) {
+        // A deleted message needs no notification, so a notifying webhook misses nothing.
+        if let Some(mut room) = self.rooms.remove(&ticket.life).filter(|_| self.round_delay.is_none()) {
             let count = room.miss(room.end);
             self.progress.record_missed(time, &room.name, count, "deleting the room");
         }

@@ -1,7 +1,7 @@
 //! Delivers one webhook's items from the shards that this node owns.
 //!
 //! Rooms enter the [`Backlog`] when they are appended to or imported, or when a scan finds them. A shard is scanned when this node becomes its
-//! owner, after its rooms did not fit into the backlog, and periodically.
+//! owner, after its rooms did not fit into the backlog, when the round of such a room is due, and periodically.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::resume_unwind;
@@ -21,12 +21,12 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::backlog::{Backlog, Ticket};
 use crate::inbox::{Inbox, Notice};
-use crate::jobs::{Attempted, Jobs};
+use crate::jobs::{Attempted, Jobs, Step};
 use crate::progress::{Incident, LogLimit, Progress};
 use crate::rows::{Cursors, Position};
 use crate::throttle::{Lane, Throttle};
 use crate::transport::{Failure, Transport};
-use crate::webhook::Webhook;
+use crate::webhook::{NotifyOptions, Webhook};
 
 /// How often ownership is checked and positions are saved.
 const TICK: Duration = Duration::from_millis(250);
@@ -37,6 +37,8 @@ const ERROR_STANDS_MS: u64 = 3_000;
 const SCAN_EVERY: Duration = Duration::from_secs(600);
 /// Positions that are read at the same time.
 const LOADS_MAX: usize = 16;
+/// Checks for cleared notifications that run at the same time, each with at most one request.
+const CLEARS_MAX: usize = 16;
 
 /// What a dispatcher needs of its node.
 #[derive(Clone)]
@@ -82,6 +84,7 @@ enum Done {
     Load(Ticket, Result<Option<Position>, Failure>),
     Attempt(Ticket, Lane, Attempted),
     Saves(Vec<(Ticket, Offset, Result<bool, Failure>)>),
+    Clear(RoomName, Result<(), Failure>),
 }
 
 /// One webhook on one node. Dropping it aborts its requests.
@@ -101,6 +104,7 @@ pub struct Dispatcher {
     is_scanning: bool,
     is_saving: bool,
     loads: usize,
+    clears: usize,
     error_log: LogLimit,
     missed_log: LogLimit,
 }
@@ -110,7 +114,9 @@ impl Dispatcher {
     #[must_use]
     pub fn new(name: String, webhook: Webhook, environment: Environment, status: Job) -> (Self, Arc<Handle>) {
         let (reads, transport) = (environment.reads.clone(), environment.transport.clone());
-        let jobs = Arc::new(Jobs { cursors: Cursors::of(&webhook), webhook, reads, transport });
+        let backlog = Backlog::new(webhook.notify.map(NotifyOptions::delay), environment.rooms_max);
+        let cursors = Cursors::of(&webhook);
+        let jobs = Arc::new(Jobs { cursors, webhook, reads, transport, notified: Mutex::default() });
         let handle =
             Arc::new(Handle { jobs, inbox: Inbox::new(environment.rooms_max), progress: Mutex::default() });
         let mut dispatcher = Self {
@@ -119,7 +125,7 @@ impl Dispatcher {
             environment,
             handle: handle.clone(),
             shards: BTreeMap::new(),
-            backlog: Backlog::default(),
+            backlog,
             throttle: Throttle::default(),
             tasks: JoinSet::new(),
             scans: VecDeque::new(),
@@ -127,6 +133,7 @@ impl Dispatcher {
             is_scanning: false,
             is_saving: false,
             loads: 0,
+            clears: 0,
             error_log: LogLimit::default(),
             missed_log: LogLimit::default(),
         };
@@ -150,6 +157,7 @@ impl Dispatcher {
             self.start_scan();
             self.start_loads();
             self.start_attempts(now);
+            self.start_clears();
             let wake = delayed_until.into_iter().chain(self.throttle.paused_until(now)).min();
             tokio::select! {
                 () = handle.inbox.filled.notified() => {}
@@ -163,6 +171,7 @@ impl Dispatcher {
                 _ = tick.tick() => {
                     self.follow_ownership();
                     self.start_saves();
+                    self.take_changes();
                 }
                 _ = report.tick() => {
                     self.queue_rescans();
@@ -200,11 +209,20 @@ impl Dispatcher {
         }
     }
 
+    fn take_changes(&self) {
+        let changes = self.handle.inbox.changes.take();
+        self.handle.jobs.notified.lock().note(changes);
+    }
+
+    fn has_place(&self, life: LifeId) -> bool {
+        self.backlog.len() < self.environment.rooms_max || self.backlog.contains(life)
+    }
+
     fn admit(&mut self, life: LifeId, notice: Notice) {
         if !self.shards.contains_key(&notice.shard) {
             return;
         }
-        if self.backlog.len() < self.environment.rooms_max || self.backlog.contains(life) {
+        if self.has_place(life) {
             self.backlog.note(life, notice, self.environment.clock.now());
         } else {
             self.rescans.insert(notice.shard);
@@ -212,6 +230,7 @@ impl Dispatcher {
     }
 
     fn queue_rescans(&mut self) {
+        self.rescans.extend(self.backlog.take_revisits(Instant::now()));
         if self.scans.is_empty() && !self.is_scanning {
             let due =
                 std::mem::take(&mut self.rescans).into_iter().filter(|shard| self.shards.contains_key(shard));
@@ -251,6 +270,17 @@ impl Dispatcher {
         }
     }
 
+    fn start_clears(&mut self) {
+        while self.clears < CLEARS_MAX && !self.throttle.is_down() {
+            let Some(check) = self.handle.jobs.notified.lock().next_check() else { return };
+            let Some(owned) = self.shards.get(&check.shard).cloned() else { continue };
+            let room = check.room.clone();
+            let clearing = self.handle.jobs.clone().clear(owned, check);
+            self.clears += 1;
+            self.tasks.spawn(async move { Done::Clear(room, clearing.await) });
+        }
+    }
+
     fn start_saves(&mut self) {
         let (now, mut saves) = (Instant::now(), Vec::new());
         while !self.is_saving
@@ -285,9 +315,10 @@ impl Dispatcher {
                 self.backlog.loaded(ticket, position, time);
             }
             Done::Attempt(ticket, lane, attempted) => {
-                let response =
-                    if let Attempted::Sent(sent) = &attempted { Some(&sent.response) } else { None };
-                self.throttle.finish(lane, response);
+                self.throttle.finish(lane, attempted.response());
+                if matches!(attempted, Attempted::Stepped(Step { posted: None, .. })) {
+                    self.throttle.return_probe();
+                }
                 self.backlog.attempted(ticket, attempted, time);
             }
             Done::Saves(saves) => {
@@ -296,16 +327,29 @@ impl Dispatcher {
                     self.backlog.saved(ticket, next, result, time);
                 }
             }
+            Done::Clear(room, result) => {
+                self.clears -= 1;
+                if let Err(failure) = result {
+                    self.backlog.progress.record_failure(time, Some(&room), &failure);
+                }
+            }
         }
     }
 
     fn scanned(&mut self, shard: ShardId, page: Result<Names, Failure>) {
         match page {
-            Ok(Names { found, next }) => {
-                self.scans.extend(next.map(|next| (shard, Some(next))));
+            Ok(Names { found, mut next }) => {
+                let mut last = None;
                 for (room, life) in found {
-                    self.admit(life, Notice { shard, room, appended: None });
+                    // The scan resumes here. If it began again, the same rooms could take the free places every time.
+                    if last.is_some() && !self.has_place(life) {
+                        next = last;
+                        break;
+                    }
+                    last = Some(room.clone());
+                    self.admit(life, Notice { shard, room, appended: None, skips_import: false });
                 }
+                self.scans.extend(next.map(|next| (shard, Some(next))));
             }
             Err(failure) => {
                 self.backlog.progress.record_failure(self.environment.clock.now(), None, &failure);

@@ -8,6 +8,7 @@ use roomkeeper_room::Effect;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId};
 use tokio::sync::Notify;
 
+use crate::notify::changes::Changes;
 use crate::webhook::Webhook;
 
 /// A room that has pending items.
@@ -17,6 +18,8 @@ pub(crate) struct Notice {
     pub(crate) room: RoomName,
     /// The offsets that were just appended. `None`: the room was imported, or a scan found it.
     pub(crate) appended: Option<Range<Offset>>,
+    /// The room was just imported, and the webhook notifies. Only items that are appended from now on count.
+    pub(crate) skips_import: bool,
 }
 
 #[derive(Debug, Default)]
@@ -32,11 +35,13 @@ pub(crate) struct Inbox {
     /// The shards that are followed, and their notices.
     state: Mutex<(BTreeSet<ShardId>, Notices)>,
     pub(crate) filled: Notify,
+    /// Empty unless the webhook notifies.
+    pub(crate) changes: Changes,
 }
 
 impl Inbox {
     pub(crate) fn new(rooms_max: usize) -> Self {
-        Self { rooms_max, state: Mutex::default(), filled: Notify::new() }
+        Self { rooms_max, state: Mutex::default(), filled: Notify::new(), changes: Changes::default() }
     }
 
     /// Ignores all other shards from now on.
@@ -53,6 +58,9 @@ impl Inbox {
         if !followed.contains(&shard) {
             return;
         }
+        if webhook.notify.is_some() {
+            self.changes.note(webhook, effects);
+        }
         let was_empty = notices.rooms.is_empty();
         for effect in effects {
             let (room, life, appended) = match effect {
@@ -63,11 +71,14 @@ impl Inbox {
                 Effect::Imported { room, life } => (room, life, None),
                 _ => continue,
             };
-            if let Some(Notice { appended: Some(earlier), .. }) = notices.rooms.get_mut(life) {
-                earlier.end = appended.map_or(earlier.end, |appended| appended.end);
+            if let Some(earlier) = notices.rooms.get_mut(life) {
+                if let Some(Range { start, end }) = appended {
+                    earlier.appended.get_or_insert(start..end).end = end;
+                }
             } else if webhook.matches(room) {
                 if notices.rooms.len() < self.rooms_max {
-                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });
+                    let skips_import = appended.is_none() && webhook.notify.is_some();
+                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended, skips_import });
                 } else {
                     notices.overflowed.insert(shard);
                 }

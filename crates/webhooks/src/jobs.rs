@@ -1,8 +1,11 @@
 //! The steps that wait for the disk, the log or the receiver. A dispatcher runs each as a task.
 
+mod rounds;
+
 use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
 use roomkeeper_room::read::Names;
 use roomkeeper_room::{Outcome, Refusal, RowsError};
@@ -11,9 +14,13 @@ use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+pub(crate) use rounds::{Posted, Step};
+
+use crate::notify::Rest;
+use crate::notify::notified::Notified;
 use crate::request;
 use crate::rows::{Cursors, Position, read_batch};
-use crate::transport::{Failure, REQUEST_TIMEOUT, Transport};
+use crate::transport::{Failure, REQUEST_TIMEOUT, Request, Transport};
 use crate::webhook::Webhook;
 
 /// What an attempt is to send.
@@ -24,6 +31,9 @@ pub(crate) struct Attempt {
     pub(crate) next: Offset,
     /// Where the failed attempt before it ended.
     pub(crate) end: Option<Offset>,
+    /// Where the round of a notifying webhook continues.
+    pub(crate) rest: Option<Box<Rest>>,
+    /// Most items, or most users of a notifying webhook.
     pub(crate) items_max: usize,
 }
 
@@ -31,11 +41,24 @@ pub(crate) struct Attempt {
 #[derive(Debug)]
 pub(crate) enum Attempted {
     Sent(Sent),
+    /// Of a notifying webhook.
+    Stepped(Step),
     /// The room was deleted.
     Gone,
     /// This node's lease on the shard has expired, at least for the moment.
     Postponed,
     Unreadable(Failure),
+}
+
+impl Attempted {
+    /// `None` if nothing was sent.
+    pub(crate) fn response(&self) -> Option<&Result<(), Failure>> {
+        match self {
+            Self::Sent(sent) => Some(&sent.response),
+            Self::Stepped(step) => step.posted.as_ref().map(|posted| &posted.response),
+            Self::Gone | Self::Postponed | Self::Unreadable(_) => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -57,6 +80,8 @@ pub(crate) struct Jobs {
     pub(crate) cursors: Cursors,
     pub(crate) reads: Reads,
     pub(crate) transport: Arc<dyn Transport>,
+    /// Empty unless the webhook notifies.
+    pub(crate) notified: Mutex<Notified>,
 }
 
 impl Jobs {
@@ -85,7 +110,11 @@ impl Jobs {
     }
 
     pub(crate) async fn attempt(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {
-        let Attempt { room, life, next, end, items_max } = attempt;
+        if self.webhook.notify.is_some() {
+            // Boxed, so that the tasks of other webhooks stay small.
+            return Box::pin(self.notify(owned, attempt)).await;
+        }
+        let Attempt { room, life, next, end, items_max, .. } = attempt;
         let jobs = self.clone();
         let read = self
             .reads
@@ -103,16 +132,21 @@ impl Jobs {
         let times = batch.items.first().zip(batch.items.last()).map(|(first, last)| (first.time, last.time));
         let request = match request::build(&self.webhook, (&room, life), batch, owned.now()) {
             Ok(request) => request,
-            Err(error) => {
-                return Attempted::Unreadable(Failure::Storage(format!("cannot encode the items: {error}")));
-            }
+            Err(error) => return Attempted::Unreadable(unencodable(&error)),
         };
+        match self.post(&owned, request).await {
+            Some(response) => Attempted::Sent(Sent { missed, is_skip, end, room_end, times, response }),
+            None => Attempted::Postponed,
+        }
+    }
+
+    /// `None`: the ownership ended first.
+    async fn post(&self, owned: &Owned, request: Request) -> Option<Result<(), Failure>> {
         tokio::select! {
             response = timeout(REQUEST_TIMEOUT, self.transport.post(&self.webhook.url, request)) => {
-                let response = response.unwrap_or(Err(Failure::Timeout));
-                Attempted::Sent(Sent { missed, is_skip, end, room_end, times, response })
+                Some(response.unwrap_or(Err(Failure::Timeout)))
             }
-            () = owned.lost() => Attempted::Postponed,
+            () = owned.lost() => None,
         }
     }
 
@@ -136,6 +170,10 @@ impl Jobs {
             Ok(Err(SubmitError::NotProposed | SubmitError::Unknown(_))) | Err(_) => Ok(false),
         }
     }
+}
+
+fn unencodable(error: &serde_json::Error) -> Failure {
+    Failure::Storage(format!("cannot encode the items: {error}"))
 }
 
 fn unreadable(error: RowsError) -> Failure {

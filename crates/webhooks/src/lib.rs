@@ -2,6 +2,7 @@
 //!
 //! A [`Webhook`] is a cluster-wide record. Each node runs one [`Dispatcher`] per webhook, for the shards that it owns. The position
 //! in a room is one of that room's cursors, and every attempt reads from the room's log. Memory holds positions, never messages.
+//! A notifying webhook uses the same position, but posts the users who have not read the items ([`notify`]).
 //!
 //! Absent here: who may use the admin routes, and their audit records (gateway).
 
@@ -16,6 +17,8 @@ mod backlog;
 mod inbox;
 mod jobs;
 mod throttle;
+
+pub mod notify;
 
 mod batch_size;
 mod progress;
@@ -36,7 +39,7 @@ pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Blocker, Failures, Incident, Progress};
 pub use roomkeeper_outbound::Endpoint;
 pub use transport::{Failure, Request, Transport};
-pub use webhook::{BatchLimits, Secret, Webhook, WebhookName};
+pub use webhook::{BatchLimits, NotifyOptions, Secret, Webhook, WebhookName};
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(

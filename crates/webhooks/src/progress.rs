@@ -17,11 +17,11 @@ const LOG_EVERY: Duration = Duration::from_secs(30);
 pub struct Progress {
     /// Items that are stored but not delivered.
     pub lag_items: u64,
-    /// The age of the oldest of them.
+    /// The age of the oldest of them, less the delay of a notifying webhook.
     pub lag_ms: u64,
     /// Rooms whose last attempt failed.
     pub failing_rooms: u64,
-    /// Items that the receiver has accepted.
+    /// Items that the receiver has accepted, or the notifications of a notifying webhook.
     pub delivered: u64,
     /// Items that retention, a skip or a room's deletion removed before they were delivered.
     pub missed: u64,

@@ -1,4 +1,4 @@
-//! Encodes and signs a batch, as the Standard Webhooks specification 1.0.0 describes.
+//! Encodes a batch, and signs events as the Standard Webhooks specification 1.0.0 describes.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -19,10 +19,17 @@ use crate::webhook::Webhook;
 const ID_BYTES: usize = 18;
 
 #[derive(Serialize)]
-struct Event<'a> {
+pub(crate) struct Event<D> {
     r#type: &'static str,
     timestamp: String,
-    data: Data<'a>,
+    data: D,
+}
+
+impl<D> Event<D> {
+    pub(crate) fn new(r#type: &'static str, time: Timestamp, data: D) -> Self {
+        let time = UNIX_EPOCH + Duration::from_millis(time.millis());
+        Self { r#type, timestamp: humantime::format_rfc3339_millis(time).to_string(), data }
+    }
 }
 
 #[derive(Serialize)]
@@ -55,21 +62,28 @@ pub(crate) fn build(
     batch: Batch,
     now: Timestamp,
 ) -> serde_json::Result<Request> {
-    let named =
-        format!("{:x} {life} {} {} {}", webhook.id, batch.missed.start, batch.missed.end, batch.end());
-    let id =
-        format!("msg_{}", URL_SAFE_NO_PAD.encode(&digest(&SHA256, named.as_bytes()).as_ref()[..ID_BYTES]));
+    let name = format!("{life} {} {} {}", batch.missed.start, batch.missed.end, batch.end());
     let (next, Batch { missed, items, .. }) = (batch.end(), batch);
     // An import may name any time, and RFC 3339 has four digits for the year.
     let time = items.first().map_or(now, |item| item.time.min(now));
-    let timestamp =
-        humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.millis())).to_string();
     let missed =
         (!missed.is_empty()).then(|| Missed { first: missed.start, last: Offset(missed.end.get() - 1) });
     let items = items.into_iter().map(to_protocol).collect();
     let history = encode_reply_json(&Reply::History(HistoryOk { items, next, more_held: false }));
     let data = Data { room, life, missed, items: serde_json::from_slice::<History<'_>>(&history)?.items };
-    let body = serde_json::to_vec(&Event { r#type: "room.items", timestamp, data })?;
+    sign(webhook, &name, &Event::new("room.items", time, data), now)
+}
+
+/// The request's id is a hash of the webhook and of `name`.
+pub(crate) fn sign(
+    webhook: &Webhook,
+    name: &str,
+    event: &impl Serialize,
+    now: Timestamp,
+) -> serde_json::Result<Request> {
+    let hash = digest(&SHA256, format!("{:x} {name}", webhook.id).as_bytes());
+    let id = format!("msg_{}", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..ID_BYTES]));
+    let body = serde_json::to_vec(event)?;
     let timestamp_s = now.millis() / 1_000;
     let signatures: Vec<_> =
         webhook.secrets(now).map(|secret| secret.sign(&id, timestamp_s, &body)).collect();

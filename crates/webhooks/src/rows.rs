@@ -2,18 +2,20 @@
 //!
 //! The position is the cursor `ID`, which holds the last delivered offset. A cursor cannot hold 0, so the cursor `ID.first` marks
 //! a room whose first item is still to be delivered. A room with neither starts at the first item since the webhook was added.
+//! A notifying webhook never starts before the end of what a restore or an import has copied.
 
 use std::num::NonZeroUsize;
 use std::ops::Range;
 
 use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
-use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError};
+use roomkeeper_room::row::CursorRow;
+use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError, keys};
 use roomkeeper_types::{LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use crate::webhook::Webhook;
 
 /// By [`Item::size`]. With base64 it stays below 100 KB, the default limit of common body parsers.
-const BATCH_BYTES: usize = 64 << 10;
+pub(crate) const BATCH_BYTES: usize = 64 << 10;
 /// Room names that a scan reads at a time.
 const PAGE_NAMES: usize = 256;
 
@@ -24,7 +26,8 @@ pub(crate) struct Position {
     pub(crate) pending: Range<Offset>,
     /// Whether a new owner would find the same start, even if retention trimmed the room first.
     pub(crate) is_stored: bool,
-    /// The time of the oldest pending item that the room still has, if it had to be read.
+    /// The time of the oldest pending item that the room still has, if it had to be read. For a notifying webhook it is at
+    /// least the time of the last round.
     pub(crate) oldest: Option<Timestamp>,
 }
 
@@ -51,6 +54,7 @@ pub(crate) struct Cursors {
     delivered: CursorId,
     first_pending: CursorId,
     since: Timestamp,
+    is_notifying: bool,
 }
 
 impl Cursors {
@@ -59,7 +63,12 @@ impl Cursors {
             user: ReservedName::Webhooks.user(),
             consumer: format!("{:032x}{suffix}", webhook.id).parse().expect("it is a valid consumer name"),
         };
-        Self { delivered: cursor(""), first_pending: cursor(".first"), since: webhook.since }
+        Self {
+            delivered: cursor(""),
+            first_pending: cursor(".first"),
+            since: webhook.since,
+            is_notifying: webhook.notify.is_some(),
+        }
     }
 
     /// The command that stores `next` as the first pending offset. The room must have an item.
@@ -84,7 +93,11 @@ impl Cursors {
             Some(start) => start,
             None => self.first_since(rows, &room)?.min(first_seen.unwrap_or(room.next)),
         };
-        let oldest = if first_seen == Some(start) { None } else { time_at(rows, &room, start)? };
+        let start = if self.is_notifying { start.max(copied_end(rows, &room)?) } else { start };
+        let mut oldest = if first_seen == Some(start) { None } else { time_at(rows, &room, start)? };
+        if self.is_notifying && oldest.is_some() {
+            oldest = oldest.max(self.last_moved(rows, life)?);
+        }
         Ok(Some(Position { pending: start..room.next, is_stored: stored.is_some(), oldest }))
     }
 
@@ -100,6 +113,11 @@ impl Cursors {
             Ok(webhook.matches(name)
                 && self.position(rows, life, None)?.is_some_and(|it| !it.pending.is_empty()))
         })
+    }
+
+    fn last_moved<R: Rows>(&self, rows: &R, life: LifeId) -> Result<Option<Timestamp>, RowsError> {
+        let key = keys::cursor(life, &self.delivered);
+        rows.get(&key)?.map(|value| CursorRow::decode(&key, &value).map(|cursor| cursor.time)).transpose()
     }
 
     fn stored_start<R: Rows>(&self, rows: &R, room: &RoomInfo) -> Result<Option<Offset>, RowsError> {
@@ -126,6 +144,12 @@ impl Cursors {
         }
         Ok(Offset(low))
     }
+}
+
+/// The offset behind the items that a room shares with its earlier lives.
+fn copied_end<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Offset, RowsError> {
+    let ancestors = read::describe(rows, room)?.lineage.unwrap_or_default();
+    Ok(ancestors.iter().map(|ancestor| ancestor.next).max().unwrap_or(Offset::FIRST).min(room.next))
 }
 
 /// The time of the first kept item from this offset on.

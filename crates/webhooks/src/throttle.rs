@@ -70,7 +70,12 @@ impl Throttle {
         };
     }
 
-    fn is_down(&self) -> bool {
+    /// An attempt had nobody to notify, so it does not count as a probe of the receiver.
+    pub(crate) fn return_probe(&mut self) {
+        self.last_start = None;
+    }
+
+    pub(crate) fn is_down(&self) -> bool {
         self.failures_in_a_row >= DOWN_AFTER
     }
 }

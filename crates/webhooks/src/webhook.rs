@@ -4,6 +4,7 @@ use std::fmt;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use ring::hmac;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_outbound::Endpoint;
+use roomkeeper_room::is_notice_room;
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +24,7 @@ const SKIPS_MAX: usize = 256;
 const SECRET_PREFIX: &str = "whsec_";
 /// As the Standard Webhooks specification requires.
 const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Where the items of which rooms go. Stored as a version byte, then JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,9 @@ pub struct Webhook {
     /// The size of its requests.
     #[serde(default, skip_serializing_if = "BatchLimits::is_unset")]
     pub batch: BatchLimits,
+    /// Present if it posts the users who have not read, instead of the items. Needs format 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<NotifyOptions>,
     /// Secrets that sign too, each until its time. Newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) former_secrets: Vec<(Secret, Timestamp)>,
@@ -67,6 +73,40 @@ impl BatchLimits {
     }
 }
 
+/// When a notifying webhook posts, and what.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct NotifyOptions {
+    /// How long users have to read a message. One second to one day.
+    pub delay_ms: u64,
+    /// The length of the periods in which a room reminds its users once. One second to 30 days.
+    pub repeat_ms: u64,
+    /// Whether requests have the messages' data and the room's description.
+    pub content: bool,
+}
+
+impl Default for NotifyOptions {
+    fn default() -> Self {
+        Self { delay_ms: 10_000, repeat_ms: 15 * 60 * 1_000, content: true }
+    }
+}
+
+impl NotifyOptions {
+    pub(crate) fn check(self) -> Result<(), &'static str> {
+        if !(1_000..=DAY_MS).contains(&self.delay_ms) {
+            return Err("notify: expected a delay of one second to one day");
+        }
+        if !(1_000..=30 * DAY_MS).contains(&self.repeat_ms) {
+            return Err("notify: expected a repeat period of one second to 30 days");
+        }
+        Ok(())
+    }
+
+    pub(crate) fn delay(self) -> Duration {
+        Duration::from_millis(self.delay_ms)
+    }
+}
+
 impl Webhook {
     /// A new webhook.
     #[must_use]
@@ -78,6 +118,7 @@ impl Webhook {
             url,
             secret,
             batch: BatchLimits::default(),
+            notify: None,
             former_secrets: Vec::new(),
             skips: Vec::new(),
         }
@@ -115,6 +156,10 @@ impl Webhook {
     /// Whether the room's items are sent. Private rooms and the audit room need a pattern that starts with `~`.
     #[must_use]
     pub fn matches(&self, room: &RoomName) -> bool {
+        // The cluster writes these rooms, and their items are no news for people.
+        if self.notify.is_some() && (is_notice_room(room) || room.is_audit()) {
+            return false;
+        }
         let is_private = room.as_str().starts_with('~');
         self.rooms
             .iter()

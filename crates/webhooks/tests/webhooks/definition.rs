@@ -1,7 +1,7 @@
 //! Patterns, URLs and secrets as operators write them.
 
 use roomkeeper_types::Timestamp;
-use roomkeeper_webhooks::{Endpoint, Secret, Webhook, WebhookName};
+use roomkeeper_webhooks::{Endpoint, NotifyOptions, Secret, Webhook, WebhookName};
 
 fn webhook(pattern: &str) -> Webhook {
     let url = "https://ann:hidden@example.com:8443/hooks?token=hidden".parse().unwrap();
@@ -19,6 +19,15 @@ fn private_rooms_and_the_audit_room_match_only_patterns_that_start_with_a_tilde(
         ("~*:grants", "~ann:notes", false),
     ] {
         assert_eq!(webhook(pattern).matches(&room.parse().unwrap()), is_sent, "{pattern} on {room}");
+    }
+}
+
+#[test]
+fn notices_and_audit_records_notify_nobody() {
+    let mut notifying = webhook("~*");
+    notifying.notify = Some(NotifyOptions::default());
+    for (room, is_sent) in [("~ann:inbox", true), ("~ann:grants", false), ("~cluster:audit", false)] {
+        assert_eq!(notifying.matches(&room.parse().unwrap()), is_sent, "{room}");
     }
 }
 

@@ -1,17 +1,22 @@
 //! One shard in memory, on the real room state machine, and a receiver whose answers a test decides.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Clock, JobKind, JobRegistry, Reads};
+use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{
     Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas,
-    RoomOptions, Rules,
+    RoomOptions, Rows, RowsError, Rules, Visitor, Write,
 };
 use roomkeeper_rooms::host::{Completion, Owned, Ownership, SubmitError, View};
-use roomkeeper_types::{Epoch, LogIndex, LogPosition, MessageId, ShardCount, ShardId, Timestamp, Via};
+use roomkeeper_types::{
+    ClusterId, Epoch, LogIndex, LogPosition, MessageId, ShardCount, ShardId, Timestamp, Via,
+};
 use roomkeeper_webhooks::{
     Dispatcher, Endpoint, Environment, Failure, Handle, Progress, Request, Secret, Transport, Webhook,
 };
@@ -41,6 +46,8 @@ pub(crate) const OK: Answer = Some(Ok(()));
 pub(crate) struct Seen {
     pub(crate) at: Instant,
     pub(crate) request: Request,
+    /// The body's `type`.
+    pub(crate) event: Value,
     /// The body's `data`.
     pub(crate) data: Value,
     pub(crate) is_accepted: bool,
@@ -86,9 +93,11 @@ impl Receiver {
 
 impl Transport for Receiver {
     fn post<'a>(&'a self, _: &'a Endpoint, request: Request) -> BoxFuture<'a, Result<(), Failure>> {
-        let data = serde_json::from_slice::<Value>(&request.body).unwrap()["data"].take();
+        let mut body = serde_json::from_slice::<Value>(&request.body).unwrap();
+        let event = body["type"].take();
+        let data = body["data"].take();
         let answer = self.rule.lock()(&data);
-        self.seen.lock().push(Seen { at: Instant::now(), request, data, is_accepted: answer == OK });
+        self.seen.lock().push(Seen { at: Instant::now(), request, event, data, is_accepted: answer == OK });
         match answer {
             Some(answer) => Box::pin(std::future::ready(answer)),
             None => Box::pin(std::future::pending()),
@@ -96,9 +105,46 @@ impl Transport for Receiver {
     }
 }
 
+/// The rows at one moment. It counts the rows that are read, and each lookup that finds none.
+pub(crate) struct Snapshot {
+    rows: Arc<MemRows>,
+    reads: AtomicUsize,
+}
+
+impl Snapshot {
+    pub(crate) fn reads(&self) -> usize {
+        self.reads.load(Ordering::Relaxed)
+    }
+
+    fn count(&self) {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Rows for Snapshot {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        self.count();
+        self.rows.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.rows.scan(from, to, &mut |key: &[u8], value: &[u8]| {
+            self.count();
+            visit(key, value)
+        })
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.rows.scan_back(from, to, &mut |key: &[u8], value: &[u8]| {
+            self.count();
+            visit(key, value)
+        })
+    }
+}
+
 #[derive(Default)]
 struct Log {
-    rows: MemRows,
+    rows: Arc<MemRows>,
     index: u64,
     commits: usize,
     handles: Vec<Arc<Handle>>,
@@ -110,6 +156,10 @@ struct Shard {
 }
 
 impl Shard {
+    fn snapshot(&self) -> Snapshot {
+        Snapshot { rows: self.log.lock().rows.clone(), reads: AtomicUsize::new(0) }
+    }
+
     fn apply(&self, command: Command) -> Outcome {
         let log = &mut *self.log.lock();
         log.index += 1;
@@ -121,10 +171,10 @@ impl Shard {
             rules: Rules::Format5,
             commands: vec![command],
         };
-        let (mut applier, mut effects) = (Applier::new(&log.rows, SHARD, SHARDS), Vec::new());
+        let (mut applier, mut effects) = (Applier::new(&*log.rows, SHARD, SHARDS), Vec::new());
         let outcome = applier.apply(at, batch, &mut effects).unwrap().remove(0);
         let writes = applier.into_writes();
-        log.rows.apply_writes(&writes);
+        Arc::make_mut(&mut log.rows).apply_writes(&writes);
         log.handles.iter().for_each(|handle| handle.applied(SHARD, &effects));
         outcome
     }
@@ -171,7 +221,7 @@ impl Ownership for Owner {
     }
 
     fn view(&self) -> View {
-        View::new(self.shard.log.lock().rows.clone())
+        View::new(self.shard.snapshot())
     }
 }
 
@@ -253,9 +303,36 @@ impl Fixture {
         self.shard.log.lock().commits
     }
 
-    pub(crate) fn apply(&self, command: Command) {
+    pub(crate) fn now(&self) -> Timestamp {
+        self.shard.clock.now()
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        self.shard.snapshot()
+    }
+
+    /// Replaces the rows with those of a cluster that was restored from them.
+    pub(crate) fn restore(&self) {
+        let tag = RestoreTag::of(ClusterId(1u128.to_be_bytes()));
+        let mut log = self.shard.log.lock();
+        let mut rows = MemRows::default();
+        for (key, value) in log.rows.iter() {
+            let (key, value) = tag.row(key.clone(), value.clone()).unwrap();
+            rows.apply_writes(&[Write::Put(key, value)]);
+        }
+        let renamed = rows.clone();
+        let written = tag.record_lineages(&renamed, |writes| {
+            rows.apply_writes(writes);
+            Ok(())
+        });
+        written.unwrap();
+        log.rows = Arc::new(rows);
+    }
+
+    pub(crate) fn apply(&self, command: Command) -> Outcome {
         let outcome = self.shard.apply(command);
         assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        outcome
     }
 
     /// Appends one item for each payload, and creates the room if needed. Returns their ids.

@@ -2,10 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod chat;
 mod fixture;
 
 mod batches;
+mod decisions;
 mod definition;
 mod delivery;
 mod failures;
+mod notifying;
 mod transport;

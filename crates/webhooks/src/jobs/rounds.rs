@@ -1,0 +1,78 @@
+//! The jobs of a notifying webhook: one request of a round, and one check for cleared notifications.
+
+use std::sync::Arc;
+
+use roomkeeper_rooms::host::Owned;
+use roomkeeper_types::{Offset, Timestamp};
+
+use super::{Attempt, Attempted, Jobs, unencodable, unreadable};
+use crate::notify::notified::Check;
+use crate::notify::{Next, Query, decide, events};
+use crate::transport::Failure;
+
+/// One step of a round.
+#[derive(Debug)]
+pub(crate) struct Step {
+    pub(crate) next: Next,
+    pub(crate) room_end: Offset,
+    /// The shard's time of the decision.
+    pub(crate) now: Timestamp,
+    /// `None`: the step had nobody to notify.
+    pub(crate) posted: Option<Posted>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Posted {
+    pub(crate) users: usize,
+    /// The message of the first user.
+    pub(crate) offset: Offset,
+    pub(crate) response: Result<(), Failure>,
+}
+
+impl Jobs {
+    pub(super) async fn notify(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {
+        let Attempt { room, life, next: start, rest, items_max: users_max, .. } = attempt;
+        let jobs = self.clone();
+        let view = owned.view();
+        let now = owned.now();
+        // A decision reads thousands of rows in a busy room, which is too much for a runtime thread.
+        let deciding = self.reads.wait(move || {
+            decide(&view, Query { webhook: &jobs.webhook, life, start, rest: rest.as_deref(), users_max, now })
+        });
+        let decision = match deciding.await {
+            // A former owner may not have heard of a revocation or redaction.
+            _ if !owned.is_current() => return Attempted::Postponed,
+            Ok(Some(decision)) => decision,
+            Ok(None) => return Attempted::Gone,
+            Err(error) => return Attempted::Unreadable(unreadable(error)),
+        };
+        let mut posted = None;
+        if let Some(first) = decision.recipients.first() {
+            let request = match events::unread(&self.webhook, (&room, life), &decision, owned.now()) {
+                Ok(request) => request,
+                Err(error) => return Attempted::Unreadable(unencodable(&error)),
+            };
+            let Some(response) = self.post(&owned, request).await else { return Attempted::Postponed };
+            if response.is_ok() {
+                self.notified.lock().remember(owned.shard(), (&room, life), &decision);
+            }
+            posted = Some(Posted { users: decision.recipients.len(), offset: first.offset, response });
+        }
+        Attempted::Stepped(Step { next: decision.next, room_end: decision.room_end, now, posted })
+    }
+
+    /// Posts `room.cleared` if the check finds any. A failure is not retried.
+    pub(crate) async fn clear(self: Arc<Self>, owned: Owned, check: Check) -> Result<(), Failure> {
+        let room = check.room.clone();
+        let life = check.life;
+        let view = owned.view();
+        let mut cleared = self.reads.wait(move || check.run(&view)).await.map_err(unreadable)?;
+        self.notified.lock().clear(&room, &mut cleared);
+        if cleared.is_empty() {
+            return Ok(());
+        }
+        let request = events::cleared(&self.webhook, (&room, life), &cleared, owned.now());
+        let request = request.map_err(|error| unencodable(&error))?;
+        self.post(&owned, request).await.unwrap_or(Ok(()))
+    }
+}

@@ -1,0 +1,57 @@
+//! Collects the changes that may clear a notification. It is written on the threads that apply log entries, so it does little.
+
+use parking_lot::Mutex;
+use roomkeeper_room::{Effect, Item};
+use roomkeeper_types::{ItemKind, MessageId, RoomName, UserId};
+
+use crate::webhook::Webhook;
+
+/// Further changes are dropped until the dispatcher takes these.
+const CHANGES_MAX: usize = 20_000;
+
+#[derive(Debug)]
+pub(crate) enum Change {
+    /// The user's cursor or grant has changed.
+    User(UserId),
+    Redaction(MessageId),
+    /// Any message may have lost its content.
+    Erasure,
+}
+
+impl Change {
+    fn of(item: &Item) -> Option<Self> {
+        let attributes = item.payload.attributes()?;
+        match attributes.kind {
+            ItemKind::Grant | ItemKind::Revocation => attributes.user.map(Self::User),
+            ItemKind::Redaction => attributes.reference.map(Self::Redaction),
+            ItemKind::Erasure => Some(Self::Erasure),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Changes(Mutex<Vec<(RoomName, Change)>>);
+
+impl Changes {
+    pub(crate) fn note(&self, webhook: &Webhook, effects: &[Effect]) {
+        let mut changes = self.0.lock();
+        for effect in effects {
+            let space = CHANGES_MAX - changes.len();
+            match effect {
+                Effect::CursorMoved { room, user, .. } if space > 0 && webhook.matches(room) => {
+                    changes.push((room.clone(), Change::User(user.clone())));
+                }
+                Effect::Appended { room, items, .. } if webhook.matches(room) => {
+                    let found = items.iter().filter_map(Change::of).take(space);
+                    changes.extend(found.map(|change| (room.clone(), change)));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn take(&self) -> Vec<(RoomName, Change)> {
+        std::mem::take(&mut *self.0.lock())
+    }
+}

@@ -1,0 +1,170 @@
+//! Remembers recent notifications in memory, and finds those that a read, a redaction or a revocation has cleared.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use roomkeeper_room::{Rows, RowsError, read};
+use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, UserId};
+
+use super::audience::{Audience, read_position};
+use super::changes::Change;
+use super::decision::Decision;
+use super::events::Cleared;
+
+/// Most notifications that are remembered. Each takes about 300 bytes.
+const NOTIFIED_MAX: usize = 100_000;
+/// Most users of one check, and so of one request.
+const CHECK_USERS_MAX: usize = 400;
+
+type Key = (RoomName, UserId);
+
+/// The message that a user was last notified about.
+#[derive(Debug, Clone, Copy)]
+struct Shown {
+    shard: ShardId,
+    life: LifeId,
+    offset: Offset,
+    id: MessageId,
+    thread: Option<MessageId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Notified {
+    shown: BTreeMap<Key, Shown>,
+    /// Oldest first, including those that were replaced or cleared since.
+    order: VecDeque<(Key, Offset)>,
+    /// The keys of `shown` that need a check.
+    due: BTreeSet<Key>,
+}
+
+impl Notified {
+    /// Each recipient gets a check at once, because they may have read while the request was on its way.
+    pub(crate) fn remember(&mut self, shard: ShardId, (room, life): (&RoomName, LifeId), decision: &Decision) {
+        for recipient in &decision.recipients {
+            let offset = recipient.offset;
+            let id = decision.messages[&offset].item.id;
+            let key = (room.clone(), recipient.user.clone());
+            self.add(key, Shown { shard, life, offset, id, thread: recipient.thread });
+        }
+    }
+
+    fn add(&mut self, key: Key, shown: Shown) {
+        if self.order.len() >= NOTIFIED_MAX
+            && let Some((oldest, offset)) = self.order.pop_front()
+        {
+            self.forget(&oldest, offset);
+        }
+        self.order.push_back((key.clone(), shown.offset));
+        self.due.insert(key.clone());
+        self.shown.insert(key, shown);
+    }
+
+    /// Returns whether the user's last notification was about this offset.
+    fn forget(&mut self, key: &Key, offset: Offset) -> bool {
+        let is_last = self.shown.get(key).is_some_and(|shown| shown.offset == offset);
+        if is_last {
+            self.shown.remove(key);
+            self.due.remove(key);
+        }
+        is_last
+    }
+
+    /// Schedules a check of the notifications that these changes concern. Passes over each room's notifications at most once.
+    pub(crate) fn note(&mut self, changes: Vec<(RoomName, Change)>) {
+        let mut removals: BTreeMap<RoomName, Removals> = BTreeMap::new();
+        for (room, change) in changes {
+            match change {
+                Change::User(user) => self.due.extend(Some((room, user)).filter(|key| self.shown.contains_key(key))),
+                Change::Redaction(id) => {
+                    removals.entry(room).or_default().redacted.insert(id);
+                }
+                Change::Erasure => removals.entry(room).or_default().has_erasure = true,
+            }
+        }
+        for (room, Removals { redacted, has_erasure }) in removals {
+            let lowest: UserId = " ".parse().expect("a space is the lowest character of a user's name");
+            let of_room = self.shown.range((room.clone(), lowest)..).take_while(|((name, _), _)| *name == room);
+            let concerned = of_room.filter(|(_, shown)| has_erasure || redacted.contains(&shown.id));
+            self.due.extend(concerned.map(|(key, _)| key.clone()));
+        }
+    }
+
+    pub(crate) fn next_check(&mut self) -> Option<Check> {
+        let first = self.due.first()?;
+        let Shown { shard, life, .. } = self.shown[first];
+        let mut check = Check { shard, room: first.0.clone(), life, users: Vec::new() };
+        while check.users.len() < CHECK_USERS_MAX
+            && self.due.first().is_some_and(|key| self.shown[key].life == life)
+            && let Some(key) = self.due.pop_first()
+        {
+            let shown = self.shown[&key];
+            check.users.push((key.1, shown));
+        }
+        Some(check)
+    }
+
+    /// Forgets the cleared notifications, and keeps only those in the list that were neither replaced nor cleared meanwhile.
+    pub(crate) fn clear(&mut self, room: &RoomName, cleared: &mut Vec<Cleared>) {
+        cleared.retain(|it| self.forget(&(room.clone(), it.user.clone()), it.offset));
+    }
+}
+
+#[derive(Default)]
+struct Removals {
+    redacted: BTreeSet<MessageId>,
+    has_erasure: bool,
+}
+
+/// Some notifications of one room that may have been cleared.
+#[derive(Debug)]
+pub(crate) struct Check {
+    pub(crate) shard: ShardId,
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    users: Vec<(UserId, Shown)>,
+}
+
+impl Check {
+    /// Those that are cleared in these rows.
+    pub(crate) fn run<R: Rows>(self, rows: &R) -> Result<Vec<Cleared>, RowsError> {
+        let life = self.life;
+        let Some(room) = read::life(rows, life)? else { return Ok(Vec::new()) };
+        let audience = Audience::of(&room);
+        let mut redacted = BTreeMap::new();
+        let mut cleared = Vec::new();
+        for (user, Shown { offset, thread, .. }) in self.users {
+            let is_redacted = match redacted.entry(offset) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(unknown) => {
+                    let message = read::history(rows, life, offset, offset, 1, 0)?.pop();
+                    *unknown.insert(message.is_some_and(|message| !message.has_content()))
+                }
+            };
+            if is_redacted
+                || audience.since(rows, life, &user)?.is_none_or(|since| since > offset)
+                || read_position(rows, life, &user, thread)? >= offset
+            {
+                cleared.push(Cleared { user, offset });
+            }
+        }
+        Ok(cleared)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_newest_notifications_are_remembered() {
+        let life = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
+        let shown = Shown { shard: ShardId(0), life, offset: Offset::FIRST, id: MessageId([1; 16]), thread: None };
+        let room: RoomName = "a".parse().unwrap();
+        let key = |number: usize| -> Key { (room.clone(), format!("{number:06}").parse().unwrap()) };
+        let mut notified = Notified::default();
+        (0..=NOTIFIED_MAX).for_each(|number| notified.add(key(number), shown));
+        assert_eq!([notified.shown.len(), notified.order.len(), notified.due.len()], [NOTIFIED_MAX; 3]);
+        let check = notified.next_check().unwrap();
+        assert_eq!((check.users.len(), &check.users[0].0), (CHECK_USERS_MAX, &key(1).1));
+    }
+}
