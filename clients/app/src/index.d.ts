@@ -27,6 +27,8 @@ export interface Context {
   readonly room: Room;
   /** The id of the message that the event replies to, edits or redacts. That of a reply is not checked. */
   readonly ref?: string | undefined;
+  /** Whom the event mentions, if anybody. The handler sees this even if the app keeps its inputs private. */
+  readonly mentions?: { readonly users: readonly string[]; readonly all: boolean } | undefined;
   /** Whether the sender is a client with `manage` for this room, in its token or its grant. */
   readonly canManage?: boolean;
 }
@@ -316,14 +318,16 @@ export interface OpenCall {
   fail(error: Exclude<CallError, "status">): void;
 }
 
+type Publisher = Caller & { id?: string; ref?: string; mentions?: { users?: readonly string[]; all?: boolean } };
+
 /** Rooms in memory, for tests. A room's first client creates it. Without a grant, calls throw an error that begins with "no grant". */
 export interface Rooms {
   /**
    * Publishes an event, or several of which all are accepted or none. Returns the answer, or all answers. What apps tell each
    * other without a delay has arrived when it returns.
    */
-  publish(room: string, event: Event, options?: Caller & { id?: string; ref?: string }): unknown;
-  publish(room: string, events: readonly Event[], options?: Caller & { id?: string; ref?: string }): unknown[];
+  publish(room: string, event: Event, options?: Publisher): unknown;
+  publish(room: string, events: readonly Event[], options?: Publisher): unknown[];
   /** Edits the message that was published with this `id`. Returns the answer. */
   edit(room: string, id: string, data: unknown, options?: Caller): unknown;
   /** Redacts the message that was published with this `id`. Returns the answer. */

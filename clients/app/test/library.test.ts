@@ -111,3 +111,9 @@ test("definitions that cannot work are refused when they are made", () => {
   expect(() => app({ session: { place: "here" } } as never)).toThrow("expected local, round_robin, least_loaded or a function");
   expect(() => app({ session: { idel: "20m" } } as never)).toThrow("unknown, expected idle, lifetime, place");
 });
+
+test("a handler sees whom an event mentions", () => {
+  const { publish } = rooms({ test: app({ on: { say: (_, { mentions }) => mentions ?? "nobody" } }) });
+  const answers = [{ users: ["bob"] }, { all: true }, {}].map((mentions) => publish("test:1", { type: "say" }, { mentions }));
+  expect(answers).toEqual([{ users: ["bob"], all: false }, { users: [], all: true }, "nobody"]);
+});
