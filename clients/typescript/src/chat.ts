@@ -6,27 +6,37 @@ import type { Relations } from "./window/types.js";
 /** Equal reactions to one message. */
 export interface ReactionTally {
   readonly key: string;
-  /** Each user once, in the order of their reactions. */
+  /** The number of users. If `keyOf` gives different data one key, a user with both may count twice beyond the newest 100 reactions. */
+  readonly count: number;
+  /** The users among the newest 100 reactions: each once, in the order of their reactions. */
   readonly users: readonly string[];
   /** The ids of this user's reactions. Redact them to take the reaction back. */
   readonly own: readonly string[];
 }
 
 /**
- * Groups a message's `latestReactions`, in the order of their first use.
+ * Groups a message's reactions, in the order of their first use. Those that `latestReactions` no longer has come first.
  * @param keyOf returns the emoji of a reaction, or `undefined` to skip it
  */
-export function tallyReactions<T>(message: Pick<Relations<T>, "latestReactions">, keyOf: (data: T) => string | undefined): ReactionTally[] {
-  const tallies = new Map<string, { key: string; users: string[]; own: string[] }>();
-  for (const { data, from, own, id } of message.latestReactions) {
-    const key = keyOf(data);
-    if (key === undefined) continue;
-    const tally = tallies.get(key) ?? { key, users: [], own: [] };
-    tallies.set(key, tally);
-    if (!tally.users.includes(from)) tally.users.push(from);
-    if (own) tally.own.push(id);
-  }
-  return [...tallies.values()];
+export function tallyReactions<T>(
+  message: Pick<Relations<T>, "latestReactions"> & Partial<Pick<Relations<T>, "reactionTotals">>,
+  keyOf: (data: T) => string | undefined,
+): ReactionTally[] {
+  const { latestReactions, reactionTotals = [] } = message;
+  const keys = (all: readonly { readonly data: T }[]) => all.map(({ data }) => keyOf(data));
+  const listedKeys = keys(latestReactions);
+  const totalKeys = keys(reactionTotals);
+  return [...new Set([...totalKeys.filter((key) => !listedKeys.includes(key)), ...listedKeys])].flatMap((key) => {
+    if (key === undefined) return [];
+    const listed = latestReactions.filter((_, at) => listedKeys[at] === key);
+    const totals = reactionTotals.filter((_, at) => totalKeys[at] === key);
+    const users = [...new Set(listed.map(({ from }) => from))];
+    // Totals of different data may have the same listed user.
+    const repeats = totals.length > 1 ? new Set(listed.map(({ from, data }) => JSON.stringify([from, data]))).size - users.length : 0;
+    const count = Math.max(users.length, totals.reduce((sum, total) => sum + total.users, 0) - repeats);
+    const own = [...new Set([...totals.flatMap((total) => total.own), ...listed.filter((one) => one.own).map(({ id }) => id)])];
+    return { key, count, users, own };
+  });
 }
 
 /** The first unread message after the offset `read`. For a "new messages" line that stays in place, keep the `read` of the first snapshot. */

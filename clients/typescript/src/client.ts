@@ -2,6 +2,8 @@ import { Account } from "./account.js";
 import { ENDED, RoomCache, ROWS } from "./cache.js";
 import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
+import { askUnread, createRoom } from "./conversation/commands.js";
+import { ThreadMarks } from "./conversation/threads.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
 import { Expiry } from "./expiry.js";
@@ -15,6 +17,7 @@ import { SocketPool } from "./pool.js";
 import { Queue } from "./queue.js";
 import { Registry } from "./room/registry.js";
 import { RoomState } from "./room/state.js";
+import { Searches } from "./search/search.js";
 import { Summaries, SUMMARY_VIEW } from "./summaries.js";
 import { Tabs } from "./tabs.js";
 import type { News } from "./tabs.js";
@@ -59,6 +62,8 @@ class ClientState {
   readonly #inbox: Inbox;
   readonly #summaries: Summaries;
   readonly #pool: SocketPool;
+  readonly #threads: ThreadMarks;
+  readonly #searches: Searches;
   readonly #discards = new Map<string, (done: boolean) => void>();
   #device: Promise<string> | undefined;
   /** Resolves when this tab, if it sends for all, knows what is on disk. */
@@ -127,6 +132,7 @@ class ClientState {
         groups.flatMap(([group, offset]) => {
           this.#rooms.remember(group.room);
           this.#delivery.reached.add(group.room);
+          this.#threads.stored(group, offset);
           if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
         }),
@@ -188,6 +194,8 @@ class ClientState {
       loaded: (name) => this.#rooms.get(name),
     });
     this.#pool = new SocketPool(options, this.#connection, device);
+    this.#threads = new ThreadMarks(this.#connection, this.#account, this.#vault);
+    this.#searches = new Searches(this.#connection, this.#account);
     this.api = this.#makeApi();
     this.#listen(true);
     void this.#queue.loaded;
@@ -200,26 +208,25 @@ class ClientState {
   }
 
   #makeApi(): Client {
+    const settleMarks = () => Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
     return {
       connection: this.#connection.state,
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.
       room: ((name: string, options?: RoomOptions<unknown>) => this.#rooms.open(name, options).api) as Client["room"],
       rooms: async (query = {}) => {
-        await Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
+        await settleMarks();
         const page = await listRooms(this.#connection, query);
         void this.#addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
       },
       grantedRooms: this.#inbox.api,
-      createRoom: async (name, { access = "token", ...others } = {}) => {
-        // A typo must not make a private room an open one.
-        if (Object.keys(others).length > 0)
-          throw new RoomkeeperError("bad_request", `createRoom: unknown option "${Object.keys(others)[0]}", expected { access }`, false);
-        if (access !== "token") this.#connection.require("grants");
-        const { life } = await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
-        await this.#created(name, life, access === "token");
-      },
+      createRoom: ((name, options = {}) => {
+        const created = (life: string, isOpen: boolean) => this.#created(name, life, isOpen);
+        return createRoom(this.#connection, name, options, { created, found: () => this.#addPrivate([name]) });
+      }) as Client["createRoom"],
+      unread: (users, options) => settleMarks().then(() => askUnread(this.#connection, users, options?.prefix)),
+      search: (q, options) => this.#searches.create(q, options),
       deleteRoom: async (name) => {
         const subscription = this.#rooms.get(name)?.subscription;
         const life = subscription?.life?.life;
@@ -257,6 +264,8 @@ class ClientState {
       notices: this.#notices,
       pool: this.#pool,
       summaries: this.#summaries,
+      threads: this.#threads,
+      searches: this.#searches,
       hold: (isHeld) => this.#rooms.hold(name, isHeld),
       expire: () => {
         this.#rooms.get(name)?.copy.expire();
@@ -296,6 +305,7 @@ class ClientState {
     this.#rooms.get(name)?.redact(ids);
     this.#delivery.redact(name, ids);
     this.#inbox.redact(name, ids);
+    this.#searches.remove(name, ids);
     if (this.#account.user !== undefined) this.#cache(name).scrub(ids);
   }
 
@@ -305,6 +315,7 @@ class ClientState {
     if (room) room.subscription.revoked(error);
     else void this.#cache(name).end();
     this.#inbox.revoked(name);
+    this.#searches.remove(name);
   }
 
   /** This client has created a room. What the device knows of that name belongs to a deleted one. */
@@ -364,8 +375,7 @@ class ClientState {
     }
     if (user === this.#shownFor) return;
     this.#shownFor = user;
-    for (const room of this.#rooms.values()) room.reset();
-    this.#inbox.reset();
+    for (const part of [...this.#rooms.values(), this.#inbox, this.#threads, this.#searches]) part.reset();
     this.#notices.follow();
   }
 
@@ -378,6 +388,7 @@ class ClientState {
     this.#notices.follow();
     this.#notices.check();
     this.#closed.online();
+    this.#threads.resume();
     this.#expiry.setClock(Date.now() - this.#connection.now());
     this.#summaries.resume();
     void this.#inbox.update();
@@ -501,6 +512,7 @@ class ClientState {
 
   #flushMarks(): void {
     for (const room of this.#rooms.values()) room.subscription.marks.flush();
+    this.#threads.flush();
   }
 
   #disconnect(status?: "closed"): void {
@@ -532,8 +544,7 @@ class ClientState {
     void this.#vault
       .rewrite((all) => this.#account.cached(all).map((key) => [key, undefined]))
       .then(() => {
-        for (const room of this.#rooms.values()) room.reset();
-        this.#inbox.reset();
+        for (const part of [...this.#rooms.values(), this.#inbox, this.#threads]) part.reset();
       });
   }
 

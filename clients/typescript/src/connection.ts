@@ -603,7 +603,8 @@ function offline(message: string): RoomkeeperError {
 }
 
 export function unsupported(feature: Feature): RoomkeeperError {
-  const what = { grants: "grants", edits: "edits, redactions, `ref` and `unread`", pages: "pages and streams" }[feature];
+  const names: Partial<Record<Feature, string>> = { edits: "edits, redactions, `ref` and `unread`", pages: "pages and streams" };
+  const what = names[feature] ?? feature;
   return new RoomkeeperError("client_protocol", `the server does not support ${what}: upgrade it`, false);
 }
 

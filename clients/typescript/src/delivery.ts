@@ -3,7 +3,7 @@ import { amend } from "./amend.js";
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { isExtended, isIdle, isPart, isStreamed } from "./group.js";
+import { isIdle, isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
 import { continuationOf, currentOf } from "./lineage.js";
@@ -127,7 +127,7 @@ export class Delivery {
   /** Publishes a message without the outbox. Returns false if the room has another one with its id. */
   async claim(room: string, message: NewMessage, life: string | undefined): Promise<boolean> {
     const publish = async (life?: string) => {
-      if (isExtended({ messages: [message] })) this.connection.require(message.stream ? "pages" : "edits");
+      for (const [feature, needsIt] of NEEDS) if (needsIt({ messages: [message] })) this.connection.require(feature);
       return this.connection.request("publish", { room, life, messages: [message] });
     };
     try {
@@ -309,8 +309,9 @@ export class Delivery {
       this.#amend(room);
       let batch = this.#nextBatch(room);
       if (batch.length === 0) return;
-      const [feature, needsIt] = this.connection.has("edits") ? (["pages", isStreamed] as const) : (["edits", isExtended] as const);
-      if (!this.connection.has(feature) && batch.some(needsIt)) {
+      const missing = NEEDS.find(([feature, needsIt]) => !this.connection.has(feature) && batch.some(needsIt));
+      if (missing) {
+        const [feature, needsIt] = missing;
         await this.#end(batch.some((group) => group.together) ? batch : batch.filter(needsIt), "refused", unsupported(feature));
         continue;
       }
@@ -400,7 +401,12 @@ export class Delivery {
           const between = places.filter((at) => !groups[at]!.together);
           // What belongs together is parted only if some of it was stored before.
           const seams = between.length === 0 && error.code === "conflict" ? places : between;
-          const isOfAll = OF_ALL.includes(error.code) && !(error.code === "not_found" && error.items.length > 0);
+          // Only managers may mention everybody in a large room.
+          const mayBeOfOne =
+            error.code === "forbidden"
+              ? messages.some(({ mentions }) => mentions?.all)
+              : error.code === "not_found" && error.items.length > 0;
+          const isOfAll = OF_ALL.includes(error.code) && !mayBeOfOne;
           const half = isOfAll ? undefined : seams[seams.length >> 1];
           if (half === undefined) return this.#end(groups, "refused", error);
           await this.#publish(room, groups.slice(0, half));

@@ -1,13 +1,30 @@
 /** Checks what the application sends, before it enters the outbox. */
+import type { Mentions } from "./conversation/types.js";
 import { toJson } from "./json.js";
 import type { Draft } from "./queue.js";
 import type { SendOptions } from "./types.js";
 
 export function toMessages(data: readonly unknown[], options?: SendOptions): Draft["messages"] {
   if (!Array.isArray(data)) throw new TypeError("data: expected an array of messages");
-  const { ref, unread } = options ?? {};
-  const attributes = { ...(ref !== undefined && { ref: toId(ref, "ref") }), ...(unread === false && { unread }) };
+  const { ref, unread, thread } = options ?? {};
+  const mentions = toMentions(options?.mentions ?? {});
+  if (thread && ref === undefined) throw new TypeError("thread: only a reply has a thread; pass its root's id as ref");
+  if ((thread || mentions) && unread === false) throw new TypeError("unread: cannot be false in a message with mentions or thread");
+  const attributes = {
+    ...(ref !== undefined && { ref: toId(ref, "ref") }),
+    ...(unread === false && { unread }),
+    ...(mentions && { mentions }),
+    ...(thread && { thread }),
+  };
   return Array.from(data, (one, at) => ({ data: toJson(one, data.length === 1 ? "data" : `data[${at}]`), ...attributes }));
+}
+
+/** Returns `undefined` if nobody is mentioned. */
+function toMentions(mentions: Mentions): Mentions | undefined {
+  const { users = [], all = false, ...others } = mentions;
+  const isValid = Array.isArray(users) && users.every((user) => typeof user === "string") && typeof all === "boolean";
+  if (!isValid || Object.keys(others).length > 0) throw new TypeError('mentions: expected { users: ["bob"] } or { all: true }');
+  return users.length > 0 || all ? { ...(users.length > 0 && { users: [...new Set(users)] }), ...(all && { all }) } : undefined;
 }
 
 export function toChange(action: "edit" | "redact", id: string, data: unknown): Draft {

@@ -55,6 +55,8 @@ export class RoomkeeperError extends Error {
   readonly retry: boolean;
   readonly retryAfterMs: number | undefined;
   readonly items: readonly RefusedItem[];
+  /** Why a check or an app refused the message, in its own words: the first reason in `items`. */
+  readonly reason?: string | undefined;
 
   constructor(code: ErrorCode, message: string, retry: boolean, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -62,6 +64,7 @@ export class RoomkeeperError extends Error {
     this.retry = retry;
     this.retryAfterMs = details.retryAfterMs;
     this.items = details.items ?? [];
+    this.reason = this.items[0]?.reason;
   }
 
   /** For the token callback: nobody is signed in. The client stops asking until `connect` is called. */

@@ -1,6 +1,6 @@
 /** The outbox's stored format. */
 import type { ErrorCode, RefusedItem } from "./errors.js";
-import type { NewMessage } from "./wire.js";
+import type { Feature, NewMessage } from "./wire.js";
 
 /** Prefix of the groups' keys. */
 export const OUTBOX = "o";
@@ -60,10 +60,12 @@ export function isExtended({ messages }: Pick<Group, "messages">): boolean {
   return messages.some(({ ref, unread, stream }) => (ref ?? unread ?? stream) !== undefined);
 }
 
-/** Whether a group needs a server with the feature `pages`. */
-export function isStreamed({ messages }: Group): boolean {
-  return messages.some(({ stream }) => stream !== undefined);
-}
+/** The features of a server, and whether a group needs each. */
+export const NEEDS: readonly (readonly [Feature, (group: Pick<Group, "messages">) => boolean])[] = [
+  ["edits", isExtended],
+  ["pages", ({ messages }) => messages.some(({ stream }) => stream)],
+  ["conversations", ({ messages }) => messages.some(({ mentions, thread }) => mentions ?? thread)],
+];
 
 /** Whether a group only continues a stream. */
 export function isPart({ messages }: Group): boolean {
@@ -75,7 +77,10 @@ export function isIdle(group: Group): boolean {
   return group.ended !== undefined || group.tried === undefined;
 }
 
-/** Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. */
+/**
+ * Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. Mentions do not change the
+ * key: a tab of a release that does not know them has to find it.
+ */
 export function keyOf(group: Group): string {
   return `${OUTBOX}${isExtended(group) ? "2" : ""}/${group.id}`;
 }

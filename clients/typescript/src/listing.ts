@@ -2,7 +2,8 @@
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import { toItem } from "./rows.js";
-import type { Client, RoomInfo } from "./types.js";
+import type { Client, Item, Json, RoomInfo } from "./types.js";
+import type { Relations } from "./window/types.js";
 import { type Commands, type Current, LIMIT_MAX, READER, type RoomEntry } from "./wire.js";
 
 type Query = NonNullable<Parameters<Client["rooms"]>[0]>;
@@ -39,10 +40,17 @@ export async function listGranted(
 
 /** Presents a room's last message to this user. */
 export function toLast(message: Current | undefined, user: string | undefined): Pick<RoomInfo, "last" | "lastTime"> {
-  if (!message) return {};
-  const { parts = [], progress, time } = message;
-  const item = toItem(message, undefined, { parse: (data) => data, isOwn: (from) => from === user });
-  return { last: { ...item, ...(progress && { parts, progress }) }, lastTime: time };
+  return message ? { last: toPreview(message, user), lastTime: message.time } : {};
+}
+
+/** Presents a message without its replies and reactions. */
+export function toPreview<T = Json>(
+  message: Current,
+  user: string | undefined,
+  parse = (data: Json) => data as T,
+): Item<T> & Partial<Pick<Relations, "parts" | "progress">> {
+  const { parts = [], progress } = message;
+  return { ...toItem(message, undefined, { parse, isOwn: (from) => from === user }), ...(progress && { parts, progress }) };
 }
 
 async function ask(connection: Connection, query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {

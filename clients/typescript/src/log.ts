@@ -1,5 +1,5 @@
 /** The items of a room that are in memory, with their edits and redactions applied, and the gaps between them. */
-import { isCounted } from "./roles.js";
+import { isCounted, isMention } from "./roles.js";
 import { gap, isListed, isRemoval, redactedIds, scrub, toAccessChange, toItem, withEdit } from "./rows.js";
 import type { Reader, Row } from "./rows.js";
 import type { AccessChange, Gap, Item } from "./types.js";
@@ -27,7 +27,7 @@ export class Log<T> {
   /** The oldest offset that the server keeps, as far as known. */
   first = 1;
   /** How many messages the server counted between the read position and `next`: exactly in a summary, or else at the last join. */
-  counted: { readonly unread: number; readonly next: number; readonly isExact?: true } | undefined;
+  counted: { readonly unread: number; readonly mentions?: number; readonly next: number; readonly isExact?: true } | undefined;
   /** The newest row that `expire` has dropped. */
   expired: Pick<Row, "offset" | "time"> | undefined;
 
@@ -163,6 +163,14 @@ export class Log<T> {
     return count + Math.min(unloaded, Math.max(0, counted.unread - loaded));
   }
 
+  /** Number of messages after an offset that mention the user. Only a summary tells of those that are not loaded. */
+  mentionsAfter(offset: number): number {
+    const count = this.#mentionsFrom(Math.max(offset + 1, this.first));
+    const { counted, start = Number.POSITIVE_INFINITY } = this;
+    if (!counted?.mentions || Math.max(offset + 1, this.first) >= Math.min(start, counted.next)) return count;
+    return Math.max(count, counted.mentions + this.#mentionsFrom(counted.next));
+  }
+
   /** The list for the user. It begins with a gap only if the messages before it were trimmed, or at offset `from`. */
   items(from?: number): Item<T>[] {
     const items: Item<T>[] = [];
@@ -200,6 +208,10 @@ export class Log<T> {
     return cell ? this.#cells.at(-1)!.total - cell.total + Number(cell.isOthers) : 0;
   }
 
+  #mentionsFrom(offset: number): number {
+    return this.rows(offset).filter((row) => isMention(row, this.reader.isOwn)).length;
+  }
+
   /** Computes the totals from a position on. */
   #sum(start: number): void {
     let total = this.#cells[start - 1]?.total ?? 0;
@@ -213,7 +225,12 @@ export class Log<T> {
   #shrink(): void {
     const { counted } = this;
     if (counted?.isExact && counted.next <= this.last!)
-      this.counted = { ...counted, unread: counted.unread + this.#othersFrom(counted.next), next: this.last! + 1 };
+      this.counted = {
+        ...counted,
+        unread: counted.unread + this.#othersFrom(counted.next),
+        mentions: (counted.mentions ?? 0) + this.#mentionsFrom(counted.next),
+        next: this.last! + 1,
+      };
     this.#cells.splice(0, this.#cells.length - CELLS_MAX / 2);
   }
 

@@ -3,7 +3,9 @@ import type { Item } from "./wire.js";
 
 export type Role = "message" | "part" | "reaction" | "hidden";
 
-type Traits = { readonly [Key in "kind" | "stream" | "via" | "ref" | "unread" | "redacted" | "data_b64"]?: Item[Key] | undefined } & {
+type Traits = {
+  readonly [Key in "kind" | "stream" | "via" | "ref" | "unread" | "thread" | "redacted" | "data_b64"]?: Item[Key] | undefined;
+} & {
   readonly data?: unknown;
 };
 
@@ -18,7 +20,12 @@ export function roleOf({ kind, stream, via, ref, unread, redacted, data, data_b6
 
 /** Whether an item is unread for other users until their read position has passed it. */
 export function isCounted(item: Traits): boolean {
-  return roleOf(item) === "message" && !item.redacted && (item.unread !== false || item.via !== undefined);
+  return roleOf(item) === "message" && !item.redacted && !item.thread && (item.unread !== false || item.via !== undefined);
+}
+
+/** Whether an item is another user's message that mentions this user. Only messages have mentions. */
+export function isMention({ from, mentions }: Item, isOwn: (user: string) => boolean): boolean {
+  return mentions !== undefined && !isOwn(from) && (mentions.all === true || mentions.users?.some(isOwn) === true);
 }
 
 /** The shortest end of `items` with `page` messages and whole streams, or else all of them. `cutStreams` are the ids that it lacks. */

@@ -45,8 +45,9 @@ export function redactedIds(rows: readonly Row[]): Set<string> {
 export function scrub(row: Row, ids: ReadonlySet<string>): Row {
   const isHit =
     row.kind === "edit" || roleOf(row) === "part" ? ids.has(row.id) || ids.has(row.ref ?? "") : row.kind === undefined && ids.has(row.id);
-  if (!isHit || row.redacted) return row;
-  const { data, data_b64, content, content_b64, ...rest } = row;
+  // An older client leaves the mentions.
+  if (!isHit || (row.redacted && !row.mentions)) return row;
+  const { data, data_b64, content, content_b64, mentions, ...rest } = row;
   return { ...rest, redacted: true, whole: true };
 }
 
@@ -64,7 +65,7 @@ export function withEdit(message: Row, { content, content_b64, time }: Row): Row
 
 /** Presents a message with the content of its latest edit. */
 export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Reader<T>): Item<T> {
-  const { offset, id, from, time, ref, unread, via, stream } = row;
+  const { offset, id, from, time, ref, unread, mentions, thread, via, stream } = row;
   const edited = edit?.time ?? row.edited;
   const own = isOwn(from);
   const unreadable = gap("unreadable", offset, offset);
@@ -78,6 +79,8 @@ export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Rea
       ...message,
       ...(ref !== undefined && { ref }),
       ...(unread === false && { unread }),
+      ...(mentions && { mentions }),
+      ...(thread && { thread }),
       ...(via !== undefined && { via }),
       ...(stream && { stream }),
       ...(edited !== undefined && { edited }),

@@ -1,6 +1,18 @@
 /** The public interface of `@roomkeeper/client`. */
 import type { AppAnswer, AppEvent, AppView, AppViewArgs, AppViewValue, TypedApp, TypedRoomName } from "./app.js";
+import type {
+  Badge,
+  Badges,
+  ConversationInfo,
+  CreateOptions,
+  Description,
+  Mentions,
+  NotifyOptions,
+  NotifySetting,
+  Seen,
+} from "./conversation/types.js";
 import type { RoomkeeperError } from "./errors.js";
+import type { RoomSearchOptions, Search, SearchOptions } from "./search/types.js";
 import type { Relations, RoomWindow, StreamWriter, WindowOptions } from "./window/types.js";
 
 /** Any value that JSON can hold. */
@@ -149,6 +161,10 @@ export interface Message<T = Json> {
   readonly ref?: string;
   /** Set if it does not count as unread. */
   readonly unread?: false;
+  /** Whom it addresses. Edits keep this. */
+  readonly mentions?: Mentions;
+  /** Set if it is a reply that stays in its thread. */
+  readonly thread?: true;
   /** Set if an app sent it: `room` or `timer`. */
   readonly via?: string;
   /** Set if it opens a stream, or is a part of the stream `ref`. */
@@ -165,6 +181,10 @@ export interface SendOptions {
   readonly ref?: string;
   /** `false`: it does not count as unread, and never is a room's `last` message. */
   readonly unread?: boolean;
+  /** Whom it addresses. The server does not look for names in `data`. Not with `unread: false`. */
+  readonly mentions?: Mentions | undefined;
+  /** Keeps a reply in its thread: it counts in the `unreadReplies` of the message `ref`, but not in the room's `unread` or `last`. */
+  readonly thread?: boolean | undefined;
 }
 
 /** Options of `room.stream`. */
@@ -227,6 +247,8 @@ export interface Grant {
   readonly actions: readonly Action[];
   /** The first offset that the user can read. */
   readonly since: number;
+  /** Set while the user is restricted. Only managers and that user see it. */
+  readonly restrictedUntil?: number;
 }
 
 /** Settings of {@link Room.grant}. */
@@ -437,6 +459,19 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
     readonly after?: string;
     readonly limit?: number;
   }) => Promise<{ readonly grants: readonly Grant[]; readonly next?: string }>;
+  /** Replaces the room's `meta` or `receipts`. Needs `manage`. Like `notify` and `restrict`, it needs a connection and rejects as `grant` does. */
+  readonly describe: (description: Description) => Promise<void>;
+  /** Replaces the user's notification setting, on all devices. Without arguments, it restores the default. */
+  readonly notify: (setting?: NotifyOptions) => Promise<NotifySetting>;
+  /**
+   * Keeps a user from sending and editing until a time, in milliseconds since the Unix epoch; 0 lifts that. The user still reads, and
+   * redacts own messages. Needs `manage`.
+   */
+  readonly restrict: (user: string, until: number) => Promise<void>;
+  /** How far each member has read. It is watched while something subscribes. Empty unless the room has `receipts` and at most 100 grants. */
+  readonly seen: Readable<Seen>;
+  /** Returns a new search in this room. Needs `history`. Messages that fail `parse` are left out. */
+  readonly search: (q: string, options?: RoomSearchOptions) => Search<T>;
   /**
    * Reads the room from a durable cursor of this user: `for await (const item of consumer) { …; await consumer.commit(); }`. Each item
    * arrives at least once. Consumers cache nothing on the device.
@@ -523,8 +558,8 @@ export interface Outbox extends Readable<OutboxSnapshot> {
   readonly drained: () => Promise<void>;
 }
 
-/** A room in a list of rooms. */
-export interface RoomInfo {
+/** A room in a list of rooms. Only the lines of `grantedRooms` have the fields of {@link ConversationInfo}. */
+export interface RoomInfo extends ConversationInfo {
   readonly name: string;
   /** Number of stored messages. */
   readonly messages: number;
@@ -558,11 +593,17 @@ export interface GrantedRoomsSnapshot {
   readonly rooms: readonly RoomInfo[];
 }
 
+/** The user's granted rooms, and what is unread in all of them. */
+export interface InboxSnapshot extends GrantedRoomsSnapshot {
+  /** The same object until one of its numbers changes. */
+  readonly badge: Badge;
+}
+
 /**
  * While something subscribes, the server pushes new and lost rooms, `unread` and `last`. A cluster without the feature `pages` is asked
  * every 30 s instead. `members` and `owner` are those of the last listing.
  */
-export interface GrantedRooms extends Readable<GrantedRoomsSnapshot> {
+export interface GrantedRooms extends Readable<InboxSnapshot> {
   /** Lists the rooms again now. A failure appears in the snapshot. */
   readonly refresh: () => Promise<void>;
 }
@@ -582,7 +623,17 @@ export interface Client {
    * With `access: "granted"`, only users with a grant can use it, and this user gets all actions.
    * Other rooms need no call: the first join or message creates them.
    */
-  readonly createRoom: (name: string, options?: { readonly access?: "token" | "granted" }) => Promise<void>;
+  readonly createRoom: {
+    (name: string, options: CreateOptions & { readonly ifMissing: true }): Promise<{ readonly existed: boolean }>;
+    (name: string, options?: CreateOptions): Promise<void>;
+  };
+  /**
+   * Asks the server for the badges of up to 100 users, by default for this user's. Naming others needs `manage` in the token. Needs a
+   * connection.
+   */
+  readonly unread: (users?: readonly string[], options?: { readonly prefix?: string }) => Promise<Badges>;
+  /** Returns a new search in the rooms whose history the user may read. */
+  readonly search: (q: string, options?: SearchOptions) => Search;
   /** Lists rooms by name. For the next page, pass `next` of the reply as `after`; it is missing on the last page. */
   readonly rooms: (query?: {
     readonly prefix?: string;

@@ -1,6 +1,8 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
+import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen } from "./conversation/types.js";
 import { RoomkeeperError } from "./errors.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
+import type { SearchOptions } from "./search/types.js";
 import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
 
 /** The consumer whose cursor is the user's read position. All devices of a user share it. */
@@ -23,6 +25,8 @@ export interface Item {
   via?: string;
   ref?: string;
   unread?: boolean;
+  mentions?: Mentions;
+  thread?: boolean;
   redacted?: boolean;
   stream?: "open" | "part" | "end";
   /** In pages and summaries: the time of the edit whose content is in `data`. */
@@ -35,11 +39,20 @@ export interface Item {
   actions?: Action[];
 }
 
+/** How many users have reacted with the same data. */
+export interface Total {
+  data: Json;
+  users: number;
+  own?: string[];
+}
+
 /** A message in its latest state. */
 export interface Current extends Item {
   replies?: number;
   reactions?: number;
   latest_reactions?: Item[];
+  reaction_totals?: Total[];
+  unread_replies?: number;
   parts?: Json[];
   progress?: "streaming" | "ended" | "abandoned";
 }
@@ -50,6 +63,7 @@ export interface PageQuery {
   limit: number;
   ref?: string;
   only?: "roots" | undefined;
+  threads?: true;
 }
 
 /** Messages, oldest first. A page reflects all items below `head`. */
@@ -74,6 +88,20 @@ export interface Summary {
   readers?: number;
   /** Names this value in a later watch. Older servers give none. */
   tag?: string;
+  mentions?: number;
+  meta?: RoomMeta;
+  members?: string[];
+  member_count?: number;
+  receipts?: true;
+  notify?: Setting;
+  restricted_until?: number;
+  seen?: Seen;
+}
+
+/** A user's notification setting. */
+export interface Setting {
+  level?: NotifyLevel | undefined;
+  muted_until?: number | undefined;
 }
 
 /** A message of a publish, an edit or a redaction. */
@@ -82,13 +110,15 @@ export interface NewMessage {
   readonly data: Json;
   readonly ref?: string;
   readonly unread?: false;
+  readonly mentions?: Mentions;
+  readonly thread?: true;
   readonly stream?: "open" | "part" | "end";
   /** How many parts the stream must have before this part or end. */
   readonly part_index?: number;
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits" | "pages";
+export type Feature = "grants" | "edits" | "pages" | "conversations" | "search";
 
 export interface HelloOk {
   node: number;
@@ -150,6 +180,33 @@ export interface Life {
   readonly lineage?: readonly { readonly life: string; readonly next: number }[];
 }
 
+/** The fields of `create` and `describe` that say what a room is. */
+interface Described {
+  meta?: Json;
+  receipts?: boolean | undefined;
+}
+
+interface NewRoom extends Described {
+  room: string;
+  options: { access?: "token" | "granted" };
+  members?: readonly { user: string; actions?: readonly Action[] }[] | undefined;
+  if_missing?: boolean | undefined;
+}
+
+interface SearchQuery extends Partial<Target>, Omit<SearchOptions, "fromTime" | "toTime"> {
+  q: string;
+  from_time?: number | undefined;
+  to_time?: number | undefined;
+  after?: string | undefined;
+}
+
+interface SearchPage {
+  hits: { room: string; life: string; message: Current; snippet: string[] }[];
+  next?: string;
+  searched_to?: number;
+  incomplete?: boolean;
+}
+
 /** Fields and reply of each command. */
 export interface Commands {
   hello: [{ token?: string; user?: string; device?: string; client: string; background?: boolean }, HelloOk];
@@ -162,10 +219,15 @@ export interface Commands {
   ];
   edit: Commands["publish"];
   redact: [Target & { messages: Omit<NewMessage, "data">[] }, Commands["publish"][1]];
-  create: [{ room: string; options: { access?: "granted" } }, { life: string }];
+  create: [NewRoom, { life: string; existed?: boolean }];
+  describe: [Target & Described, unknown];
+  notify: [Target & Setting & { user?: string | undefined }, Setting];
+  restrict: [Target & { user: string; until: number }, unknown];
+  unread: [{ users?: readonly string[] | undefined; prefix?: string | undefined }, Badges];
+  search: [SearchQuery, SearchPage];
   grant: [Target & { user: string } & GrantOptions, unknown];
   revoke: [Target & { user?: string }, unknown];
-  grants: [Target & { after?: string; limit?: number }, { grants: Grant[]; next?: string }];
+  grants: [Target & { after?: string; limit?: number }, { grants: (Grant & { restricted_until?: number })[]; next?: string }];
   signal: [Target & { data: Json }, unknown];
   history: [Target & { from: From; limit?: number }, { items: Item[]; next: number }];
   page: [Target & PageQuery, Page];

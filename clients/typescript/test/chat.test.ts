@@ -14,8 +14,22 @@ it("tallies each user once per reaction", () => {
     message(5, "bob", "-"),
   ];
   expect(tallyReactions({ latestReactions }, (data) => data || undefined)).toEqual([
-    { key: "+", users: ["bob", "ann"], own: ["m2", "m3"] },
-    { key: "-", users: ["bob"], own: [] },
+    { key: "+", count: 2, users: ["bob", "ann"], own: ["m2", "m3"] },
+    { key: "-", count: 1, users: ["bob"], own: [] },
+  ]);
+});
+
+it("tallies the totals, also where several have one key", () => {
+  const latestReactions = [message(1, "bob", "a"), message(2, "bob", "A"), message(3, "bob", "long")];
+  const reactionTotals = [
+    { data: "a", users: 120, own: [] },
+    { data: "A", users: 1, own: [] },
+    { data: "old", users: 1, own: ["m0"] },
+  ];
+  expect(tallyReactions({ latestReactions, reactionTotals }, (data) => data.toLowerCase())).toEqual([
+    { key: "old", count: 1, users: [], own: ["m0"] },
+    { key: "a", count: 120, users: ["bob"], own: [] },
+    { key: "long", count: 1, users: ["bob"], own: [] },
   ]);
 });
 

@@ -4,6 +4,7 @@
  */
 import type { Account } from "../account.js";
 import type { Connection } from "../connection.js";
+import type { Badge } from "../conversation/types.js";
 import { RoomkeeperError } from "../errors.js";
 import type { Expiry } from "../expiry.js";
 import type { KnownRooms } from "../known.js";
@@ -14,9 +15,10 @@ import type { RoomState } from "../room/state.js";
 import { Store } from "../store.js";
 import type { Summaries } from "../summaries.js";
 import { background, LEAVE_MS } from "../time.js";
-import type { GrantedRooms, GrantedRoomsSnapshot, RoomInfo } from "../types.js";
+import type { GrantedRooms, GrantedRoomsSnapshot, InboxSnapshot, RoomInfo } from "../types.js";
 import type { Vault } from "../vault.js";
 import { type Current, isGone, isNoGrant, type Summary } from "../wire.js";
+import { badgeOf, toConversation, withCounts, withoutEnded } from "./conversation.js";
 import { Lines } from "./lines.js";
 import { ParkedSummaries } from "./parked.js";
 import { previewOf } from "./preview.js";
@@ -46,7 +48,7 @@ export interface InboxHost {
 
 export class Inbox {
   readonly api: GrantedRooms;
-  readonly #store: Store<GrantedRoomsSnapshot>;
+  readonly #store: Store<InboxSnapshot>;
   readonly #lines: Lines;
   readonly #parked: ParkedSummaries;
   readonly #saved: SavedValue<Partial<Checkpoint> & { readonly names: readonly string[] }>;
@@ -76,10 +78,12 @@ export class Inbox {
   #next: Promise<void> | undefined;
   #pollTimer: ReturnType<typeof setTimeout> | undefined;
   #leaveTimer: ReturnType<typeof setTimeout> | undefined;
+  #endTimer: ReturnType<typeof setTimeout> | undefined;
+  #badge: Badge = badgeOf([]);
 
   constructor(private readonly host: InboxHost) {
     this.#store = new Store(
-      () => host.connection.withFailure({ status: this.#status, rooms: this.#lines.all(), ...(this.#error && { error: this.#error }) }),
+      () => host.connection.withFailure(this.#snapshot()),
       (used) => this.#use(used),
     );
     this.#parked = new ParkedSummaries(new SavedValue("summaries", host.account, host.vault));
@@ -184,7 +188,8 @@ export class Inbox {
     this.host.summaries.review(name);
   }
 
-  summary(name: string, { first, head, unread, last, actions, retain_ms: retainMs }: Summary): void {
+  summary(name: string, summary: Summary): void {
+    const { first, head, unread, last, actions, retain_ms: retainMs } = summary;
     const { members, owner } = this.#awaited.get(name) ?? this.#lines.get(name) ?? {};
     // Without a grant, this is an open room of the same name, or the token is exempt.
     if (!actions) this.#lines.delete(name);
@@ -197,6 +202,7 @@ export class Inbox {
         ...(owner !== undefined && { owner }),
         ...(retainMs !== undefined && { retainMs }),
         actions,
+        ...toConversation(summary),
         ...toLast(last, this.host.account.user),
       });
     this.#answered(name);
@@ -209,7 +215,9 @@ export class Inbox {
     const line = listed ?? this.#lines.get(name);
     if (isGone(error) || (isNoGrant(error) && line?.actions?.includes("subscribe"))) this.#lines.delete(name);
     else if (listed) {
-      this.#setLine(listed);
+      // A listing has neither the description nor the user's mute.
+      const { last, lastTime, retainMs, ...kept } = (error.retry && this.#lines.get(name)) || listed;
+      this.#setLine({ ...kept, ...listed });
       if (!error.retry && !this.#listsLast) {
         this.#listsLast = true;
         this.#hasNames = false;
@@ -223,22 +231,34 @@ export class Inbox {
     return this.host.connection.has("pages");
   }
 
+  #snapshot(): InboxSnapshot {
+    const now = this.host.connection.now();
+    const next = this.#lines.dropEnded(now);
+    clearTimeout(this.#endTimer);
+    if (this.#isUsed && Number.isFinite(next)) this.#endTimer = background(() => this.#store.changed(), next - now);
+    const rooms = this.#lines.all();
+    const badge = badgeOf(rooms);
+    if (JSON.stringify(badge) !== JSON.stringify(this.#badge)) this.#badge = badge;
+    return { status: this.#status, rooms, badge: this.#badge, ...(this.#error && { error: this.#error }) };
+  }
+
   #forgetSummary(name: string): void {
     this.host.summaries.known.delete(name);
     this.#parked.erase();
   }
 
   /** Shows a line, with what its room knows sooner than the server. */
-  #setLine(line: RoomInfo): void {
+  #setLine(reported: RoomInfo): void {
+    const line = withoutEnded(reported, this.host.connection.now());
     const room = this.host.loaded(line.name);
     if (room?.subscription.status !== "live" || room.subscription.skipsItems) {
       const hasMarked = room?.subscription.status === "stale" && room.copy.meta.isReadUnsent;
-      this.#lines.set(hasMarked ? { ...line, unread: room.copy.unread } : line);
+      this.#lines.set(hasMarked ? withCounts(line, room.copy) : line);
     } else if (this.#hasSummaries) {
-      const { unread, log } = room.copy;
+      const { log } = room.copy;
       const last = previewOf(log, this.host.connection.now());
       const newest = last && { messages: log.last! + 1 - log.first, ...toLast(last, this.host.account.user) };
-      this.#lines.set({ ...line, unread, ...newest });
+      this.#lines.set({ ...withCounts(line, room.copy), ...newest });
     } else {
       const { unread, log, meta } = room.copy;
       const { retainMs, ...rest } = line;
@@ -262,6 +282,7 @@ export class Inbox {
   /** Ends the watches. The next update starts from the device's names. */
   #stop(): void {
     clearTimeout(this.#pollTimer);
+    clearTimeout(this.#endTimer);
     for (const name of this.#names) this.host.summaries.unwatch(name, "inbox");
     this.#stops++;
     this.#names.clear();

@@ -2,6 +2,7 @@
 import type { Expiry } from "../expiry.js";
 import { background } from "../time.js";
 import type { RoomInfo } from "../types.js";
+import { nextEnd, withoutEnded } from "./conversation.js";
 import type { SavedValue } from "./saved.js";
 
 /** Each save writes all lines, so changes are collected for this long. */
@@ -47,6 +48,17 @@ export class Lines {
   dropLast(name: string): void {
     const known = this.#rooms.get(name);
     if (known) this.set(withoutLast(known));
+  }
+
+  /** Removes the mutes and restrictions that have ended. Returns when the next one ends. */
+  dropEnded(now: number): number {
+    let next = Number.POSITIVE_INFINITY;
+    for (const [name, room] of this.#rooms) {
+      const current = withoutEnded(room, now);
+      this.#rooms.set(name, current);
+      next = Math.min(next, nextEnd(current));
+    }
+    return next;
   }
 
   /** Forgets the lines in memory. */

@@ -1,6 +1,6 @@
 /** Finds in a joined room's log what its summary has as `last`, so that the server need not send that message again. */
 import type { Log } from "../log.js";
-import { isCounted } from "../roles.js";
+import { isCounted, roleOf } from "../roles.js";
 import { ABANDONED_MS, toCurrent, withItem } from "../window/current.js";
 import type { Current } from "../wire.js";
 
@@ -11,11 +11,11 @@ const PARTS_MAX = 32;
 export function previewOf(log: Log<unknown>, now: number): Current | undefined {
   const row = log.findLast(isCounted);
   if (!row || row.offset < log.first || row.offset < (log.missing()?.[1] ?? 0)) return undefined;
-  const later = log.rows(row.offset + 1).filter(({ ref }) => ref === row.id);
+  const later = log.rows(row.offset + 1).filter((item) => item.ref === row.id && roleOf(item) !== "reaction");
   let message = toCurrent(row);
   let grown = row.time;
   for (const item of later) {
-    message = withItem(message, item);
+    message = withItem(message, item, () => false);
     if (message.parts) message.parts = message.parts.slice(0, PARTS_MAX);
     if (item.stream) grown = item.time;
   }

@@ -1,17 +1,19 @@
 /** A room's commands that need a connection, and bypass the outbox. */
+import { conversationCommands } from "../conversation/commands.js";
 import { toMessages } from "../drafts.js";
 import { toJson } from "../json.js";
 import type { Room } from "../types.js";
 import { uuid } from "../uuid.js";
 import type { RoomHost } from "./host.js";
 
-type Commands<T> = Pick<Room<T>, "grant" | "revoke" | "grants" | "signal" | "hold">;
+type Commands<T> = Pick<Room<T>, "grant" | "revoke" | "grants" | "describe" | "notify" | "restrict" | "signal" | "hold">;
 
 /** @param deletedLife keeps the commands of a deleted room from its successor */
 export function commands<T>(room: string, host: RoomHost, deletedLife: () => string | undefined): Commands<T> {
   const { connection, known } = host;
   const target = () => ({ room, life: deletedLife() });
   return {
+    ...conversationCommands(connection, target),
     grant: async (user, options) => {
       connection.require("grants");
       await connection.request("grant", { ...options, ...target(), user });
@@ -23,7 +25,12 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
     },
     grants: async (query) => {
       connection.require("grants");
-      return connection.request("grants", { ...query, ...target() });
+      const page = await connection.request("grants", { ...query, ...target() });
+      const grants = page.grants.map(({ restricted_until, ...grant }) => ({
+        ...grant,
+        ...(restricted_until && { restrictedUntil: restricted_until }),
+      }));
+      return { ...page, grants };
     },
     signal: async (data) => {
       await connection.request("signal", { ...target(), data: toJson(data, "data") });

@@ -41,6 +41,10 @@ export class RoomCopy<T> {
     return this.log.othersAfter(this.meta.read);
   }
 
+  get mentions(): number {
+    return this.log.mentionsAfter(this.meta.read);
+  }
+
   /** What the user has written, and the subscription has not delivered. */
   undelivered(): Undelivered<T> {
     const unsent = this.host.queue.unsent(this.name);
@@ -50,11 +54,11 @@ export class RoomCopy<T> {
   }
 
   /** Takes what has changed since the join: the read position of the user's other devices, and what was trimmed. */
-  summary({ life, first, head, committed, unread }: Summary): void {
+  summary({ life, first, head, committed, unread, mentions = 0 }: Summary): void {
     const { log, meta } = this;
     if (life !== meta.life) return;
     log.first = Math.max(first, (log.expired?.offset ?? 0) + 1);
-    log.counted = { unread, next: head, isExact: true };
+    log.counted = { unread, mentions, next: head, isExact: true };
     if (committed > meta.read) this.save({ read: committed, isReadUnsent: undefined });
     this.changed();
   }

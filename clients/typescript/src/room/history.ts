@@ -18,7 +18,8 @@ export class History {
   }
 
   page(query: PageQuery, isOver: () => boolean): Promise<Page | undefined> {
-    return this.#read("page", { room: this.room, ...query }, isOver);
+    const threads = this.host.connection.has("conversations");
+    return this.#read("page", { room: this.room, ...query, ...(threads && { threads }) }, isOver);
   }
 
   /** Reads a page of one message. Also returns `undefined` if the user cannot read that message. */

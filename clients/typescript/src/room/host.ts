@@ -1,6 +1,7 @@
 import type { Account } from "../account.js";
 import type { RoomCache } from "../cache.js";
 import type { Connection } from "../connection.js";
+import type { ThreadMarks } from "../conversation/threads.js";
 import type { Delivery } from "../delivery.js";
 import type { RoomkeeperError } from "../errors.js";
 import type { Expiry } from "../expiry.js";
@@ -8,6 +9,7 @@ import type { KnownRooms } from "../known.js";
 import type { Notices } from "../notices.js";
 import type { SocketPool } from "../pool.js";
 import type { Queue } from "../queue.js";
+import type { Searches } from "../search/search.js";
 import type { Summaries } from "../summaries.js";
 import type { Vault } from "../vault.js";
 
@@ -24,6 +26,8 @@ export interface RoomHost {
   notices: Notices;
   pool: SocketPool;
   summaries: Summaries;
+  threads: ThreadMarks;
+  searches: Searches;
   /** Counts the reasons to keep the room in memory, even if the program drops it. */
   hold: (isHeld: boolean) => void;
   /** Drops the room's expired messages from memory. As a task of `expiry`, it does not keep the room alive. */

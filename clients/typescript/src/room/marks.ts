@@ -7,7 +7,7 @@ import type { RoomHost } from "./host.js";
 
 /** The pause after a commit grows with the room, so that up to 1,500 members commit 50 times a second together. */
 const MEMBER_MS = 20;
-const PAUSE_MS_MIN = 2_000;
+export const PAUSE_MS_MIN = 2_000;
 const PAUSE_MS_MAX = 30_000;
 
 export class ReadMarks<T> {
@@ -27,6 +27,11 @@ export class ReadMarks<T> {
     this.#room = room;
     this.#copy = copy;
     this.#host = host;
+  }
+
+  /** The pause after a commit. */
+  get pauseMs(): number {
+    return Math.min(Math.max(this.members * MEMBER_MS, this.readers * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX);
   }
 
   /** The read position is ahead of the server's: commits it now, or when the pause ends. */
@@ -50,13 +55,10 @@ export class ReadMarks<T> {
     this.#isDue = false;
     this.#host.hold(false);
     clearTimeout(this.#pause);
-    this.#pause = background(
-      () => {
-        this.#pause = undefined;
-        this.flush({ isLazy: true });
-      },
-      Math.min(Math.max(this.members * MEMBER_MS, this.readers * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX),
-    );
+    this.#pause = background(() => {
+      this.#pause = undefined;
+      this.flush({ isLazy: true });
+    }, this.pauseMs);
     this.#sent = this.#host.connection.request("commit", { room: this.#room, life, consumer: READER, offset, lazy: isLazy }).then(
       () => copy.meta.life === life && copy.meta.read === offset && copy.save({ isReadUnsent: undefined }),
       // After a refusal, the next join tries again.

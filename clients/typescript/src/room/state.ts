@@ -1,5 +1,6 @@
 /** A room: its interface and its snapshot, assembled from the copy, the subscription, the members and the views. */
 import { RoomConsumer } from "../consumer.js";
+import { watchSeen } from "../conversation/seen.js";
 import { toChange, toId, toMessages } from "../drafts.js";
 import type { Group } from "../group.js";
 import { toJson } from "../json.js";
@@ -102,6 +103,9 @@ export class RoomState<T> {
       claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!),
       claimStream: async (id, data, options) => ((await claim(id, toOpening(data, options))) ? writer(toId(id, "id"), options) : undefined),
       window: (options) => this.#windows.get(options),
+      seen: watchSeen(watch),
+      search: (q, options) =>
+        host.searches.create(q, options, { target: () => ({ room: name, life: subscription.deletedLife?.life }), parse: reader.parse }),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
       consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, host.connection, host.pool, host.known).api,

@@ -197,6 +197,7 @@ export class Subscription<T> {
     this.subscriber.ended(error);
     this.subscriber.watchAgain();
     this.host.outdated();
+    this.host.searches.remove(this.room);
     this.#show("deleted", error);
   }
 

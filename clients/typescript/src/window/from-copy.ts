@@ -1,6 +1,7 @@
 /** Starts a window from the room's copy instead of a page. All items that concern a message follow it, so the end of a log is complete. */
 import { RoomkeeperError } from "../errors.js";
 import type { RoomCopy } from "../room/copy.js";
+import type { RoomHost } from "../room/host.js";
 import type { OlderPages } from "../room/older.js";
 import type { PageQuery } from "../wire.js";
 import { MessageRange } from "./range.js";
@@ -11,7 +12,7 @@ const LOADS_MAX = 2;
 
 /** Up to `limit` messages of a live room, at its end or around an offset. `undefined` if the copy cannot tell. */
 export async function rangeFromCopy<T>(
-  { copy, older }: { readonly copy: RoomCopy<T>; readonly older: OlderPages<T> },
+  { copy, older, host }: { readonly copy: RoomCopy<T>; readonly older: OlderPages<T>; readonly host: RoomHost },
   options: WindowOptions,
   { from, limit }: Pick<PageQuery, "from" | "limit">,
 ): Promise<MessageRange<T> | undefined> {
@@ -20,7 +21,7 @@ export async function rangeFromCopy<T>(
   for (let loads = 0; ; loads++) {
     const previous = log.missing()?.[1];
     if (start === undefined || options.ref !== undefined || older.isFilling || !log.start || (previous ?? 0) > log.start) return undefined;
-    const range = new MessageRange(options, log, reader);
+    const range = new MessageRange(options, log, reader, host.connection.has("conversations"));
     range.addLog();
     range.previous = previous;
     const count = range.items.length;

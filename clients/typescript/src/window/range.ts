@@ -1,9 +1,10 @@
 /** The consecutive messages that a window holds. Pages add to them, and the room's items keep them current. It does no I/O. */
+import type { ThreadMark } from "../conversation/threads.js";
 import type { Log } from "../log.js";
 import { roleOf } from "../roles.js";
 import type { Reader, Row } from "../rows.js";
 import type { Current, Page } from "../wire.js";
-import { ABANDONED_MS, hasUnlistedReactions, isSame, present, toCurrent, withItem, without } from "./current.js";
+import { ABANDONED_MS, hasUnlistedReactions, isSame, present, toCurrent, withItem, without, withTotals } from "./current.js";
 import type { WindowItem, WindowMessage, WindowOptions } from "./types.js";
 
 /** Beyond the first number, messages are dropped down to the second, so that this is rare. */
@@ -15,6 +16,8 @@ interface Slot<T> {
   item: WindowItem<T>;
   /** The message reflects all items below this offset. Pages differ in it, so the same item may be applied more than once. */
   head: number;
+  /** The newest mark in its thread for which it was read again. */
+  mark?: number;
 }
 
 export class MessageRange<T> {
@@ -35,10 +38,12 @@ export class MessageRange<T> {
   /** When each open stream last grew, at the latest. */
   readonly #streams = new Map<string, number>();
 
+  /** @param hasExactCounts whether a page would tell the reaction totals and unread replies that the items do not */
   constructor(
     private readonly options: WindowOptions,
     private readonly log: Log<T>,
-    private readonly reader: Reader<T>,
+    readonly reader: Reader<T>,
+    private readonly hasExactCounts = false,
   ) {}
 
   get oldest(): Current | undefined {
@@ -47,6 +52,11 @@ export class MessageRange<T> {
 
   get(id: string | undefined): WindowItem<T> | undefined {
     return this.#byId.get(id)?.item;
+  }
+
+  /** A message before `parse`. */
+  raw(id: string): Current | undefined {
+    return this.#byId.get(id)?.message;
   }
 
   /** The position of the first message that matches, or -1. */
@@ -64,6 +74,12 @@ export class MessageRange<T> {
     // The log has already carried out its removals.
     for (const row of this.log.rows()) if (row.kind === undefined || row.kind === "edit") this.#apply(row);
     this.#position = (this.log.last ?? 0) + 1;
+    // Only the server knows how far the user has read each thread.
+    for (const slot of this.#byId.values()) {
+      if (!slot.message.unread_replies) continue;
+      this.#set(slot, { ...slot.message, unread_replies: 0 });
+      this.#doubt(slot);
+    }
   }
 
   /** Adds the first page, or one next to the loaded messages. */
@@ -131,9 +147,25 @@ export class MessageRange<T> {
     return true;
   }
 
+  /** Subtracts the replies that the user has read on this device. */
+  markThreads(marks: readonly ThreadMark[]): void {
+    for (const { root, offset } of marks) {
+      const slot = this.#byId.get(root);
+      if (!slot?.message.unread_replies) continue;
+      const later = this.log.rows(offset + 1, slot.head - 1);
+      const unread = later.filter((row) => row.ref === root && roleOf(row) === "message" && !row.redacted).length;
+      if (later.length >= slot.head - 1 - offset) {
+        if (unread < slot.message.unread_replies) this.#set(slot, { ...slot.message, unread_replies: unread });
+      } else if (offset > (slot.mark ?? 0)) {
+        slot.mark = offset;
+        this.#doubt(slot);
+      }
+    }
+  }
+
   /** Removes the content of these messages and reactions. */
   redact(isRemoved: (row: Row) => boolean): void {
-    for (const slot of this.#byId.values()) this.#set(slot, without(slot.message, isRemoved));
+    for (const slot of this.#byId.values()) this.#set(slot, without(slot.message, isRemoved, this.reader.isOwn));
     const { ref } = this.options;
     if (ref !== undefined) this.#drop(({ id, redacted }) => redacted === true && id !== ref);
   }
@@ -174,7 +206,12 @@ export class MessageRange<T> {
     else if (row.kind === "erasure") this.#applyErasure(row);
     else {
       const slot = this.#byId.get(row.ref) ?? (row.kind === "edit" ? this.#withReaction(row.ref) : undefined);
-      if (slot && advance(slot, row)) this.#set(slot, withItem(slot.message, row));
+      if (slot && advance(slot, row)) {
+        const former = slot.message;
+        this.#set(slot, withItem(former, row, this.reader.isOwn));
+        // The same user may have an equal reaction that is not listed.
+        if (hasUnlistedReactions(former) && slot.message.reaction_totals !== former.reaction_totals) this.#doubt(slot);
+      } else if (!slot && row.kind === "edit" && this.hasExactCounts) this.#outdate(row, hasUnlistedReactions);
       const role = roleOf(row);
       if (role === "message" && !this.#byId.has(row.id)) this.#append(row);
       const stream = role === "part" ? slot : this.#byId.get(row.id);
@@ -219,13 +256,19 @@ export class MessageRange<T> {
     for (const slot of this.#byId.values()) if (mayBeAffected(slot.message) && advance(slot, row)) this.#outdated.add(slot.message.id);
   }
 
+  /** Has a message read again, if that would correct its counts. */
+  #doubt({ message }: Slot<T>): void {
+    if (this.hasExactCounts) this.#outdated.add(message.id);
+  }
+
   #withReaction(id: string | undefined): Slot<T> | undefined {
     if (this.#byId.has(id)) return undefined;
     return [...this.#byId.values()].find(({ message }) => message.latest_reactions?.some((reaction) => reaction.id === id));
   }
 
   /** Creates or updates the slot of a message that reflects the items below `head`. */
-  #add(message: Current, head: number): Slot<T> {
+  #add(received: Current, head: number): Slot<T> {
+    const message = withTotals(received, this.reader.isOwn);
     const { id } = message;
     const slot = this.#byId.get(id) ?? { message, item: present(message, this.reader), head };
     if (slot.message !== message && !isSame(slot.message, message)) this.#set(slot, message);

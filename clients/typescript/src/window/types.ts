@@ -18,14 +18,27 @@ export interface WindowOptions {
   readonly page?: number | undefined;
 }
 
+/** The users who have reacted to a message with the same data. */
+export interface ReactionTotal<T = Json> {
+  readonly data: T;
+  /** Their number. Each user counts once. */
+  readonly users: number;
+  /** The ids of this user's reactions. Redact them to take the reaction back. */
+  readonly own: readonly string[];
+}
+
 /** What later items have added to a message. */
 export interface Relations<T = Json> {
   /** Number of stored replies, without redacted ones. */
   readonly replies: number;
+  /** Number of replies after the user's read position in this message's thread, at most 100. */
+  readonly unreadReplies: number;
   /** Number of reactions: messages that were sent with `{ ref, unread: false }`. */
   readonly reactions: number;
   /** The newest 100 reactions, oldest first. Like `reactions`, it reflects the outbox. */
   readonly latestReactions: readonly Message<T>[];
+  /** The 50 most used reactions whose data has at most 128 bytes, most used first. It reflects the outbox too. */
+  readonly reactionTotals: readonly ReactionTotal<T>[];
   /** The stored parts of a stream, in order. `parse` does not check them. */
   readonly parts: readonly Json[];
   /** Set in a stream. It is `abandoned` after 15 minutes without a part. */
@@ -65,7 +78,7 @@ export interface RoomWindow<T = Json> extends Readable<WindowSnapshot<T>> {
   readonly loadNewer: () => Promise<void>;
   /**
    * Moves the room's read position to the end of this window. In a thread, it stops before the first unread message that the thread does not
-   * show.
+   * show, and also moves the thread's own position.
    */
   readonly markRead: () => void;
 }

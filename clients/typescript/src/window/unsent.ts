@@ -4,6 +4,7 @@ import { roleOf } from "../roles.js";
 import type { Row } from "../rows.js";
 import type { Item, Message, UnsentMessage } from "../types.js";
 import { type MessageRange, replaceItem } from "./range.js";
+import { knownReactions, presentTotals, type Reaction, recount } from "./totals.js";
 import type { WindowItem, WindowSnapshot } from "./types.js";
 
 /** A room's undelivered writes. */
@@ -26,11 +27,14 @@ export class UnsentOverlay<T> {
     const fresh = messages.filter((message) => roleOfOwn(message) === "message" && !range.get(message.id));
     const reactions = messages.filter((one) => roleOfOwn(one) === "reaction" && !["refused", "uncertain"].includes(one.state));
     const changes = [...writes.acked.filter(({ kind }) => kind === "edit"), ...writes.unsent.filter(({ action }) => action)];
-    const show = (base: WindowItem<T> | Message<T>) => this.#show(base, reactions, changes, writes);
+    const show = (base: WindowItem<T> | Message<T>) => this.#show(base, range, reactions, changes, writes);
 
     const own = range.isAtEnd ? fresh.filter(({ ref }) => range.selects(ref)).map(show) : [];
     const lists = { items: range.items.concat(own), messages: range.messages.concat(own.filter((item) => item.kind === "message")) };
-    const withReaction = (id: string | undefined) => range.items.findLast((item) => item.latestReactions.some((one) => one.id === id));
+    const withReaction = (id: string | undefined) =>
+      range.items.findLast(
+        (item) => item.latestReactions.some((one) => one.id === id) || item.reactionTotals.some(({ own }) => own.includes(id!)),
+      );
     const targets = [...reactions.map(({ ref }) => range.get(ref)), ...changes.map(({ ref }) => range.get(ref) ?? withReaction(ref))];
     for (const target of new Set(targets)) if (target && target.id !== rootId) replaceItem(lists, target, show(target));
     const root = range.get(rootId) ?? fresh.find(({ id }) => id === rootId);
@@ -39,23 +43,30 @@ export class UnsentOverlay<T> {
 
   #show(
     base: WindowItem<T> | Message<T>,
+    range: MessageRange<T>,
     reactions: readonly Message<T>[],
     changes: readonly (Row | UnsentMessage)[],
     { acked, unsent }: Undelivered<T>,
   ): WindowItem<T> {
     const stored = "replies" in base ? base : withoutRelations(base);
-    const added = reactions.filter(({ id, ref }) => ref === base.id && !stored.latestReactions.some((known) => known.id === id));
-    const all = [...stored.latestReactions, ...added];
+    const raw = range.raw(base.id) ?? {};
+    const before = knownReactions(raw);
+    const added = reactions.filter(({ id, ref }) => ref === base.id && !before.some((known) => known.id === id));
+    // Kinds compare the data before `parse`.
+    const all = [...before.map(({ id, from, data }) => ({ kind: "message", id, from, data }) as Message<T>), ...added];
     const inputs = [...added, ...changes.filter(({ ref }) => ref === base.id || all.some(({ id }) => id === ref))];
     const known = this.#results.get(base);
     if (known?.inputs.length === inputs.length && known.inputs.every((input, at) => input === inputs[at])) return known.item;
 
     let item = stored;
     if (inputs.length > 0) {
-      const [changed = stored, ...others] = withChanges([stored, ...all], acked, unsent);
+      const [changed = stored, ...others] = withChanges([stored, ...stored.latestReactions, ...added], acked, unsent);
       const latestReactions = others.filter((other) => other.kind === "message");
-      const count = stored.reactions + latestReactions.length - stored.latestReactions.length;
-      item = { parts: [], ...changed, replies: stored.replies, reactions: count, latestReactions };
+      const after = withChanges(all, acked, unsent).filter((other) => other.kind === "message") as Reaction[];
+      const reactionTotals = presentTotals(recount(raw, after, range.reader.isOwn), range.reader);
+      const { replies, unreadReplies } = stored;
+      const count = stored.reactions + after.length - before.length;
+      item = { parts: [], ...changed, replies, unreadReplies, reactions: count, latestReactions, reactionTotals };
     }
     this.#results.set(base, { inputs, item });
     return item;
@@ -63,5 +74,14 @@ export class UnsentOverlay<T> {
 }
 
 function withoutRelations<T>(message: Message<T>): WindowItem<T> {
-  return { ...message, replies: 0, reactions: 0, latestReactions: [], parts: [], ...(message.stream && { progress: "streaming" }) };
+  return {
+    ...message,
+    replies: 0,
+    unreadReplies: 0,
+    reactions: 0,
+    latestReactions: [],
+    reactionTotals: [],
+    parts: [],
+    ...(message.stream && { progress: "streaming" }),
+  };
 }

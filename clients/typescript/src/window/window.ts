@@ -1,7 +1,7 @@
 /** A live window: decides when to read which page. Until it has one, and wherever it can get none, it shows the room's copy. */
 import { unsupported } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
-import { isCounted } from "../roles.js";
+import { isCounted, isMention } from "../roles.js";
 import type { RoomCopy } from "../room/copy.js";
 import type { History } from "../room/history.js";
 import type { RoomHost } from "../room/host.js";
@@ -20,6 +20,8 @@ import { UnsentOverlay } from "./unsent.js";
 const PAGES_MAX = 10;
 /** A redaction makes all members read again. They spread over a millisecond per member, up to this time. */
 const SPREAD_MS_MAX = 5_000;
+/** Shortest time between two such reads. A popular message needs one after every reaction. */
+const REFRESH_MS_MIN = 500;
 
 type Direction = "backward" | "forward";
 
@@ -54,6 +56,7 @@ export class LiveWindow<T> {
   /** Counts how often the messages were discarded. Earlier reads are ignored. */
   #generation = 0;
   #error: RoomkeeperError | undefined;
+  #refreshedAt = 0;
   /** The tasks that are running or waiting. They run one at a time. */
   readonly #tasks = new Map<Direction | "update", Promise<void>>();
   #leaveTimer: ReturnType<typeof setTimeout> | undefined;
@@ -72,7 +75,10 @@ export class LiveWindow<T> {
     );
     const { subscribe, getSnapshot } = this.#store;
     const load = (direction: Direction) => this.#run(direction, () => this.#loadMore(direction));
-    const markRead = () => room.markRead(this.#readUpTo());
+    const markRead = () => {
+      room.markRead(this.#readUpTo());
+      this.#markThread();
+    };
     this.api = { subscribe, getSnapshot, loadOlder: () => load("backward"), loadNewer: () => load("forward"), markRead };
   }
 
@@ -113,16 +119,36 @@ export class LiveWindow<T> {
     const { log, meta, reader } = this.room.copy;
     const range = this.#range;
     if (!range) return 0;
-    const { ref, unread } = this.options;
-    // Until its page arrives, a window at the read position shows the newest messages, which may be far from it.
-    const isElsewhere = unread && !this.#isPaged && this.#hasPages;
-    if (ref === undefined && !isElsewhere) return Math.max(range.next - 1, (range.isAtEnd && log.last) || 0);
+    const { ref } = this.options;
+    if (ref === undefined && !this.#isElsewhere) return this.#lastOffset(range);
     // The room has one position, which must not move past unread messages outside the window.
     const shown = new Set([range.get(ref), ...range.items].map((item) => (item?.kind === "gap" ? item.last : item?.offset)));
     for (let offset = Math.max(meta.read, log.first - 1); ; offset++) {
       const row = log.at(offset + 1);
-      if (!shown.has(offset + 1) && (!row || (isCounted(row) && !reader.isOwn(row.from)))) return offset;
+      if (!shown.has(offset + 1) && (!row || (isCounted(row) && !reader.isOwn(row.from)) || isMention(row, reader.isOwn))) return offset;
     }
+  }
+
+  /** Moves a thread's own position to the end of this window. */
+  #markThread(): void {
+    const { name, host, copy, subscription, changed } = this.room;
+    const { life } = copy.meta;
+    const root = this.options.ref;
+    const range = this.#range;
+    if (root === undefined || !range?.items.length || this.#isElsewhere) return;
+    if (host.threads.of(name, life).some((mark) => mark.root === root && mark.offset >= range.next - 1)) return;
+    host.threads.mark({ room: name, life, root, offset: this.#lastOffset(range) }, subscription.marks.pauseMs);
+    changed();
+  }
+
+  /** The last offset that the messages cover. */
+  #lastOffset(range: MessageRange<T>): number {
+    return Math.max(range.next - 1, (range.isAtEnd && this.room.copy.log.last) || 0);
+  }
+
+  /** Until its page arrives, a window at the read position shows the newest messages, which may be far from it. */
+  get #isElsewhere(): boolean {
+    return this.options.unread === true && !this.#isPaged && this.#hasPages;
   }
 
   get #page(): number {
@@ -181,7 +207,7 @@ export class LiveWindow<T> {
   /** Brings the messages up to date with the copy. */
   #follow(): void {
     if (!this.active.has(this)) return;
-    const { copy, subscription } = this.room;
+    const { name, host, copy, subscription } = this.room;
     const { resets, log, meta } = copy;
     const seen = this.#seen;
     this.#seen = { resets, first: log.first, start: log.start };
@@ -191,6 +217,7 @@ export class LiveWindow<T> {
       this.#discard({ keepsPlace: meta.life !== undefined });
     if (!subscription.isLive) this.#error = undefined;
     if (!this.#isPaged && (!this.#range || log.start !== seen?.start || this.#range.nextOutdated(1))) this.#showCopy();
+    this.#range?.markThreads(host.threads.of(name, meta.life));
     if (this.#range) this.#age(this.#range);
   }
 
@@ -272,7 +299,7 @@ export class LiveWindow<T> {
     const direction = from === "latest" ? "backward" : "around";
     const [page, root] = await Promise.all([this.#read({ from, direction, limit }, isOver), this.#readRoot(isOver)]);
     if (!page) return undefined;
-    const range = new MessageRange(this.options, log, reader);
+    const range = new MessageRange(this.options, log, reader, this.room.host.connection.has("conversations"));
     range.addPage(page, "first");
     range.setRoot(root);
     return range;
@@ -287,10 +314,15 @@ export class LiveWindow<T> {
     return unread && copy.unread > 0 ? { offset: copy.meta.read + 1 } : "latest";
   }
 
-  /** Reads messages again whose counts or parts a removal may have changed. */
+  /** Reads messages again whose counts or parts the items do not tell. */
   async #refresh(): Promise<void> {
     const isOver = this.#begin();
-    await pause(Math.random() * Math.min(this.room.subscription.marks.members, SPREAD_MS_MAX));
+    const { name, host, subscription } = this.room;
+    const { members, readers } = subscription.marks;
+    const rest = Date.now() - this.#refreshedAt < REFRESH_MS_MIN ? REFRESH_MS_MIN : 0;
+    await pause(rest + Math.random() * Math.min(Math.max(members, readers), SPREAD_MS_MAX));
+    await host.threads.settle(name);
+    this.#refreshedAt = Date.now();
     const outdated = this.#range?.nextOutdated(LIMIT_MAX);
     if (outdated === "root") {
       const page = await this.#readRoot(isOver);

@@ -8,11 +8,13 @@ interface Fields {
   readonly rooms?: Readonly<Record<string, unknown>>;
   readonly life?: string;
   readonly from?: From | "latest";
-  readonly args?: { readonly known?: string; readonly joined?: boolean };
+  readonly args?: { readonly known?: string; readonly joined?: boolean; readonly seen?: boolean };
   readonly background?: boolean;
   readonly lazy?: boolean;
   readonly last?: boolean;
   readonly offset?: number;
+  readonly consumer?: string;
+  readonly after?: string;
   readonly messages?: readonly NewMessage[];
 }
 
@@ -29,6 +31,7 @@ export class Refusal extends Error {
     readonly code: string,
     message: string = code,
     readonly retry = false,
+    readonly items?: readonly { readonly reason: string }[],
   ) {
     super(message);
   }
@@ -90,6 +93,7 @@ export class FakeRoom {
                 code: error.code,
                 message: error.message,
                 retry: error.retry,
+                items: error.items,
                 ...(error.code === "trimmed" && { first: room.first }),
               },
             },
@@ -167,6 +171,7 @@ export class FakeRoom {
     for (const earlier of this.items.filter(isRemoved)) {
       delete earlier.data;
       delete earlier.content;
+      delete earlier.mentions;
       earlier.redacted = true;
     }
     this.items.push(item);
@@ -205,7 +210,7 @@ export class FakeRoom {
     if (command === "life") return this.current!;
     if (command === "rooms") return { rooms: [] };
     if (fields.messages) return { offsets: fields.messages.map((message) => this.#store(command, message, session.user)) };
-    if (command === "commit" && fields.offset) {
+    if (command === "commit" && fields.offset && !fields.consumer?.startsWith("thread:")) {
       this.commits.push(fields.offset);
       this.#cursor = Math.max(this.#cursor, fields.offset);
     }

@@ -1,0 +1,69 @@
+/** Creates, describes and moderates conversations, and asks for badges. These commands need a connection. */
+import type { Connection } from "../connection.js";
+import { RoomkeeperError } from "../errors.js";
+import { toJson } from "../json.js";
+import type { Room } from "../types.js";
+import type { Commands, Setting, Target } from "../wire.js";
+import type { Badges, CreateOptions, Description, NotifySetting } from "./types.js";
+
+/** Creates a room. `created` learns of a new one, and `found` of an existing one that was meant to have grants. */
+export async function createRoom(
+  connection: Connection,
+  room: string,
+  { meta, receipts, members, ifMissing, access = members ? "granted" : "token", ...others }: CreateOptions,
+  { created, found }: { created: (life: string, isOpen: boolean) => Promise<void>; found: () => Promise<void> },
+): Promise<{ existed: boolean } | undefined> {
+  // A typo must not make a private room an open one.
+  refuseUnknown("createRoom", others, "access, meta, receipts, members, ifMissing");
+  const isOpen = access === "token";
+  if (!isOpen) connection.require("grants");
+  if (meta || receipts || members || ifMissing) connection.require("conversations");
+  const { life, existed = false } = await connection.request("create", {
+    room,
+    options: isOpen && !members ? {} : { access },
+    ...toDescription({ meta, receipts }),
+    members: members?.map((member) => (typeof member === "string" ? { user: member } : member)),
+    if_missing: ifMissing,
+  });
+  if (!existed) await created(life, isOpen);
+  else if (!isOpen) await found();
+  return ifMissing ? { existed } : undefined;
+}
+
+export function conversationCommands(connection: Connection, target: () => Target): Pick<Room, "describe" | "notify" | "restrict"> {
+  return {
+    describe: async ({ meta, receipts, ...others }) => {
+      refuseUnknown("describe", others, "meta, receipts");
+      await request(connection, "describe", { ...target(), ...toDescription({ meta, receipts }) });
+    },
+    notify: async ({ level, mutedUntil, user, ...others } = {}) => {
+      refuseUnknown("notify", others, "level, mutedUntil, user");
+      return toSetting(await request(connection, "notify", { ...target(), user, level, muted_until: mutedUntil }));
+    },
+    restrict: async (user, until) => {
+      await request(connection, "restrict", { ...target(), user, until });
+    },
+  };
+}
+
+export async function askUnread(connection: Connection, users: readonly string[] | undefined, prefix: string | undefined): Promise<Badges> {
+  return request(connection, "unread", { users, prefix });
+}
+
+export function toSetting({ level = "default", muted_until: mutedUntil }: Setting): NotifySetting {
+  return { level, ...(mutedUntil !== undefined && { mutedUntil }) };
+}
+
+function request<C extends keyof Commands>(connection: Connection, command: C, fields: Commands[C][0]): Promise<Commands[C][1]> {
+  connection.require("conversations");
+  return connection.request(command, fields);
+}
+
+function toDescription({ meta, receipts }: Description): Omit<Commands["describe"][0], keyof Target> {
+  return { ...(meta !== undefined && { meta: toJson(meta, "meta") }), receipts };
+}
+
+function refuseUnknown(call: string, others: object, expected: string): void {
+  const [name] = Object.keys(others);
+  if (name !== undefined) throw new RoomkeeperError("bad_request", `${call}: unknown option "${name}", expected { ${expected} }`, false);
+}

@@ -1,0 +1,20 @@
+/** How far a room's members have read. */
+import { SUMMARY_VIEW } from "../summaries.js";
+import type { Json, Readable, ViewSnapshot } from "../types.js";
+import type { Summary } from "../wire.js";
+import type { Seen } from "./types.js";
+
+/** With `joined`, new messages cause no push. */
+const ARGS = { joined: true, seen: true };
+
+export function watchSeen(watch: (view: string, args: Json) => Readable<ViewSnapshot<Summary>>): Readable<Seen> {
+  let seen: Seen = {};
+  return {
+    subscribe: (listener) => watch(SUMMARY_VIEW, ARGS).subscribe(listener),
+    getSnapshot: () => {
+      const latest = watch(SUMMARY_VIEW, ARGS).getSnapshot().value?.seen ?? {};
+      if (JSON.stringify(latest) !== JSON.stringify(seen)) seen = latest;
+      return seen;
+    },
+  };
+}

@@ -1,0 +1,135 @@
+/** The user's read positions in threads. Those that the server lacks stay on the device until it has answered. */
+import type { Account } from "../account.js";
+import type { Connection } from "../connection.js";
+import type { RoomkeeperError } from "../errors.js";
+import type { Group } from "../group.js";
+import { SavedValue } from "../inbox/saved.js";
+import { PAUSE_MS_MIN } from "../room/marks.js";
+import { background } from "../time.js";
+import type { Vault } from "../vault.js";
+import type { Target } from "../wire.js";
+
+/** Beyond this number, the oldest mark is forgotten. */
+const MARKS_MAX = 200;
+
+/** The user has read the replies to the message `root` up to `offset`. */
+export interface ThreadMark extends Target {
+  readonly root: string;
+  readonly offset: number;
+}
+
+export class ThreadMarks {
+  /** By room and root, oldest first. Sent marks stay, to correct pages that were read before them. */
+  readonly #marks = new Map<string, ThreadMark>();
+  /** The marks that the server lacks, each with the commit that is carrying it. */
+  readonly #unsent = new Map<ThreadMark, Promise<void> | undefined>();
+  readonly #saved: SavedValue<readonly ThreadMark[]>;
+  #loading: Promise<void> | undefined;
+  #pause: ReturnType<typeof setTimeout> | undefined;
+  #pauseMs = PAUSE_MS_MIN;
+
+  constructor(
+    private readonly connection: Connection,
+    account: Account,
+    vault: Vault,
+  ) {
+    this.#saved = new SavedValue("threads", account, vault);
+  }
+
+  /** The marks of one life of a room. */
+  of(room: string, life: string | undefined): ThreadMark[] {
+    return [...this.#marks.values()].filter((mark) => mark.room === room && (mark.life ?? life) === life);
+  }
+
+  /** Commits a position now, or when the pause ends. It never moves back. */
+  mark(mark: ThreadMark, pauseMs = PAUSE_MS_MIN): void {
+    if (!this.#add(mark)) return;
+    this.#pauseMs = pauseMs;
+    this.#save();
+    if (this.#pause === undefined) this.flush({ isLazy: true });
+  }
+
+  /** Users have read a thread up to their own reply. `first` is the offset of the stored group. */
+  stored({ room, life, messages }: Group, first: number): void {
+    for (const [at, { ref, thread }] of messages.entries()) if (thread) this.mark({ room, life, root: ref!, offset: first + at });
+  }
+
+  /** Commits the marks of this client, and those that an earlier one has left. */
+  resume(): void {
+    if (this.connection.has("conversations")) void this.#loaded().then(() => this.flush());
+  }
+
+  /** Commits the waiting marks, and resolves when those of a room are answered. */
+  async settle(room: string): Promise<void> {
+    this.flush();
+    await Promise.all([...this.#unsent].map(([mark, commit]) => mark.room === room && commit));
+  }
+
+  /** Commits the waiting marks now, if there is a connection. */
+  flush({ isLazy } = { isLazy: false }): void {
+    if (!this.connection.isOnline || !this.connection.has("conversations")) return;
+    for (const [mark, commit] of this.#unsent) if (!commit) this.#unsent.set(mark, this.#commit(mark, isLazy));
+  }
+
+  /** Forgets the marks in memory, for another user. */
+  reset(): void {
+    this.#marks.clear();
+    this.#unsent.clear();
+    this.#loading = undefined;
+  }
+
+  async #commit(mark: ThreadMark, lazy: boolean): Promise<void> {
+    const { room, life, root, offset } = mark;
+    this.#wait();
+    const mayRetry = await this.connection.request("commit", { room, life, consumer: `thread:${root}`, offset, lazy }).then(
+      () => false,
+      (error: RoomkeeperError) => error.retry,
+    );
+    if (!this.#unsent.has(mark)) return;
+    if (mayRetry) {
+      this.#unsent.set(mark, undefined);
+      this.#wait();
+    } else {
+      this.#unsent.delete(mark);
+      this.#save();
+    }
+  }
+
+  #wait(): void {
+    this.#pause ??= background(() => {
+      this.#pause = undefined;
+      this.flush({ isLazy: true });
+    }, this.#pauseMs);
+  }
+
+  /** Returns whether the mark is ahead of the known one. */
+  #add(mark: ThreadMark): boolean {
+    const key = `${mark.room}/${mark.life}/${mark.root}`;
+    if (mark.offset <= (this.#marks.get(key)?.offset ?? 0)) return false;
+    this.#forget(key);
+    this.#marks.set(key, mark);
+    this.#unsent.set(mark, undefined);
+    if (this.#marks.size > MARKS_MAX) this.#forget(this.#marks.keys().next().value!);
+    return true;
+  }
+
+  #forget(key: string): void {
+    this.#unsent.delete(this.#marks.get(key)!);
+    this.#marks.delete(key);
+  }
+
+  #save(): void {
+    const loading = this.#loaded();
+    void loading.then(() => loading === this.#loading && this.#saved.write([...this.#unsent.keys()]));
+  }
+
+  #loaded(): Promise<void> {
+    const loading: Promise<void> =
+      this.#loading ??
+      this.#saved.read().then((marks) => {
+        if (loading === this.#loading && Array.isArray(marks)) for (const mark of marks) if (mark?.offset) this.#add(mark);
+      });
+    this.#loading = loading;
+    return loading;
+  }
+}

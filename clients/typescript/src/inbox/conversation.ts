@@ -1,0 +1,57 @@
+/** What summaries tell the inbox about conversations, and the badge that follows from it. */
+import { toSetting } from "../conversation/commands.js";
+import type { Badge, ConversationInfo } from "../conversation/types.js";
+import type { RoomInfo } from "../types.js";
+import type { Summary } from "../wire.js";
+
+/** Up to this many grants, the level `default` means `all`. */
+const SMALL_ROOM_GRANTS = 100;
+
+export function toConversation({ mentions, meta, members, member_count, receipts, notify, restricted_until }: Summary): ConversationInfo {
+  return {
+    ...(mentions && { mentions }),
+    ...(meta && { meta }),
+    ...(members && { firstMembers: members }),
+    ...(member_count && { memberCount: member_count }),
+    ...(receipts && { receipts }),
+    ...(notify && { notify: toSetting(notify) }),
+    ...(restricted_until && { restrictedUntil: restricted_until }),
+  };
+}
+
+/** Gives a line the counts of its room. */
+export function withCounts(line: RoomInfo, { unread, mentions }: { readonly unread: number; readonly mentions: number }): RoomInfo {
+  const { mentions: _, ...rest } = line;
+  // Lines are compared as text, so the fields keep their order.
+  return mentions > 0 ? { ...line, unread, mentions } : { ...rest, unread };
+}
+
+/** When a line's mute or restriction ends. */
+export function nextEnd({ notify, restrictedUntil }: RoomInfo): number {
+  return Math.min(notify?.mutedUntil ?? Number.POSITIVE_INFINITY, restrictedUntil ?? Number.POSITIVE_INFINITY);
+}
+
+/** Removes a mute and a restriction that have ended. Returns any other line itself. */
+export function withoutEnded(line: RoomInfo, now: number): RoomInfo {
+  if (nextEnd(line) > now) return line;
+  const { restrictedUntil = 0, notify, ...rest } = line;
+  return {
+    ...rest,
+    ...(notify && { notify: (notify.mutedUntil ?? 0) > now ? notify : { level: notify.level } }),
+    ...(restrictedUntil > now && { restrictedUntil }),
+  };
+}
+
+/** Counts as the command `unread` does. The lines must have no mutes that have ended. */
+export function badgeOf(lines: readonly RoomInfo[]): Badge {
+  const badge = { rooms: 0, messages: 0, mentions: 0 };
+  for (const { unread, mentions = 0, memberCount = 0, notify, actions } of lines) {
+    const level = notify?.level ?? "default";
+    if (level === "none" || notify?.mutedUntil !== undefined || !actions?.includes("subscribe")) continue;
+    const messages = level === "all" || (level === "default" && memberCount <= SMALL_ROOM_GRANTS) ? unread : mentions;
+    if (messages + mentions > 0) badge.rooms++;
+    badge.messages += messages;
+    badge.mentions += mentions;
+  }
+  return badge;
+}

@@ -1,0 +1,32 @@
+/** Searches against real nodes. searching.test.ts has the client's own rules. */
+import { expect, it, onTestFinished } from "vitest";
+import { WebSocket } from "ws";
+import { createClient, type Search } from "../src/index.js";
+import { newRoom } from "./support/data.js";
+import { allReady, url } from "./support/nodes.js";
+
+async function all(search: Search): Promise<unknown[]> {
+  do await search.loadMore();
+  while (search.getSnapshot().hasMore);
+  return search.getSnapshot().hits.map(({ message }) => message.data);
+}
+
+it("finds the current text in one room and across rooms, page by page", async () => {
+  await allReady();
+  const client = createClient({ url: url(), user: "ann", WebSocket });
+  onTestFinished(client.close);
+  const prefix = newRoom();
+  const [room, other] = [client.room(`${prefix}-a`), client.room(`${prefix}-b`)];
+  const [oldest, edited, redacted] = room.sendAll(["We deploy today", "deploy typo", "deploy secret", { text: "Redeployed" }]);
+  other.send("deploy elsewhere");
+  await client.outbox.drained();
+  room.edit(edited!, "lunch");
+  room.redact(redacted!);
+  await client.outbox.drained();
+
+  const search = room.search("deploy", { limit: 1 });
+  expect(await all(search)).toEqual([{ text: "Redeployed" }, "We deploy today"]);
+  expect(search.getSnapshot().hits[1]).toMatchObject({ room: room.name, message: { id: oldest }, snippet: ["We ", "deploy", " today"] });
+  expect(await all(client.search("deploy -today", { prefix, author: "ann", fromTime: 1, fields: [""] }))).toEqual(["deploy elsewhere"]);
+  await expect(room.search("x".repeat(300)).loadMore()).rejects.toMatchObject({ retry: false });
+});

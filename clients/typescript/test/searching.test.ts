@@ -1,0 +1,73 @@
+/** The requests of a search, with a paused clock and scripted replies. */
+import { beforeEach, expect, it, vi } from "vitest";
+import type { Search } from "../src/index.js";
+import { connect, disk, page, pass, server } from "./support/fake-device.js";
+import { Refusal } from "./support/fake-room.js";
+
+/** The texts of each page. */
+let pages: string[][];
+
+beforeEach(() => {
+  pages = [[], [], ["secret 1"], ["secret 2"], []];
+  server.features.push("search");
+  server.respond = (command, { after = "0" }) => {
+    if (command !== "search") return undefined;
+    const at = Number(after);
+    const hits = pages[at]!.map((data) => ({ room: "a", life: "1-1-1", message: { id: data, from: "ann", data }, snippet: ["", data] }));
+    return { hits, searched_to: 100 - at, ...(at + 1 < pages.length && { next: String(at + 1) }) };
+  };
+});
+
+const texts = (search: Search) => search.getSnapshot().hits.map(({ message }) => message.data);
+const requests = () => server.commands.filter((command) => command === "search").length;
+
+it("waits for a connection, continues through empty pages, and stores nothing", async () => {
+  const search = connect().search("secret");
+  await Promise.all([search.loadMore(), search.loadMore(), pass()]);
+  expect(search.getSnapshot()).toMatchObject({ status: "ready", hasMore: true, searchedTo: 98, hits: [{ message: { own: true } }] });
+  for (let n = 0; n < 3; n++) await Promise.all([search.loadMore(), pass()]);
+  expect([texts(search), search.getSnapshot().hasMore, requests()]).toEqual([["secret 1", "secret 2"], false, 5]);
+  expect(await disk()).not.toContain("secret");
+});
+
+it("drops the answer and asks no further once its subscriber has left", async () => {
+  const { client } = await page();
+  const search = client.search("secret");
+  pages = [["late"], []];
+  server.intercept = (command) => command === "search" && unsubscribe();
+  const unsubscribe = search.subscribe(() => {});
+  client.search(" ").subscribe(() => {});
+  await pass();
+  expect([search.getSnapshot(), requests()]).toEqual([{ status: "idle", hits: [], hasMore: false }, 1]);
+});
+
+it("loses a hit that is redacted, and all hits when the user signs out", async () => {
+  pages = [["secret 1", "secret 2"]];
+  const { client, room } = await page({ token: () => `e30.${btoa('{"sub":"ann"}').replaceAll("=", "")}.c2ln` });
+  const search = room.search("secret");
+  search.subscribe(() => {});
+  await pass();
+  server.add({ kind: "redaction", ref: "secret 1" });
+  await pass();
+  expect(texts(search)).toEqual(["secret 2"]);
+  await Promise.all([client.wipe(), pass()]);
+  expect(texts(search)).toEqual([]);
+});
+
+it("repeats after an outage, and shows a refusal until the next load", async () => {
+  const refusals = [new Refusal("unavailable", "no owner", true), new Refusal("forbidden")];
+  server.intercept = (command) => {
+    if (command === "search" && refusals.length > 0) throw refusals.shift();
+  };
+  const search = (await page()).client.search("secret");
+  search.subscribe(() => {});
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect(search.getSnapshot()).toMatchObject({ status: "failed", error: { code: "forbidden" } });
+  await Promise.all([search.loadMore(), pass()]);
+  expect([texts(search), search.getSnapshot().error]).toEqual([["secret 1"], undefined]);
+});
+
+it("fails in a cluster without search", async () => {
+  server.features.pop();
+  await expect((await page()).room.search("secret").loadMore()).rejects.toThrow("the server does not support search: upgrade it");
+});
