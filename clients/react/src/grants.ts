@@ -1,16 +1,16 @@
-import type { Grant, GrantedRooms, GrantedRoomsSnapshot, Room, RoomkeeperError } from "@roomkeeper/client";
+import type { Grant, GrantedRooms, InboxSnapshot, Room, RoomkeeperError } from "@roomkeeper/client";
 import { useCallback, useEffect, useMemo, useState } from "react";
 
 import { noClient, useClient } from "./provider.js";
 import { useReadable } from "./readable.js";
 
 /** The rooms in which the user has a grant. */
-export interface GrantedRoomList extends GrantedRoomsSnapshot {
+export interface GrantedRoomList extends InboxSnapshot {
   /** Lists them again now. */
   readonly refresh: GrantedRooms["refresh"];
 }
 
-const NO_ROOMS: GrantedRoomsSnapshot = { status: "loading", rooms: [] };
+const NO_ROOMS: InboxSnapshot = { status: "loading", rooms: [], badge: { rooms: 0, messages: 0, mentions: 0 } };
 
 /** The user's rooms with their unread counts and last messages. A room appears and disappears with the user's grant. */
 export function useGrantedRooms(): GrantedRoomList {
@@ -36,6 +36,8 @@ export interface Grants extends Loaded {
   readonly grant: Room["grant"];
   /** Removes a user; without an argument, this user leaves. */
   readonly revoke: Room["revoke"];
+  /** Keeps a user from sending until a time, and then loads the list again. */
+  readonly restrict: Room["restrict"];
 }
 
 const PAGE = 100;
@@ -49,6 +51,8 @@ export function useGrants(name: string): Grants {
   // The list is outdated when this changes.
   const changedAt = accessChanges?.at(-1)?.offset;
   const [pages, setPages] = useState(1);
+  // A restriction adds no item to the room.
+  const [restrictions, setRestrictions] = useState(0);
   const [loaded, setLoaded] = useState<{ readonly room: Room; readonly list: Loaded }>();
 
   useEffect(() => {
@@ -68,15 +72,22 @@ export function useGrants(name: string): Grants {
       isOver = true;
       clearTimeout(timer);
     };
-  }, [room, status, changedAt, restored, pages]);
+  }, [room, status, changedAt, restored, restrictions, pages]);
 
   const loadMore = useCallback(() => setPages((count) => count + 1), []);
+  const restrict = useCallback<Room["restrict"]>(
+    async (user, until) => {
+      await (room?.restrict ?? noClient)(user, until);
+      setRestrictions((count) => count + 1);
+    },
+    [room],
+  );
   return useMemo(() => {
-    const actions = { loadMore, grant: room?.grant ?? noClient, revoke: room?.revoke ?? noClient };
+    const actions = { loadMore, restrict, grant: room?.grant ?? noClient, revoke: room?.revoke ?? noClient };
     if (status === "failed" || status === "deleted") return { ...NO_GRANTS, status: "failed", ...(error && { error }), ...actions };
     const list = loaded && loaded.room === room ? loaded.list : NO_GRANTS;
     return { ...list, ...(list.status === "live" && status !== "live" && { status: "stale" }), ...actions };
-  }, [room, status, error, loaded, loadMore]);
+  }, [room, status, error, loaded, loadMore, restrict]);
 }
 
 async function load(room: Room, pages: number): Promise<Loaded> {

@@ -9,6 +9,7 @@ import type {
   Readable,
   Room,
   RoomSnapshot,
+  Seen,
   ViewSnapshot,
 } from "@roomkeeper/client";
 
@@ -42,6 +43,7 @@ export class FakeRoom {
   readonly state = new Cell<RoomSnapshot>(EMPTY);
   readonly view = new Cell<ViewSnapshot>({ status: "live", value: 1 });
   readonly presence = new Cell<PresenceSnapshot>({ members: [], count: 0, settled: true });
+  readonly seen = new Cell<Seen>({});
   /** How often its user is in it. */
   entered = 0;
   /** The users with a grant, sorted. */
@@ -55,6 +57,7 @@ export class FakeRoom {
       subscribe,
       getSnapshot,
       presence: this.presence,
+      seen: this.seen,
       watch: () => this.view,
       send: (data: Json) => this.add(data),
       grants: async ({ after = "", limit = 100 } = {}) => {

@@ -1,0 +1,54 @@
+import type { Json, Readable, Search, SearchOptions, SearchSnapshot } from "@roomkeeper/client";
+import { useMemo } from "react";
+
+import { noClient, useClient } from "./provider.js";
+import { useReadable } from "./readable.js";
+
+/** Settings of {@link useSearch}. */
+export interface UseSearchOptions extends SearchOptions {
+  /** Searches only this room. */
+  readonly room?: string | undefined;
+  /** How long the query has to stay the same before it is sent. Default: 200. */
+  readonly delayMs?: number | undefined;
+}
+
+/** The hits of a search, and how to get more. */
+export interface SearchResults<T = Json> extends SearchSnapshot<T>, Pick<Search<T>, "loadMore"> {}
+
+const IDLE: SearchSnapshot<never> = { status: "idle", hits: [], hasMore: false };
+
+/**
+ * Searches messages as the user types. The hits always belong to the current query, and a blank one is `idle`.
+ * @param options need not be the same object each time
+ */
+export function useSearch<T = Json>(q: string, options: UseSearchOptions = {}): SearchResults<T> {
+  const client = useClient();
+  const key = JSON.stringify(options);
+  const search = useMemo(() => {
+    const { room, delayMs = 200, ...rest } = JSON.parse(key) as UseSearchOptions;
+    const found = room === undefined ? (client?.search(q, rest) as Search<T> | undefined) : client?.room<T>(room).search(q, rest);
+    return found && { ...found, subscribe: delayed(found, delayMs) };
+  }, [client, q, key]);
+  const snapshot = useReadable<SearchSnapshot<T>>(search, IDLE);
+  const isWaiting = snapshot.status === "idle" && q.trim() !== "";
+  return useMemo(
+    () => ({ ...snapshot, ...(isWaiting && { status: "loading" }), loadMore: search?.loadMore ?? noClient }),
+    [search, snapshot, isWaiting],
+  );
+}
+
+/** A search begins with its first subscriber, so a query that is replaced in time is never sent. */
+function delayed({ subscribe }: Readable<unknown>, ms: number): Readable<unknown>["subscribe"] {
+  return (listener) => {
+    let unsubscribe: (() => void) | undefined;
+    const timer = setTimeout(() => {
+      unsubscribe = subscribe(listener);
+      // `loadMore` may have changed it meanwhile.
+      listener();
+    }, ms);
+    return () => {
+      clearTimeout(timer);
+      unsubscribe?.();
+    };
+  };
+}
