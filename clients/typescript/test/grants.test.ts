@@ -127,7 +127,7 @@ it("the user's rooms follow grants and joined rooms, and are there offline witho
   const bob = await connect(user, { storage });
   const list = bob.grantedRooms;
   list.subscribe(() => {});
-  await expect.poll(list.getSnapshot).toEqual({ status: "live", rooms: [] });
+  await expect.poll(list.getSnapshot).toEqual({ status: "live", rooms: [], badge: { rooms: 0, messages: 0, mentions: 0 } });
 
   const id = room.send("second");
   room.edit(id, "second, edited");
