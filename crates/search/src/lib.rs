@@ -13,11 +13,13 @@ mod text;
 
 mod filter;
 mod position;
+mod timeline;
 
 pub use filter::{Filter, FilterBuilder, Probe};
 pub use position::{InvalidCursor, Position};
 pub use query::{Query, QueryError};
 pub use text::Text;
+pub use timeline::last_up_to;
 
 /// Consecutive offsets of a room that share one filter.
 pub const SPAN_ITEMS: u64 = 64;
