@@ -7,6 +7,7 @@ mod items;
 mod mentions;
 mod page;
 mod reactions;
+mod search;
 mod tail;
 
 use std::ops::RangeInclusive;
@@ -21,6 +22,7 @@ pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};
 pub use reactions::ReactionTotal;
+pub use search::{SearchReader, Version};
 pub use tail::{Growth, Tail};
 
 use crate::lineage::LineageRow;
