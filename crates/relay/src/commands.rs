@@ -17,7 +17,7 @@ use crate::peers::{CAUSE_HEADER, Forwarded, Peers, USER_HEADER};
 /// The value of [`CAUSE_HEADER`] for [`RefusalCause::AppFailed`], the only cause that another node acts on.
 pub const APP_FAILED: &str = "app-failed";
 /// Longest reply: a list of rooms, in base64 and with escapes.
-const REPLY_BYTES: usize = 16 << 20;
+pub(crate) const REPLY_BYTES: usize = 16 << 20;
 
 /// A command's error, with the cause if an app's room refused the command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

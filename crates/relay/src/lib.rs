@@ -14,6 +14,7 @@ pub mod link;
 mod outcome;
 mod peers;
 mod released;
+mod search;
 
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};

@@ -215,6 +215,11 @@ pub trait Ownership: Send + Sync + 'static {
 
     /// A view of what is applied here, without a check.
     fn view(&self) -> View;
+
+    /// The same for reading many rows once: its reads evict nothing from the store's cache.
+    fn uncached_view(&self) -> View {
+        self.view()
+    }
 }
 
 /// A shared [`Ownership`].
@@ -458,5 +463,9 @@ impl Ownership for cluster::Ownership {
 
     fn view(&self) -> View {
         View::new(self.store().view())
+    }
+
+    fn uncached_view(&self) -> View {
+        View::new(self.store().view().uncached())
     }
 }

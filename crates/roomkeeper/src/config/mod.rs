@@ -24,7 +24,7 @@ use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
 use roomkeeper_net::{AddressLimits, Encryption};
-use roomkeeper_rooms::GatewayConfig;
+use roomkeeper_rooms::{GatewayConfig, SearchConfig};
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +64,7 @@ settings! {
         raft: Raft,
         disk: Disk,
         storage: Storage,
+        search: Search,
         apps: Apps,
         backup: Backup,
         outbound: Outbound,
@@ -250,6 +251,12 @@ settings! {
         memory: Size => storage_memory,
         /// Number of threads that flush and compact, 2 to 256. 0: one per core that the node may use, from 2 to 16.
         threads: usize => storage_threads,
+    }
+
+    /// Searching messages.
+    Search {
+        /// Memory for the filters that let searches skip most messages. Messages without a filter are read again by every search.
+        memory: Size = SearchConfig::default().memory.into(),
     }
 
     /// How this node runs apps.

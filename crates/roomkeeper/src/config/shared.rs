@@ -13,10 +13,11 @@ use super::{Config, KeySource};
 /// Sections and keys that should be equal on all nodes.
 const EQUAL: [&str; 7] = ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 11] = [
+const INHERITED: [&str; 12] = [
     "console",
     "listen.plain",
     "disk",
+    "search",
     "connections",
     "log",
     "traces",

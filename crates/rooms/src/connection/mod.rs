@@ -196,6 +196,7 @@ async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, r
         }
         Ok(Target::Hello(hello)) => greet(client, &hello, responder, || pipeline.recheck_bound()).await,
         Ok(Target::List(query)) => list(client, query, responder),
+        Ok(Target::Search(query)) => search(client, query, responder),
         Ok(Target::Summaries(_)) => responder.answer(Err(summaries::needs_multiplexing())),
         Err(error) => responder.answer(Err(error)),
     }
@@ -239,6 +240,10 @@ where
                 list(client, query, responder);
                 continue;
             }
+            Ok(Target::Search(query)) => {
+                search(client, query, responder);
+                continue;
+            }
             Ok(Target::Summaries(asked)) => {
                 summaries::watch(client, &mut pipelines, asked, responder);
                 continue;
@@ -262,6 +267,15 @@ async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_chan
     client.rooms.access.find_key(hello.token.as_ref().map(Token::secret)).await;
     let greeted = client.hello(hello, rights_changed);
     responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
+}
+
+/// Searches across rooms in a task, so that it holds up no other command.
+fn search(client: &Client, query: Box<roomkeeper_protocol::Search>, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let reader = client.identity();
+    client.rooms.spawn_for_client(async move {
+        responder.answer(rooms.search(&reader, &query).await.map(Reply::Search));
+    });
 }
 
 /// Lists rooms in a task, because that asks many shards and must not hold up other commands.

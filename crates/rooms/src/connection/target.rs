@@ -1,6 +1,6 @@
 //! Finds out which room a command is about.
 
-use roomkeeper_protocol::{Command, Error, Heartbeat, Hello, Rooms, Summaries};
+use roomkeeper_protocol::{Command, Error, Heartbeat, Hello, Rooms, Search, Summaries};
 use roomkeeper_types::RoomName;
 
 /// Who runs a command.
@@ -11,6 +11,8 @@ pub(super) enum Target {
     /// Each of its rooms has a name.
     Heartbeat(Heartbeat),
     List(Rooms),
+    /// A search across rooms.
+    Search(Box<Search>),
     /// The pipeline of each of its rooms.
     Summaries(Summaries),
 }
@@ -24,6 +26,7 @@ impl Target {
         match command {
             Command::Hello(hello) => Ok(Self::Hello(hello)),
             Command::Rooms(query) => Ok(Self::List(query)),
+            Command::Search(search) if search.room.room.is_none() && bound.is_none() => Ok(Self::Search(search)),
             Command::Summaries(summaries) => Ok(Self::Summaries(summaries)),
             Command::Heartbeat(mut heartbeat) => {
                 name_rooms(&mut heartbeat, bound)?;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roomkeeper_protocol::{CurrentMessage, Item, Member, Reply, RoomSummary};
+use roomkeeper_protocol::{CurrentMessage, Hit, Item, Member, Reply, RoomSummary};
 use roomkeeper_room::ITEM_OVERHEAD;
 use roomkeeper_types::UserId;
 
@@ -138,6 +138,7 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => history.items.iter().map(item_size).sum(),
         Reply::Page(page) => page.items.iter().map(message_size).sum(),
+        Reply::Search(page) => page.hits.iter().map(hit_size).sum(),
         Reply::Rooms(rooms) => rooms.rooms.iter().map(room_size).sum(),
         Reply::Presence(presence) => presence.members.iter().map(member_size).sum(),
         Reply::Grants(page) => {
@@ -166,6 +167,11 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
 
 pub(crate) fn item_size(item: &Item) -> usize {
     ITEM_OVERHEAD + item.from.as_str().len() + item.data.bytes().len()
+}
+
+pub(crate) fn hit_size(hit: &Hit) -> usize {
+    let snippet: usize = hit.snippet.iter().map(|piece| size_of::<String>() + piece.len()).sum();
+    hit.room.as_str().len() + message_size(&hit.message) + snippet
 }
 
 fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {

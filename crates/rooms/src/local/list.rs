@@ -102,7 +102,7 @@ async fn own_rooms(
 
 /// The first names of a shard's rooms that match and that the reader may see. Examines only names within the reader's
 /// scopes.
-fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) -> Result<Names, RowsError> {
+pub(super) fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) -> Result<Names, RowsError> {
     let asked = ask.prefix.as_deref().unwrap_or_default();
     let is_visible =
         |name: &RoomName, life| Ok(reader.sees(name) && is_shown(rows, reader, ask, name, life)?);
@@ -221,11 +221,11 @@ fn merge(pages: Vec<Page>, limit: Option<u32>) -> RoomsOk {
 
 /// Who owns which shards.
 #[derive(Default)]
-struct Split {
-    here: Vec<Owned>,
-    there: BTreeMap<NodeId, (Owner, Vec<ShardId>)>,
+pub(super) struct Split {
+    pub(super) here: Vec<Owned>,
+    pub(super) there: BTreeMap<NodeId, (Owner, Vec<ShardId>)>,
     /// One of the shards that have no owner.
-    electing: Option<ShardId>,
+    pub(super) electing: Option<ShardId>,
 }
 
 impl Rooms {
@@ -277,7 +277,7 @@ impl Rooms {
     }
 }
 
-async fn split(rooms: &Rooms, deadline: Instant) -> Split {
+pub(super) async fn split(rooms: &Rooms, deadline: Instant) -> Split {
     let shards: Vec<ShardId> = rooms.host.shards().iter().collect();
     let routes = join_all(shards.iter().map(|shard| rooms.host.wait_route(*shard, None, deadline))).await;
     let mut split = Split::default();

@@ -99,6 +99,8 @@ label! {
         ConcurrentReads = "concurrent_reads",
         /// `max_concurrent_lists`.
         ConcurrentLists = "concurrent_lists",
+        /// Searches that run at once: no setting.
+        ConcurrentSearches = "concurrent_searches",
         /// `max_unread_bytes`.
         UnreadBytes = "unread_bytes",
         /// `max_sessions_per_address`.

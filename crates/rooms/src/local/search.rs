@@ -1,0 +1,208 @@
+//! The command `search`: in one room at its owner, or in a reader's rooms, with one request for each node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{join_all, try_join_all};
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{Error, ErrorCode, Rooms as ListRooms, Search, SearchOk};
+use roomkeeper_relay::RelayError;
+use roomkeeper_room::{RowsError, read};
+use roomkeeper_types::{Action, LifeId, ShardId};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout};
+
+use super::list::{split, visible_names};
+use super::{LocalRoom, current_view};
+use crate::errors;
+use crate::host::{Owned, Owner, View};
+use crate::limits::Payer;
+use crate::rooms::Rooms;
+use crate::search::{Plan, SearchPage, Searched};
+use crate::visibility::Reader;
+
+/// Most rooms that one node searches for one command.
+const ROOMS_MAX: usize = 2_000;
+/// How long a partial search waits for each node.
+const PARTIAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A search that may run now. It keeps its slot until its thread has finished, even if its client is gone.
+struct Admitted {
+    /// Each with rows that hold everything acked before the command.
+    shards: Vec<(Owned, View)>,
+    _slot: OwnedSemaphorePermit,
+    _turn: OwnedSemaphorePermit,
+}
+
+impl Admitted {
+    async fn wait(rooms: &Rooms, reader: &Identity, shards: &[Owned]) -> Result<Self, Error> {
+        let turn = rooms.searches.queue.take_turn(reader.user()).await?;
+        let bill = rooms.limiter.work.admit_read(Payer::of(reader)).await?;
+        // No slot waits for a quorum, and no view waits for a slot: it would delay scrubs.
+        try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
+        let slot = rooms.searches.queue.take_slot().await?;
+        if !shards.iter().all(|owned| owned.is_current()) {
+            return Err(errors::no_owner());
+        }
+        let shards = shards.iter().map(|owned| (owned.clone(), bill.meter(owned.uncached_view()))).collect();
+        Ok(Self { shards, _slot: slot, _turn: turn })
+    }
+
+    /// Searches a life of the only shard.
+    fn scan_room(&self, rooms: &Rooms, reader: &Identity, plan: &Plan, life: LifeId) -> Result<SearchPage, RowsError> {
+        let room = searchable(&self.shards[0], reader, life)?;
+        rooms.searches.scan(plan, room.as_slice())
+    }
+
+    /// Searches the rooms that a list would show. `None`: they are too many, and the search is not partial.
+    fn scan_listed(
+        &self,
+        rooms: &Rooms,
+        reader: &Identity,
+        plan: &Plan,
+        list: &ListRooms,
+    ) -> Result<Option<SearchPage>, RowsError> {
+        let mut searched: Vec<Searched> = Vec::new();
+        let mut is_cut = false;
+        for shard in &self.shards {
+            let names = visible_names(&shard.1, reader, list, ROOMS_MAX + 1)?;
+            for (_, life) in names.found {
+                searched.extend(searchable(shard, reader, life)?);
+            }
+            is_cut = names.next.is_some() || searched.len() > ROOMS_MAX;
+            if is_cut {
+                break;
+            }
+        }
+        if is_cut && !list.partial {
+            return Ok(None);
+        }
+        searched.truncate(ROOMS_MAX);
+        let mut found = rooms.searches.scan(plan, &searched)?;
+        found.incomplete = is_cut;
+        Ok(Some(found))
+    }
+}
+
+/// The room of this life, if the reader may read its history.
+fn searchable(
+    (owned, rows): &(Owned, View),
+    reader: &Identity,
+    life: LifeId,
+) -> Result<Option<Searched>, RowsError> {
+    let Some(info) = read::life(rows, life)? else { return Ok(None) };
+    let visibility = Reader::new(reader, &info.room).visibility(rows, life, info.options.access)?;
+    if !visibility.allows_any(&[Action::History]) {
+        return Ok(None);
+    }
+    let first = visibility.narrow(info.clone()).first;
+    Ok(Some(Searched { rows: rows.clone(), info, first, epoch: owned.epoch(), now: owned.now() }))
+}
+
+impl LocalRoom {
+    /// Finds a page of hits among everything acked before the call.
+    ///
+    /// # Errors
+    /// `bad_request`, `not_found`, `recreated`, `forbidden`, `rate_limited`; `unavailable`, …
+    pub(super) async fn search(&self, identity: &Identity, search: &Search) -> Result<SearchOk, Error> {
+        let plan = Plan::new(search)?;
+        let admitted = Admitted::wait(&self.rooms, identity, std::slice::from_ref(&self.owned)).await?;
+        let room = self.visible_in(&admitted.shards[0].1, identity, &[Action::History], search.room.life).await?;
+        let life = room.info.life;
+        let rooms = self.rooms.clone();
+        let reader = identity.clone();
+        let found = self.wait_for_rows(move || admitted.scan_room(&rooms, &reader, &plan, life)).await?;
+        Ok(found.into_reply())
+    }
+}
+
+impl Rooms {
+    /// Finds a page of hits in the rooms that [`Rooms::list`] would show.
+    ///
+    /// # Errors
+    /// `bad_request`, also for too many rooms. `rate_limited`. `unavailable`: a shard has no owner, or an owner did not answer in time.
+    /// A partial search leaves those rooms out instead.
+    pub async fn search(self: &Arc<Self>, reader: &Identity, search: &Search) -> Result<SearchOk, Error> {
+        let limit = Plan::new(search)?.limit;
+        let hold = if search.partial { Duration::ZERO } else { self.config().hold };
+        let owners = split(self, Instant::now() + hold).await;
+        if let Some(shard) = owners.electing.filter(|_| !search.partial) {
+            let text = format!("shard {} has no owner at the moment; try again", shard.0);
+            return Err(Error::new(ErrorCode::Unavailable, text));
+        }
+        let mut sources = vec![self.search_owned(reader, &owners.here, search).boxed()];
+        for (owner, shards) in owners.there.values() {
+            sources.push(self.search_at(owner, (shards.as_slice(), reader), search).boxed());
+        }
+        if !search.partial {
+            return Ok(SearchPage::merge(try_join_all(sources).await?, limit).into_reply());
+        }
+        let sources: Vec<_> = sources.into_iter().map(|source| timeout(PARTIAL_TIMEOUT, source)).collect();
+        let mut pages = Vec::new();
+        let mut lacks_shards = owners.electing.is_some();
+        for answer in join_all(sources).await {
+            match answer {
+                Ok(Ok(page)) => pages.push(page),
+                // A busy node answers the retry. Leaving its hits out would lose them for the whole search.
+                Ok(Err(error)) if !error.retry || error.code == ErrorCode::RateLimited => return Err(error),
+                Ok(Err(_)) | Err(_) => lacks_shards = true,
+            }
+        }
+        let mut found = SearchPage::merge(pages, limit);
+        found.incomplete |= lacks_shards;
+        Ok(found.into_reply())
+    }
+
+    /// This node's part of that page, for these of its shards.
+    ///
+    /// # Errors
+    /// `bad_request`, `rate_limited`; `unavailable`: this node has lost one of the shards; `timeout`, `internal`.
+    pub async fn search_owned(
+        self: &Arc<Self>,
+        reader: &Identity,
+        shards: &[Owned],
+        search: &Search,
+    ) -> Result<SearchPage, Error> {
+        if shards.is_empty() {
+            return Ok(SearchPage::default());
+        }
+        let plan = Plan::new(search)?;
+        let list = ListRooms {
+            prefix: search.prefix.clone(),
+            granted: search.granted,
+            partial: search.partial,
+            ..ListRooms::default()
+        };
+        let admitted = Admitted::wait(self, reader, shards).await?;
+        let rooms = self.clone();
+        let reader = reader.clone();
+        let found = self.read_rows(move || admitted.scan_listed(&rooms, &reader, &plan, &list)).await?;
+        found.ok_or_else(|| {
+            Error::bad_request(format!(
+                "prefix: a search covers at most {ROOMS_MAX} rooms of each node; narrow it with prefix or granted"
+            ))
+        })
+    }
+
+    async fn search_at(
+        &self,
+        owner: &Owner,
+        (shards, reader): (&[ShardId], &Identity),
+        search: &Search,
+    ) -> Result<SearchPage, Error> {
+        let deadline = Instant::now() + self.config().command_timeout;
+        let why = match self.peers.search(owner, (shards, reader), search, deadline).await {
+            Ok(Ok(body)) => match SearchPage::decode(&body) {
+                Some(found) => return Ok(found),
+                None => "its reply is malformed".to_owned(),
+            },
+            Ok(Err(error)) => return Err(error),
+            // The retry asks the new owner.
+            Err(RelayError::Misdirected(_)) => return Err(errors::no_owner()),
+            Err(error) => error.to_string(),
+        };
+        tracing::info!(node = owner.node.0, why, "cannot ask a node to search its rooms");
+        Err(Error::new(ErrorCode::Unavailable, format!("node {} could not be asked to search", owner.node.0)))
+    }
+}

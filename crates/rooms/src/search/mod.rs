@@ -1,0 +1,98 @@
+//! Searches rooms at their owner: scans their logs backward, and skips most of them with Bloom filters that are only in memory.
+//! `docs/decisions/0032-search-scans-at-the-owner.md` gives the reasons.
+//!
+//! - `plan`: a checked command.
+//! - `scan`: one page of the rooms of one node.
+//! - `room`: the steps through one room's log.
+//! - `cache`: the filters.
+//! - `page`: a page of hits, and how the pages of several nodes merge.
+//!
+//! Absent here: which rooms a reader may search. `local/search.rs` decides that.
+
+mod cache;
+mod page;
+mod plan;
+mod room;
+mod scan;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roomkeeper_room::{Effect, Item};
+use roomkeeper_types::{ItemKind, ShardId, Via};
+use tokio::time::{Instant, sleep};
+
+use crate::fanout::Hub;
+use crate::limits::SearchQueue;
+use crate::metrics::Limited;
+use cache::FilterCache;
+
+pub use page::SearchPage;
+pub(crate) use plan::Plan;
+pub(crate) use room::Searched;
+
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// The settings of search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SearchConfig {
+    /// Most bytes of filters.
+    pub memory: u64,
+    /// How long a filter may keep traces of removed text.
+    pub scrub_interval: Duration,
+    /// A page ends after reading about this many bytes at one node.
+    pub page_bytes: usize,
+}
+
+impl Default for SearchConfig {
+    fn default() -> Self {
+        Self { memory: 128 << 20, scrub_interval: Duration::from_secs(12 * 3_600), page_bytes: 8 << 20 }
+    }
+}
+
+/// What the searches of a node share.
+pub struct Searches {
+    config: Mutex<SearchConfig>,
+    cache: Arc<FilterCache>,
+    pub(crate) queue: SearchQueue,
+}
+
+impl Searches {
+    pub(crate) fn new(hub: &Hub, limited: Limited) -> Self {
+        let cache = Arc::new(FilterCache::new());
+        let listening = Arc::downgrade(&cache);
+        hub.listen_to_effects(Box::new(move |_: ShardId, effects: &[Effect]| {
+            for effect in effects {
+                let life = match effect {
+                    Effect::Deleted { life, .. } => life,
+                    Effect::Appended { life, items, .. } if items.iter().any(is_erasure) => life,
+                    _ => continue,
+                };
+                if let Some(cache) = listening.upgrade() {
+                    cache.forget(*life);
+                }
+            }
+        }));
+        Self { config: Mutex::default(), cache, queue: SearchQueue::new(limited) }
+    }
+
+    /// Replaces the settings. Existing filters stay.
+    pub fn configure(&self, config: SearchConfig) {
+        *self.config.lock() = config;
+    }
+
+    /// Drops the filters that may have kept removed text for too long. Never returns.
+    pub async fn sweep(&self) {
+        loop {
+            sleep(SWEEP_EVERY).await;
+            let age_max = self.config.lock().scrub_interval.saturating_sub(SWEEP_EVERY);
+            self.cache.sweep(Instant::now(), age_max);
+        }
+    }
+}
+
+/// Reads no attributes of clients' messages, because it runs for every publish.
+fn is_erasure(item: &Item) -> bool {
+    item.via == Via::Room && item.attributes().kind == ItemKind::Erasure
+}
