@@ -218,9 +218,10 @@ impl Gateway {
 
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
-    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 7] = [
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 8] = [
         |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
         |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
+        |edge| Box::pin(async move { edge.rooms.searches.sweep().await }),
         |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
         |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),

@@ -12,7 +12,7 @@ use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, Grants, Limits, Placement, Presence, RoomRef, Watch, decode_commit_json,
     decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json, decode_publish_json,
-    decode_redact_json, decode_revoke_json, decode_signal_json, encode_reply_json,
+    decode_redact_json, decode_revoke_json, decode_search_json, decode_signal_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, RoomName, UserId};
@@ -123,6 +123,9 @@ fn forms(kind: CommandKind) -> &'static [Form] {
         }
         CommandKind::Watch => {
             forms![Form::get("/v1/rooms/{room}/views/{view}", &["args", "life"], read_watch)]
+        }
+        CommandKind::Search => {
+            forms![Form::post("/v1/rooms/{room}/search", |it| decode_search_json(it.body).map(Command::Search))]
         }
         // It names no room: see `show::list`.
         CommandKind::Rooms => &[],

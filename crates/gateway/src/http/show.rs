@@ -378,7 +378,7 @@ pub(crate) async fn list(
     Ok(respond(edge.rooms.list_owned(&identity, &owned, &rooms).await?))
 }
 
-fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {
+pub(super) fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {
     let expected = || Error::bad_request("shards: expected numbers of shards, separated by commas");
     let count = edge.rooms.host.shards().get();
     let numbers = numbers.split(',').map(|number| number.parse().ok().filter(|number| *number < count));

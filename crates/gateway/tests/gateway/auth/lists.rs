@@ -69,6 +69,26 @@ async fn list_has_rooms_that_its_reader_may_subscribe_to_or_read_and_no_others()
 }
 
 #[tokio::test(start_paused = true)]
+async fn search_covers_the_rooms_whose_history_its_token_may_read() {
+    let (cluster, owner, other) = nodes().await;
+    for room in ["chat", "log", "~bob:notes"] {
+        cluster.append(cluster.shard_of(room), room, json!("soup"));
+    }
+    let table = [
+        (scope("*", &["history"]), 2),
+        (scope("chat", &["history"]), 1),
+        (scope("*", &["subscribe", "publish"]), 0),
+    ];
+    for node in [&owner, &other] {
+        for (scopes, count) in &table {
+            let ann = token("ann", scopes.clone());
+            let answer = rest(node, Some(&ann)).post("/v1/search", json!({ "q": "soup" })).await;
+            assert_eq!(answer.body["hits"].as_array().map(Vec::len), Some(*count), "{scopes}: {answer:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn prefix_of_a_list_and_of_its_readers_scopes_both_count() {
     let (cluster, owner, _) = nodes().await;
     fill(&cluster);

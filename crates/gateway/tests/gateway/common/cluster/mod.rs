@@ -411,6 +411,23 @@ impl Cluster {
         assert!(matches!(self.apply(shard, Command::Create(create)), Outcome::Created { .. }));
     }
 
+    /// Erases a user from a room, in one step.
+    pub(crate) fn erase(&self, room: &str, user: &str) {
+        let shard = self.shard_of(room);
+        let info = read::room(&self.shard(shard).state.lock().rows, &room.parse().unwrap()).unwrap().unwrap();
+        let erase = roomkeeper_room::Erase {
+            room: info.room,
+            life: info.life,
+            user: user.parse().unwrap(),
+            offsets: (info.first.get()..info.next.get()).map(roomkeeper_types::Offset).collect(),
+            consumers: Vec::new(),
+            holds: Vec::new(),
+            seed: MessageId::generate(),
+            is_last: true,
+        };
+        assert!(matches!(self.apply(shard, Command::Erase(erase)), Outcome::Erased { .. }));
+    }
+
     /// Carries out what is due, as the owner does from time to time.
     pub(crate) fn sweep(&self, shard: ShardId) {
         let due = read::due(&self.shard(shard).state.lock().rows, Timestamp(0)..=now(), usize::MAX).unwrap();
