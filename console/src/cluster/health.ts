@@ -22,8 +22,8 @@ export function health({ nodes, shards, meta_leader, survival }: ClusterMap): He
     ...(meta_leader === null ? ["Meta, the group that keeps nodes and placement, has no majority. Start the missing nodes."] : []),
     ...dead.map(({ node, state }) => `n${node} does not answer${state === "lost" ? ", its copies are replaced" : ""}.`),
     ...(ownerless > 0 ? [`${of(ownerless, shards)} without an owner: their rooms wait.`] : []),
-    ...(thin > 0 ? [`${of(thin, shards)} with fewer copies than they should have. Add a node.`] : []),
-    ...(damaged > 0 ? [`${of(damaged, shards)} with a damaged copy.`] : []),
+    ...(thin > 0 ? [`${of(thin, shards)} missing a copy. Add a node.`] : []),
+    ...(damaged > 0 ? [`${of(damaged, shards)} affected by a damaged copy.`] : []),
     ...nodes.flatMap(({ node, warnings = [] }) => warnings.map((warning) => `n${node}: ${warning}`)),
     ...gaps.filter(degrades).map(describeGap),
   ];
