@@ -2,7 +2,7 @@ import type { ReactNode } from "react";
 
 import { ask, COMMAND_MS } from "../api.js";
 import { home } from "../home.js";
-import { count } from "../ui/numbers.js";
+import { count, span } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
 import { exactly } from "../ui/time.js";
 import { useAnswer } from "../use-answer.js";
@@ -16,10 +16,18 @@ interface Incident {
   readonly message: string;
 }
 
+interface Notify {
+  readonly delay_ms: number;
+  readonly repeat_ms: number;
+  readonly content: boolean;
+}
+
 interface Webhook {
   readonly name: string;
   readonly rooms: readonly string[];
   readonly url: string;
+  /** Present if it posts who has not read, instead of every item. */
+  readonly notify?: Notify;
   readonly delivered: number;
   readonly missed: number;
   readonly lag_items: number;
@@ -62,7 +70,13 @@ export function Webhooks(): ReactNode {
   );
 }
 
-function Entry({ name, rooms, url, delivered, missed, lag_items, lag_ms, failing_rooms, last_error, last_missed }: Webhook): ReactNode {
+function describeNotify({ delay_ms, repeat_ms, content }: Notify): string {
+  const after = (ms: number) => `after ${span(Math.round(ms / 1_000))}`;
+  return `Notifies about unread messages ${after(delay_ms)}, and again ${after(repeat_ms)}, ${content ? "with" : "without"} their content`;
+}
+
+function Entry(webhook: Webhook): ReactNode {
+  const { name, rooms, url, notify, delivered, missed, lag_items, lag_ms, failing_rooms, last_error, last_missed } = webhook;
   const figures = [
     `${delivered.toLocaleString("en")} delivered`,
     lag_items > 0 && `${lag_items.toLocaleString("en")} pending for ${Math.round(lag_ms / 1_000).toLocaleString("en")} s`,
@@ -79,6 +93,7 @@ function Entry({ name, rooms, url, delivered, missed, lag_items, lag_ms, failing
       <p className="hint">
         {rooms.join(", ")} → {url}
       </p>
+      {notify && <p className="hint">{describeNotify(notify)}</p>}
       <p className="hint">{figures.filter(Boolean).join(" · ")}</p>
       {last_error && <IncidentLine label="Last error" {...last_error} />}
       {last_missed && <IncidentLine label="Last loss" {...last_missed} />}
