@@ -14,6 +14,7 @@ import { NodeTag } from "../ui/node-tag.js";
 import { clock } from "../ui/time.js";
 import { useAddress } from "../use-address.js";
 import { appOf } from "./name.js";
+import { useTitle } from "./use-title.js";
 import "./chat-header.css";
 
 /** Faces that are shown; the others are a number. */
@@ -22,13 +23,17 @@ const FACES = 4;
 interface ChatHeaderProps {
   readonly name: string;
   readonly room: Messages<Json>;
+  /** Whether the page shows the room's log, instead of the conversation. */
+  readonly isLog: boolean;
+  readonly onToggleLog: () => void;
 }
 
-export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
+export function ChatHeader({ name, room, isLog, onToggleLog }: ChatHeaderProps): ReactNode {
   const client = useClient();
   const { status } = useConnection();
   const address = useAddress();
   const [dialog, setDialog] = useState<"settings" | "grants" | "export">();
+  const title = useTitle(name, room.status === "live");
   const app = appOf(name);
   const isOnline = status === "online";
   const remove = () => {
@@ -42,13 +47,15 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
         <Icon name="back" />
       </a>
       <div className="chat-title">
-        <h1>{name}</h1>
+        <h1>{title ?? name}</h1>
         <p>
+          {title !== undefined && <span className="chat-name">{name}</span>}
           {room.owner !== undefined && (
             <>
               owned by <NodeTag node={room.owner} />
             </>
           )}
+          {isLog && <span className="chat-status">raw log</span>}
           {!isOnline && <span className="chat-status">not connected</span>}
           {isOnline && (room.status === "loading" || room.status === "stale") && <span className="chat-status">loading …</span>}
         </p>
@@ -60,6 +67,9 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
       <Menu label="More" button={<Icon name="more" />}>
         <p className="hint">Read along in a terminal:</p>
         <pre>{`roomkeeper room tail ${name} --url ${address}`}</pre>
+        <button type="button" onClick={onToggleLog}>
+          {isLog ? "Show the conversation" : "Show the raw log"}
+        </button>
         <button type="button" onClick={() => setDialog("settings")}>
           Settings …
         </button>

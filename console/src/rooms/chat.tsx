@@ -1,13 +1,13 @@
 import { useEnter, useMessages } from "@roomkeeper/react";
-import { useEffect, type ReactNode } from "react";
+import { useEffect, useState, type ReactNode } from "react";
 
 import { ChatHeader } from "./chat-header.js";
 import { Composer } from "./composer.js";
+import { Conversation } from "./conversation.js";
 import { Deleted } from "./deleted.js";
 import { MessageList } from "./message-list.js";
 import { MessageRow } from "./message-row.js";
 import { OutboxBar } from "./outbox-bar.js";
-import { useTakeovers } from "./takeovers.js";
 import { useTyping } from "./typing.js";
 import { useEvent } from "./use-event.js";
 import "./chat.css";
@@ -16,7 +16,7 @@ import "./chat.css";
 export function Chat({ room: name }: { readonly room: string }): ReactNode {
   const room = useMessages(name);
   useEnter(name);
-  const takeovers = useTakeovers(room.owner, room.messages);
+  const [isLog, setLog] = useState(false);
   const typing = useTyping(name);
   const { send, outcome } = useEvent(name);
   useEffect(() => {
@@ -28,7 +28,7 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
 
   return (
     <section className="chat" aria-label={name}>
-      <ChatHeader name={name} room={room} />
+      <ChatHeader name={name} room={room} isLog={isLog} onToggleLog={() => setLog(!isLog)} />
       {room.revoked ? (
         <>
           <div className="chat-over">
@@ -50,8 +50,10 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
             Try again
           </button>
         </div>
+      ) : isLog ? (
+        <MessageList name={name} room={room} />
       ) : (
-        <MessageList room={room} takeovers={takeovers} />
+        <Conversation name={name} log={room} />
       )}
       {room.restored && room.restored.lost.length > 0 && (
         <p className="chat-restored hint" role="status">

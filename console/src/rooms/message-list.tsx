@@ -7,7 +7,8 @@ import { Icon } from "../ui/icon.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { clock, day, iso } from "../ui/time.js";
 import { MessageRow, RedactedRow } from "./message-row.js";
-import type { Takeover } from "./takeovers.js";
+import { useTakeovers, type Takeover } from "./takeovers.js";
+import { Replies } from "./thread.js";
 import { describe, senderOf, timeOf, toTimeline, type TimelineEntry } from "./timeline.js";
 import "./message-list.css";
 
@@ -17,14 +18,16 @@ const TOGETHER_MS = 5 * 60_000;
 const NEAR_PX = 60;
 
 interface MessageListProps {
+  readonly name: string;
+  /** The room's log, or a window of it. */
   readonly room: Messages<Json>;
-  readonly takeovers: readonly Takeover[];
 }
 
 /** A room's messages, oldest first. It stays at the end as long as the reader is there. */
-export function MessageList({ room, takeovers }: MessageListProps): ReactNode {
+export function MessageList({ name, room }: MessageListProps): ReactNode {
   const { items, markRead, unread } = room;
   const timeline = useMemo(() => toTimeline(room), [room]);
+  const takeovers = useTakeovers(room.owner, room.messages);
   const scroller = useRef<HTMLDivElement>(null);
   const [isAtEnd, setAtEnd] = useState(true);
   const firstUnread = useFirstUnread(room);
@@ -64,6 +67,7 @@ export function MessageList({ room, takeovers }: MessageListProps): ReactNode {
             <Fragment key={item.id}>
               <Before item={item} former={timeline[index - 1]} isFirstUnread={item.id === firstUnread} />
               <Row entry={item} room={room} isFollowing={isTogether(timeline[index - 1], item) && item.id !== firstUnread} />
+              {"replies" in item && item.replies ? <Replies name={name} root={item.id} replies={item.replies} /> : null}
               {takeovers
                 .filter(({ after }) => after === item.id)
                 .map((takeover) => (

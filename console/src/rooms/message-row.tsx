@@ -1,14 +1,15 @@
-import type { Gap, Json, Message, UnsentMessage } from "@roomkeeper/client";
+import { type Gap, type Json, type Message, type Relations, tallyReactions, type UnsentMessage } from "@roomkeeper/client";
 import { useUnsent } from "@roomkeeper/react";
 import { memo, type ReactNode, useState } from "react";
 
 import { clock, exactly, iso } from "../ui/time.js";
 import { MessageEditor } from "./message-editor.js";
-import { plainText } from "./text.js";
+import { oneLine, plainText, readableText } from "./text.js";
 import "./message-row.css";
 
 interface MessageRowProps {
-  readonly message: Message;
+  /** An item of the log, or a window's message with its relations. */
+  readonly message: Message & Partial<Relations>;
   /** It stands below the name of the message before it. */
   readonly isFollowing: boolean;
   readonly edit: (id: string, data: Json) => void;
@@ -17,7 +18,7 @@ interface MessageRowProps {
 
 /** A message. Its place in the room stands at its side; until it has one, how far it is. */
 export const MessageRow = memo(function MessageRow({ message, isFollowing, edit, redact }: MessageRowProps): ReactNode {
-  const { id, state, from, own, time, data, offset, edited, change } = message;
+  const { id, state, from, own, time, data, offset, edited, change, parts, progress, latestReactions } = message;
   const [isEditing, setEditing] = useState(false);
   const remove = () => {
     if (window.confirm(`Delete this message of ${from}, for everybody? Its content cannot be restored.`)) {
@@ -35,7 +36,8 @@ export const MessageRow = memo(function MessageRow({ message, isFollowing, edit,
           <MessageEditor data={data} onSave={(next) => edit(id, next)} onClose={() => setEditing(false)} />
         ) : (
           <>
-            <Data data={data} />
+            <Data data={data} text={parts ? readableText(message) : plainText(data)} />
+            {progress && progress !== "ended" && <span className="message-edited">{progress}</span>}
             {edited !== undefined && (
               <span className="message-edited" title={exactly(edited)}>
                 {change && !hasEnded(change) ? "edit not sent yet" : "edited"}
@@ -43,6 +45,7 @@ export const MessageRow = memo(function MessageRow({ message, isFollowing, edit,
             )}
           </>
         )}
+        {latestReactions && <Reactions {...message} latestReactions={latestReactions} />}
         {hasEnded(message) && <Trouble message={message} what="stored" />}
         {change && hasEnded(change) && <Trouble message={change} what={change.action === "edit" ? "edited" : "deleted"} />}
       </div>
@@ -89,8 +92,23 @@ function Head({ from, own, time }: Pick<Message, "from" | "own" | "time">): Reac
   );
 }
 
-function Data({ data }: { readonly data: Json }): ReactNode {
-  const text = plainText(data);
+function Reactions(message: Parameters<typeof tallyReactions<Json>>[0]): ReactNode {
+  // Most chats send the emoji itself, or an object with that field.
+  const tallies = tallyReactions(message, (data) => oneLine((data as { emoji?: Json } | null)?.emoji ?? data));
+  return (
+    tallies.length > 0 && (
+      <ul className="message-reactions" aria-label="Reactions">
+        {tallies.map(({ key, count, users }) => (
+          <li key={key} title={users.join(", ")}>
+            {key} {count}
+          </li>
+        ))}
+      </ul>
+    )
+  );
+}
+
+function Data({ data, text }: { readonly data: Json; readonly text: string | undefined }): ReactNode {
   return text === undefined ? <pre>{JSON.stringify(data, null, 2)}</pre> : <p className="message-text">{text}</p>;
 }
 

@@ -20,7 +20,8 @@ interface RoomRowProps {
 export function RoomRow({ name, isOpen, onHeard }: RoomRowProps): ReactNode {
   const row = useRef<HTMLLIElement>(null);
   const room = useFollowed(name, useSeen(row));
-  const last = room?.messages.findLast(({ state }) => state !== "refused");
+  // The last condition skips reactions.
+  const last = room?.messages.findLast(({ state, ref, unread, stream }) => state !== "refused" && !(ref && unread === false && !stream));
   const isEmpty = room?.status === "live" && room.items.length === 0 && !room.hasOlder;
   const unread = isOpen ? 0 : (room?.unread ?? 0);
   const time = last?.time;

@@ -1,4 +1,4 @@
-import type { Json } from "@roomkeeper/client";
+import { answerOf, type Json, type Message } from "@roomkeeper/client";
 
 /** The server refuses longer messages; this leaves room for characters of several bytes. */
 export const LONGEST = 16_000;
@@ -10,6 +10,26 @@ export function plainText(data: Json): string | undefined {
   }
   const text = typeof data === "object" && data !== null && "text" in data && !("type" in data) ? data.text : undefined;
   return typeof text === "string" ? text : undefined;
+}
+
+const fieldOf = (data: Json | undefined, name: string): Json | undefined => (data as Record<string, Json> | null | undefined)?.[name];
+
+/** The text of a message or of a stream's part. Unlike `plainText`, it includes apps' events, and the chunks of `@roomkeeper/ai`. */
+function textIn(data: Json): string {
+  const events = fieldOf(data, "events");
+  const texts = Array.isArray(events) ? events.map((event) => fieldOf(event, "type") === "text-delta" && fieldOf(event, "delta")) : [];
+  return [typeof data === "string" ? data : fieldOf(data, "text"), ...texts].filter((text) => typeof text === "string").join("");
+}
+
+/** What people read in a message, with the parts of its stream joined. `undefined` if it has no text. */
+export function readableText(message: Pick<Message, "data" | "via"> & { readonly parts?: readonly Json[] }): string | undefined {
+  const answer = answerOf(message);
+  if (!answer) {
+    return [message.data, ...(message.parts ?? [])].map(textIn).join("") || undefined;
+  }
+  const { error, toolCalls = [] } = answer.result ?? {};
+  const notes = [...toolCalls.map(({ name }) => `Asked for the tool ${name}.`), ...(error ? [`The call failed: ${error}.`] : [])];
+  return [answer.text, ...notes].filter(Boolean).join("\n");
 }
 
 /** What was typed, as a message: a JSON object, such as an event for the room's app, or else text. */
@@ -26,5 +46,5 @@ export function toData(text: string): { readonly data: Json; readonly hint?: str
 
 /** A message in one line. */
 export function oneLine(data: Json): string {
-  return (plainText(data) ?? JSON.stringify(data)).replace(/\s+/g, " ").slice(0, 200);
+  return (textIn(data) || JSON.stringify(data)).replace(/\s+/g, " ").slice(0, 200);
 }

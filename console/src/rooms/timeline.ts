@@ -1,9 +1,10 @@
-import type { AccessChange, Item, Message, RoomSnapshot } from "@roomkeeper/client";
+import type { AccessChange, Item, Message, Relations, RoomSnapshot } from "@roomkeeper/client";
 
-export type TimelineEntry = Item | AccessChange;
+/** Only the items of a window have relations. */
+export type TimelineEntry = (Item & Partial<Relations>) | AccessChange;
 
 /** A room's items and its changes of access, in the order of the log. Unsent messages are last. */
-export function toTimeline({ items, accessChanges = [] }: RoomSnapshot): readonly TimelineEntry[] {
+export function toTimeline({ items, accessChanges = [] }: Pick<RoomSnapshot, "items" | "accessChanges">): readonly TimelineEntry[] {
   const place = (entry: TimelineEntry) => (entry.kind === "gap" ? entry.first : entry.offset) || Number.MAX_SAFE_INTEGER;
   return accessChanges.length === 0 ? items : [...items, ...accessChanges].sort((a, b) => place(a) - place(b));
 }
