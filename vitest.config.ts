@@ -16,6 +16,7 @@ const SLOW = [
   "examples/test/manual.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
+  "examples/test/team-chat/notifications.test.ts",
   "examples/test/team-chat/proxy.test.ts",
   "examples/test/team-chat/reading.test.ts",
   "examples/test/team-chat/restore.test.ts",

@@ -3,7 +3,7 @@ import { type CallResult, type Context, call, table } from "roomkeeper:app";
 
 /** The stand-in ignores the model. A real service needs the name of one of its own. */
 const MODEL = "stand-in";
-const PROMPT = "You are a bot in a team chat. Answer briefly, in plain text.";
+const PROMPT = "You are a bot in a team chat. Answer briefly. You may use Markdown, except for headings, tables and images.";
 const DAY_MS = 86_400_000;
 
 const TOOL = {

@@ -10,9 +10,11 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { BACKEND, GENERAL, type Team } from "../app/model.ts";
-import { AwayNotifier } from "./away.ts";
+import { readBody } from "./body.ts";
 import { Cluster, HttpError, MEMBER } from "./cluster.ts";
-import { admit, openRoom, publicChannels } from "./rooms.ts";
+import { Notifier } from "./notifier.ts";
+import { WebPush } from "./push.ts";
+import { admit, member, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
@@ -29,7 +31,7 @@ function userOf(request: IncomingMessage): string {
 
 function readPage(): Map<string, { type: string; content: Buffer }> {
   const folder = join(ROOT, "dist/web");
-  const names = ["index.html", ...readdirSync(join(folder, "assets")).map((name) => `assets/${name}`)];
+  const names = ["index.html", "worker.js", ...readdirSync(join(folder, "assets")).map((name) => `assets/${name}`)];
   const read = (name: string) => ({ type: TYPES[extname(name)] ?? "application/octet-stream", content: readFileSync(join(folder, name)) });
   return new Map(names.map((name) => [name === "index.html" ? "/" : `/${name}`, read(name)]));
 }
@@ -42,7 +44,8 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     throw error.status === 401 ? new Error(`${url}: ${error.message}. Set CHAT_KEY to the file of the private key "main".`) : error;
   });
   const page = readPage();
-  let notifier: AwayNotifier | undefined;
+  const push = new WebPush(Boolean(process.env["CHAT_PUSH_LOOPBACK"]));
+  let notifier: Notifier | undefined;
 
   async function answer(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     // Another site could otherwise point its own name at 127.0.0.1, and fetch tokens.
@@ -58,6 +61,10 @@ export async function startBackend(program: string, url: string, defaultPort: nu
         return publicChannels(cluster);
       case "POST /api/open":
         return openRoom(cluster, USERS, userOf(request), searchParams);
+      case "GET /api/push":
+        return push.publicKey;
+      case "POST /api/push":
+        return push.subscribe(userOf(request), String(await readBody(request)));
       case "POST /v1/chat/completions":
         return streamAnswer(request, response);
       case "POST /webhook":
@@ -89,8 +96,10 @@ export async function startBackend(program: string, url: string, defaultPort: nu
   const roomkeeper = async (...args: string[]) => (await promisify(execFile)(program, args, { env })).stdout.trim();
   try {
     await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
-    const secret = await roomkeeper("webhook", "add", "team-chat", "--rooms", "team:*", "--url", `${origin}/webhook`, "--replace");
-    notifier = new AwayNotifier(cluster, secret);
+    // Earlier versions of the chat added this plain webhook.
+    if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) await roomkeeper("webhook", "remove", "team-chat");
+    const webhook = ["--rooms", "team:*", "--url", `${origin}/webhook`, "--notify", "--delay", process.env["CHAT_NOTIFY_DELAY"] ?? "10s"];
+    notifier = new Notifier(await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace"), push);
     const { CHAT_BOT_URL: bot = `${origin}/v1/chat/completions`, CHAT_BOT_HEADERS: headers } = process.env;
     await roomkeeper(
       "service",
@@ -103,7 +112,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
       "--replace",
       ...(headers ? ["--header-file", headers] : []),
     );
-    await admit(cluster, GENERAL, USERS, MEMBER);
+    await admit(cluster, GENERAL, { meta: { title: "general", topic: "For the whole team" }, members: USERS.map((user) => member(user)) });
   } catch (error) {
     server.close();
     throw error;

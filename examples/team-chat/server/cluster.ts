@@ -63,7 +63,7 @@ export class Cluster {
     throw new HttpError(503, `Roomkeeper is unavailable (${failure})`);
   }
 
-  /** Reads all pages of a list, such as the `grants` of a room. */
+  /** Reads all pages of a list, such as that of the `rooms`. */
   async list<Row>(path: string, field: string, query: Record<string, string> = {}): Promise<Row[]> {
     const rows: Row[] = [];
     for (const search = new URLSearchParams(query); ; ) {

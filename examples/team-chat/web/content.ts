@@ -1,9 +1,19 @@
 /** What the page shows of a message. The SDK has already applied edits, and attached reactions and the parts of answers. */
 
 import type { CallResult } from "roomkeeper:app";
-import { type Answer, answerOf, type Item, type ReactionTally, type Relations, tallyReactions } from "@roomkeeper/client";
+import {
+  type Answer,
+  answerOf,
+  type Item,
+  type Mentions,
+  type ReactionTally,
+  type Relations,
+  type RoomkeeperError,
+  tallyReactions,
+} from "@roomkeeper/client";
 
-import { BOT, type Entry } from "../app/model.ts";
+import { BOT, type Entry, EVERYBODY, mentions } from "../app/model.ts";
+import { exactly } from "./time.ts";
 
 export interface Content {
   kind: "text" | "notice" | "streaming" | "answer";
@@ -24,7 +34,7 @@ function noteOf({ error, status, finishReason, toolCalls = [] }: CallResult): st
   if (error && finishReason) return `The model did not finish its answer (${finishReason}).`;
   if (error === "interrupted") return INTERRUPTED;
   if (error) return `The bot failed (${error === "status" ? `HTTP ${status}` : error}).`;
-  return toolCalls.map((tool) => `Called the tool ${tool.name} ${tool.arguments}`).join("\n") || undefined;
+  return toolCalls.map((tool) => `Used the tool “${tool.name.replaceAll("_", " ")}”`).join("\n") || undefined;
 }
 
 function describeAnswer(answer: Answer, progress: Relations["progress"]): Omit<Content, "from" | "time"> {
@@ -52,7 +62,10 @@ export function contentOf(item: Item<unknown> & Partial<Pick<Relations, "parts" 
 }
 
 /** The page takes a reaction back by redacting it. Its earlier versions sent another with `isOn: false`, which rooms still contain. */
-export function reactionsOf({ latestReactions }: Pick<Relations<Entry>, "latestReactions">): ReactionTally[] {
+export function reactionsOf({
+  latestReactions,
+  reactionTotals,
+}: Pick<Relations<Entry>, "latestReactions" | "reactionTotals">): ReactionTally[] {
   const emojiOf = (data: Entry) => (data.type === "react" ? data.emoji : undefined);
   const standing = latestReactions.filter(
     (reaction, index) =>
@@ -60,5 +73,25 @@ export function reactionsOf({ latestReactions }: Pick<Relations<Entry>, "latestR
         .slice(index)
         .some(({ from, data }) => from === reaction.from && data.type === "react" && !data.isOn && data.emoji === emojiOf(reaction.data)),
   );
-  return tallyReactions({ latestReactions: standing }, emojiOf);
+  // The server's totals would count those that were taken back in the earlier way.
+  return tallyReactions({ latestReactions: standing, ...(standing.length === latestReactions.length && { reactionTotals }) }, emojiOf);
+}
+
+/** Whom a text addresses. The server does not read a message's data, so the sender names them. */
+export function mentionsIn(text: string, users: string[]): Mentions | undefined {
+  const named = users.filter((user) => mentions(text, user));
+  const all = mentions(text, EVERYBODY);
+  return all || named.length > 0 ? { users: named, all } : undefined;
+}
+
+export function isMentioned(user: string, item: Item<unknown>): boolean {
+  return item.kind === "message" && !item.own && Boolean(item.mentions?.all || item.mentions?.users?.includes(user));
+}
+
+export const describeMute = (until: number): string => `A manager has muted you here until ${exactly(until)}.`;
+
+/** Why a message was refused: in the words of the app or of a check, if one of them did it. */
+export function reasonOf({ reason, message }: RoomkeeperError): string {
+  const until = /^restricted until (\d+)/.exec(message)?.[1];
+  return reason ?? (until ? describeMute(Number(until)) : message);
 }

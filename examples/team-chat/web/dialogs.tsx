@@ -3,13 +3,15 @@ import type { AccessChange } from "@roomkeeper/client";
 import { type Grants, useMessages, usePresence } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
 
-import { BACKEND, type Conversation, GENERAL, publicRoom } from "../app/model.ts";
+import { BACKEND, type Conversation, GENERAL, publicRoom, TITLE_MAX, TOPIC_MAX } from "../app/model.ts";
 import { Avatar, Dialog, Icon, Problem } from "./parts.tsx";
+import { goTo, INBOX } from "./place.tsx";
 import { api, me, useAction } from "./session.ts";
+import { exactly, HOUR_MS } from "./time.ts";
 
 interface AddChannelProps {
   joined: string[];
-  onOpen: (kind: Conversation["kind"], name: string) => Promise<void>;
+  onOpen: (kind: Conversation["kind"], name: string, topic?: string) => Promise<void>;
   onClose: () => void;
 }
 
@@ -17,6 +19,7 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
   const [channels, setChannels] = useState<string[]>([]);
   const [listError, setListError] = useState("");
   const [name, setName] = useState("");
+  const [topic, setTopic] = useState("");
   const [isPrivate, setPrivate] = useState(false);
   const { error, isBusy, run } = useAction();
   useEffect(() => {
@@ -29,12 +32,21 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          run(() => onOpen(isPrivate ? "private" : "public", name));
+          run(() => onOpen(isPrivate ? "private" : "public", name, topic));
         }}
       >
         <label>
           Name
-          <input required maxLength={30} value={name} onChange={({ target }) => setName(target.value.toLowerCase().replace(/\s/g, "-"))} />
+          <input
+            required
+            maxLength={TITLE_MAX}
+            value={name}
+            onChange={({ target }) => setName(target.value.toLowerCase().replace(/\s/g, "-"))}
+          />
+        </label>
+        <label>
+          Topic
+          <input maxLength={TOPIC_MAX} value={topic} onChange={({ target }) => setTopic(target.value)} />
         </label>
         <label>
           <input type="checkbox" checked={isPrivate} onChange={({ target }) => setPrivate(target.checked)} /> Private, by invitation only
@@ -63,7 +75,6 @@ interface MembersProps {
   room: string;
   users: string[];
   access: Grants;
-  onLeft: () => void;
   onClose: () => void;
 }
 
@@ -76,8 +87,8 @@ function describe({ kind, from, user, actions }: AccessChange): string {
   return from === BACKEND ? `${user} joined` : `${from} added ${user}`;
 }
 
-export function Members({ room, users, access, onLeft, onClose }: MembersProps) {
-  const { status, grants, hasMore, loadMore, grant, revoke } = access;
+export function Members({ room, users, access, onClose }: MembersProps) {
+  const { status, grants, hasMore, loadMore, grant, revoke, restrict } = access;
   const { members: present } = usePresence(GENERAL);
   const { accessChanges = [] } = useMessages(room);
   const { error, run } = useAction();
@@ -88,8 +99,9 @@ export function Members({ room, users, access, onLeft, onClose }: MembersProps) 
   const isLive = status === "live";
   const isManager = isLive && managers.includes(me);
   const invitable = isManager && !hasMore ? users.filter((user) => !members.some((member) => member.user === user)) : [];
-  // The last manager stays while the channel has other members.
-  const canLeave = isLive && room !== GENERAL && (!isManager || managers.length > 1 || members.length === 1);
+  // The last manager stays.
+  const canLeave = isLive && room !== GENERAL && (!isManager || managers.length > 1);
+  const leave = () => revoke().then(() => goTo(INBOX));
   const button = (label: string, action: () => Promise<void>) => (
     <button type="button" onClick={() => run(action)}>
       {label}
@@ -101,15 +113,18 @@ export function Members({ room, users, access, onLeft, onClose }: MembersProps) 
       {status === "loading" && <p>Loading the members…</p>}
       {status === "stale" && <p>This list may be outdated. You can change it when you are online.</p>}
       <ul>
-        {members.map(({ user, actions }) => (
+        {members.map(({ user, actions, restrictedUntil }) => (
           <li key={user}>
             <Avatar user={user} isOnline={present.some((member) => member.user === user)} />
             <span>
               {user} {managers.includes(user) && <small>manager</small>}
+              {restrictedUntil && <small className="note">muted until {exactly(restrictedUntil)}</small>}
             </span>
             {isManager && !managers.includes(user) && button("Make manager", () => grant(user, { actions: [...actions, "manage"] }))}
+            {isManager && restrictedUntil && user !== me && button("Unmute", () => restrict(user, 0))}
+            {isManager && !restrictedUntil && !managers.includes(user) && button("Mute 1 h", () => restrict(user, Date.now() + HOUR_MS))}
             {isManager && user !== me && button("Remove", () => revoke(user))}
-            {canLeave && user === me && button("Leave", () => revoke().then(onLeft))}
+            {canLeave && user === me && button("Leave", leave)}
           </li>
         ))}
       </ul>

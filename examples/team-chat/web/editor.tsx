@@ -1,7 +1,7 @@
 /** The field that writes or edits a message. It completes mentions. */
 import { type KeyboardEvent, type RefObject, useId, useState } from "react";
 
-import { BOT, TEXT_MAX } from "../app/model.ts";
+import { BOT, EVERYBODY, TEXT_MAX } from "../app/model.ts";
 import { Avatar, IconButton, Problem } from "./parts.tsx";
 import { me } from "./session.ts";
 
@@ -10,7 +10,7 @@ const SUGGESTIONS_MAX = 6;
 interface EditorProps {
   field: RefObject<HTMLTextAreaElement | null>;
   label: string;
-  initial: string;
+  initial: string | (() => string);
   users: string[];
   onSubmit: (text: string) => void;
   onInput?: (text: string) => void;
@@ -31,7 +31,7 @@ export function Editor({ field, label, initial, users, onSubmit, onInput, onCanc
   const [chosen, setChosen] = useState(0);
   const listId = useId();
   const prefix = /(?:^|[\s(])@([\w-]*)$/.exec(text.slice(0, caret))?.[1]?.toLowerCase();
-  const suggestions = [...users, BOT]
+  const suggestions = [...users, BOT, EVERYBODY]
     .filter((user) => prefix !== undefined && user.startsWith(prefix) && user !== prefix && user !== me)
     .slice(0, SUGGESTIONS_MAX);
   const suggestion = suggestions[chosen];
@@ -89,7 +89,7 @@ export function Editor({ field, label, initial, users, onSubmit, onInput, onCanc
                 aria-selected={user === suggestion}
                 onClick={() => complete(user)}
               >
-                <Avatar user={user} /> {user}
+                <Avatar user={user} /> {user} {user === EVERYBODY && <small>everybody here</small>}
               </button>
             ))}
           </div>

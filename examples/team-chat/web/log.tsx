@@ -5,10 +5,11 @@ import { type FocusEvent, type KeyboardEvent, type Ref, useImperativeHandle, use
 import { Virtualizer } from "virtua";
 
 import type { Entry } from "../app/model.ts";
-import { Row, type Scope } from "./message.tsx";
+import { isMentioned } from "./content.ts";
+import { Row, type Scope, threadOf } from "./message.tsx";
 import { Icon } from "./parts.tsx";
 import { useScroll } from "./scroll.ts";
-import { useAction } from "./session.ts";
+import { me, useAction } from "./session.ts";
 
 /** The next page is loaded when the screen is this close to an end of the list. */
 const PRELOAD_ROWS = 15;
@@ -36,15 +37,14 @@ interface LogProps {
 /** 0 for an unsent message. */
 const offsetOf = (item: WindowItem<Entry>) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
 
-/** The id of the room's first unread message, if the window has it. */
-function firstUnreadId({ items, messages, read, unread, hasOlder }: WindowMessages<Entry>): string | undefined {
-  const first = unread > 0 ? firstUnread(messages, read) : undefined;
-  return hasOlder && first === items[0] ? undefined : first?.id;
-}
+/** Replies stay in their threads. One that mentions the user also gets a line here, because it counts in the inbox until that is seen. */
+const isInConversation = (item: WindowItem<Entry>) => !threadOf(item) || isMentioned(me, item);
 
 export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: LogProps) {
-  const { items, root, hasOlder, hasNewer, read, unread } = view;
-  const rows = useMemo(() => (root && !hasOlder ? [root, ...items] : items), [root, hasOlder, items]);
+  const { items, root, hasOlder, hasNewer, read } = view;
+  const rows = useMemo(() => (scope.thread ? items : items.filter(isInConversation)), [scope.thread, items]);
+  const unread = scope.thread ? (root?.unreadReplies ?? 0) : view.unread;
+  const lastOwn = scope.partner && !hasNewer ? rows.findLast((row) => row.kind === "message" && row.own) : undefined;
   const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
   const [lineId, setLineId] = useState<string>();
   const [activeId, setActiveId] = useState<string>();
@@ -60,17 +60,22 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
   };
   const active = indexOf(activeId);
 
+  /** The id of the first unread row, if the list has it. */
+  function firstUnreadId(): string | undefined {
+    if (unread === 0) return undefined;
+    if (scope.thread) return hasNewer ? undefined : rows[Math.max(0, rows.length - unread)]?.id;
+    const first = firstUnread(view.messages.filter(isInConversation), read);
+    return hasOlder && first === items[0] ? undefined : first?.id;
+  }
+
   function onSeen(first: number, last: number): void {
     lastSeenId.current = rows[last]?.id;
     if (!viewport.current?.querySelector(":focus, textarea")) setActiveId(isFollowing ? undefined : lastSeenId.current);
     // The first page is about to replace the device's copy.
     if (openedAs.current !== "live" && connection.status === "online") return;
-    // A link into unread messages leaves them unread, until the user reaches their start or the end.
-    const above = rows[first - 1];
-    const hasSkipped = start.around && !isFollowing && (above ? offsetOf(above) > read : hasOlder);
-    if (!hasSkipped) markSeen(Math.max(0, ...rows.slice(first, last + 1).map(offsetOf)));
-    if (hasOlder && first < PRELOAD_ROWS) loadBeyond(rows[0], view.loadOlder);
-    else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(rows.at(-1), view.loadNewer);
+    markSeen(first, last);
+    if (hasOlder && first < PRELOAD_ROWS) loadBeyond(items[0], view.loadOlder);
+    else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(items.at(-1), view.loadNewer);
   }
 
   function loadBeyond(edge: WindowItem<Entry> | undefined, load: () => Promise<void>): void {
@@ -80,13 +85,21 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
     paging.run(load);
   }
 
-  function markSeen(offset: number): void {
-    if (offset <= read || unread === 0) return;
+  function markSeen(first: number, last: number): void {
+    const seen = rows.slice(first, last + 1);
+    const isAtEnd = !hasNewer && last >= rows.length - 1;
+    if (scope.thread) {
+      if (isAtEnd) view.markRead();
+      return;
+    }
+    // A link into unread messages leaves them unread, until the user reaches their start or the end.
+    const above = rows[first - 1];
+    if (start.around && !isFollowing && (above ? offsetOf(above) > read : hasOlder)) return;
     // The device's copy may begin after the first unread message.
-    if (openedAs.current !== "live" && !firstUnreadId(view)) return;
-    // Reading a thread must not move the room's read position past unread messages elsewhere.
-    if (scope.thread && view.messages.filter((reply) => !reply.own && offsetOf(reply) > read).length < unread) return;
-    view.markReadUpTo(offset);
+    if (openedAs.current !== "live" && !firstUnreadId()) return;
+    // This includes replies that count as unread without being shown here, as the bot's do.
+    if (unread > 0 && isAtEnd) view.markRead();
+    else if (unread > 0 || seen.some((row) => isMentioned(me, row))) view.markReadUpTo(Math.max(0, ...seen.map(offsetOf)));
   }
 
   function focusRow(index: number): void {
@@ -104,7 +117,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
   // The line appears above messages that arrived unwatched, and stays there while the user reads them.
   useLayoutEffect(() => {
     if (unread === 0) wasAllRead.current = true;
-    const id = wasAllRead.current && view.status === "live" ? firstUnreadId(view) : undefined;
+    const id = wasAllRead.current && view.status === "live" ? firstUnreadId() : undefined;
     if (!id) return;
     wasAllRead.current = false;
     const isHidden = document.hidden || getComputedStyle(viewport.current!).visibility === "hidden";
@@ -115,7 +128,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
   useLayoutEffect(() => {
     if (openedAs.current === "live" || openedAs.current === view.status) return;
     openedAs.current = view.status;
-    const unreadId = start.unread && firstUnreadId(view);
+    const unreadId = start.unread && firstUnreadId();
     if (start.around) scrollTo({ id: start.around, align: "center", shouldFocus: true });
     else if (unreadId) scrollTo({ id: unreadId, align: "start", offset: -CONTEXT_PX });
     else scrollTo("end");
@@ -156,10 +169,11 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
               <Row
                 scope={scope}
                 item={item}
-                previous={rows[index - 1]}
+                previous={rows[index - 1] ?? (hasOlder ? undefined : root)}
                 isActive={index === active}
                 isLinked={item.id === start.around}
                 isFirstUnread={item.id === lineId}
+                hasReceipt={item === lastOwn}
               />
             </div>
           )}
@@ -176,7 +190,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
       )}
       {!isFollowing && (
         <button type="button" className="jump" onClick={onJumpToLatest}>
-          <Icon name="down" /> {unread > 0 && !scope.thread ? `${unread} new ${unread > 1 ? "messages" : "message"}` : "Jump to latest"}
+          <Icon name="down" /> {unread > 0 ? `${unread} new ${unread > 1 ? "messages" : "message"}` : "Jump to latest"}
         </button>
       )}
     </div>

@@ -5,6 +5,7 @@ import { createRoot } from "react-dom/client";
 
 import type { Team } from "../app/model.ts";
 import { Avatar } from "./parts.tsx";
+import { putInboxBehind } from "./place.tsx";
 import { api, me } from "./session.ts";
 import { Workspace } from "./workspace.tsx";
 import "./style.css";
@@ -28,6 +29,7 @@ function SignIn({ users }: { users: string[] }) {
 
 function start({ nodes, users, hasTokens }: Team): ReactNode {
   if (!users.includes(me)) return <SignIn users={users} />;
+  putInboxBehind();
   // Each user starts on another node, and moves to the next if it fails.
   const first = users.indexOf(me) % nodes.length;
   const url = [...nodes.slice(first), ...nodes.slice(0, first)];

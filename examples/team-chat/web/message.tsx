@@ -1,20 +1,20 @@
 /** A row of a conversation or a thread. */
 import type { Message, WindowItem } from "@roomkeeper/client";
-import { useClient } from "@roomkeeper/react";
+import { useClient, useSeen } from "@roomkeeper/react";
 import { type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
 
-import { type Entry, mentions, REACTIONS } from "../app/model.ts";
-import { type Content, contentOf, reactionsOf } from "./content.ts";
+import { type Entry, REACTIONS } from "../app/model.ts";
+import { type Content, contentOf, isMentioned, reactionsOf, reasonOf } from "./content.ts";
 import { Editor, focusAtEnd } from "./editor.tsx";
+import { plainText } from "./markdown.ts";
 import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
 import { addressOf, goTo, PlaceLink } from "./place.tsx";
 import { me, useAction, useRoom } from "./session.ts";
 import { Text } from "./text.tsx";
+import { clockOf, dayOf, isSameDay } from "./time.ts";
 
 /** One author's messages share a heading while they are less than this far apart. */
 const GROUP_MS = 5 * 60_000;
-const DAY = new Intl.DateTimeFormat(undefined, { dateStyle: "full" });
-const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 
 /** What all rows of a list have in common. */
 export interface Scope {
@@ -23,20 +23,24 @@ export interface Scope {
   thread: string | undefined;
   users: string[];
   isManager: boolean;
+  canWrite: boolean;
+  /** The other user of a direct message, if the room shows what they have seen. */
+  partner: string | undefined;
   focusComposer: () => void;
 }
 
 interface RowProps {
   scope: Scope;
   item: WindowItem<Entry>;
-  previous: WindowItem<Entry> | undefined;
+  previous?: WindowItem<Entry> | undefined;
   /** Only the active row and its controls are in the tab order. */
   isActive: boolean;
-  isLinked: boolean;
-  isFirstUnread: boolean;
+  isLinked?: boolean;
+  isFirstUnread?: boolean;
+  hasReceipt?: boolean;
 }
 
-const threadOf = (item: WindowItem<Entry> | undefined) => (item?.kind === "message" ? item.ref : undefined);
+export const threadOf = (item: WindowItem<Entry> | undefined) => item?.ref;
 const countReplies = (count: number) => (count === 1 ? "1 reply" : `${count} replies`);
 
 /** The state of a message, or of its edit, that the server has not stored. */
@@ -46,7 +50,7 @@ function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">)
   if (state === "queued" || state === "sending") return <small className="pending">Waiting to be sent</small>;
   return (
     <p role="alert">
-      {state === "refused" ? "Not sent" : "Possibly not sent"}: {error?.message}{" "}
+      {state === "refused" ? "Not sent" : "Possibly not sent"}: {error && reasonOf(error)}{" "}
       <button type="button" onClick={() => outbox.retry(id)}>
         Retry
       </button>{" "}
@@ -57,23 +61,20 @@ function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">)
   );
 }
 
-/** A reply, as its conversation shows it. A room has one read position, so everything that counts as unread appears in one list. */
-function ReplyLine({ scope, item, previous, content, isActive }: RowProps & { content: Content }) {
-  const isFirst = threadOf(previous) !== threadOf(item);
-  const place = { room: scope.room, thread: threadOf(item), message: item.kind === "message" && item.offset ? item.id : undefined };
+function Receipt({ room, partner, offset }: { room: string; partner: string; offset: number }) {
+  const seen = useSeen(room)[partner] ?? 0;
+  return <small className="receipt">{seen >= offset ? "Seen" : "Sent"}</small>;
+}
+
+/** A reply that mentions the user, as its conversation shows it. */
+function MentionLine({ scope, item, content, isActive }: RowProps & { content: Content }) {
+  const place = { room: scope.room, thread: threadOf(item), message: item.id };
   return (
-    <PlaceLink
-      to={place}
-      className={mentions(content.text, me) ? "reply mentioned" : "reply"}
-      data-id={item.id}
-      tabIndex={isActive ? 0 : -1}
-    >
-      {isFirst && <Icon name="thread" />}
+    <PlaceLink to={place} className="reply mentioned" data-id={item.id} tabIndex={isActive ? 0 : -1}>
+      <Icon name="thread" />
       <span>
-        <b>{content.from}</b>
-        {isFirst && " in a thread"}: {content.text || content.note}
+        <b>{content.from}</b> mentioned you in a thread: {plainText(content.text)}
       </span>
-      {item.kind === "message" && item.state !== "stored" && <small className="pending">Not sent</small>}
     </PlaceLink>
   );
 }
@@ -89,7 +90,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
     if (isEditing) focusAtEnd(field.current);
   }, [isEditing]);
 
-  const { id, replies } = item;
+  const { id, replies, unreadReplies } = item;
   const { kind, from, time, text, note, call } = content;
   const message = item.kind === "message" && kind !== "notice" ? item : undefined;
   const reactions = message ? reactionsOf(message) : [];
@@ -138,7 +139,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
     // A tap focuses the message, which shows its actions where nothing can hover.
     <article
       ref={article}
-      className={mentions(text, me) ? `${kind} mentioned` : kind}
+      className={isMentioned(me, item) ? `${kind} mentioned` : kind}
       data-id={id}
       tabIndex={tabIndex}
       aria-current={isLinked}
@@ -148,7 +149,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
     >
       {time !== undefined && (
         <header className={hasHeading ? "heading" : "unseen"}>
-          {hasHeading && <Avatar user={from} />} <b>{from}</b> <time>{TIME.format(time)}</time>
+          {hasHeading && <Avatar user={from} />} <b>{from}</b> <time>{clockOf(time)}</time>
         </header>
       )}
       {isEditing && message ? (
@@ -161,31 +162,32 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
           onCancel={() => finishEditing(text)}
         />
       ) : (
-        <p className="body" dir="auto">
+        <div className="body" dir="auto">
           <Text text={text} users={scope.users} tabIndex={tabIndex} />
           {message?.edited !== undefined && <small> (edited)</small>}
-        </p>
+        </div>
       )}
       {note && <small className="note">{note}</small>}
-      {reactions.map(({ key, users, own }) => (
+      {reactions.map(({ key, count, users, own }) => (
         <button
           key={key}
           type="button"
           className="chip"
           tabIndex={tabIndex}
-          title={users.join(", ")}
+          title={[...users, ...(count > users.length ? [`${count - users.length} more`] : [])].join(", ")}
+          disabled={!scope.canWrite && own.length === 0}
           aria-pressed={own.length > 0}
           onClick={() => toggleReaction(key)}
         >
-          {key} {users.length}
+          {key} {count}
         </button>
       ))}
       {replies > 0 && !scope.thread && (
         <button type="button" className="chip replies" tabIndex={tabIndex} onClick={openThread}>
-          {countReplies(replies)}
+          {countReplies(replies)} {unreadReplies > 0 && <mark>{unreadReplies > 99 ? "99+" : unreadReplies} new</mark>}
         </button>
       )}
-      {call && (
+      {call && scope.canWrite && (
         <button type="button" className="chip" onClick={() => stopAnswer(call)}>
           Stop
         </button>
@@ -194,7 +196,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
       <Problem>{error && `The link was not copied (${error}): ${address}`}</Problem>
       {message && !isEditing && (
         <div className="actions">
-          {REACTIONS.map((emoji) => (
+          {(scope.canWrite ? REACTIONS : []).map((emoji) => (
             <button
               key={emoji}
               type="button"
@@ -213,7 +215,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
             tabIndex={tabIndex}
             onClick={() => run(copyLink)}
           />
-          {message.own && <IconButton icon="edit" label="Edit" tabIndex={tabIndex} onClick={() => setEditing(true)} />}
+          {message.own && scope.canWrite && <IconButton icon="edit" label="Edit" tabIndex={tabIndex} onClick={() => setEditing(true)} />}
           {(message.own || scope.isManager) && !call && <IconButton icon="delete" label="Delete" tabIndex={tabIndex} onClick={remove} />}
         </div>
       )}
@@ -223,22 +225,33 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
 
 /** The SDK keeps the identity of unchanged messages, so their rows do not render again. */
 export const Row = memo(function Row(props: RowProps) {
-  const { scope, item, previous, isLinked, isFirstUnread } = props;
+  const { scope, item, previous, isLinked = false, isFirstUnread = false, hasReceipt } = props;
   const content = contentOf(item);
   const { from, time = 0 } = content;
   const { from: previousFrom, time: previousTime = 0 } = previous ? contentOf(previous) : {};
-  const isNewDay = time > 0 && new Date(time).toDateString() !== new Date(previousTime).toDateString();
+  const isNewDay = time > 0 && !isSameDay(time, previousTime);
   const isContinued = from === previousFrom && time - previousTime < GROUP_MS && threadOf(item) === threadOf(previous);
+  const offset = item.kind === "message" ? item.offset : undefined;
   return (
     <>
-      {isNewDay && <h3 className="line">{DAY.format(time)}</h3>}
+      {isNewDay && <h3 className="line">{dayOf(time)}</h3>}
       {isFirstUnread && <h3 className="line new">New messages</h3>}
       {threadOf(item) && !scope.thread ? (
-        <ReplyLine {...props} content={content} />
+        <MentionLine {...props} content={content} />
       ) : (
         <FullMessage {...props} content={content} hasHeading={!isContinued || isNewDay || isFirstUnread || isLinked} />
       )}
-      {item.id === scope.thread && <h3 className="line">{item.replies > 0 ? countReplies(item.replies) : "No replies yet"}</h3>}
+      {hasReceipt && scope.partner && offset && <Receipt room={scope.room} partner={scope.partner} offset={offset} />}
     </>
   );
 });
+
+/** A thread's first message. It stays in sight while the replies scroll. */
+export function Question({ scope, root }: { scope: Scope; root: WindowItem<Entry> }) {
+  return (
+    <div className="question">
+      <FullMessage scope={scope} item={root} content={contentOf(root)} isActive hasHeading />
+      <h3 className="line">{root.replies > 0 ? countReplies(root.replies) : "No replies yet"}</h3>
+    </div>
+  );
+}

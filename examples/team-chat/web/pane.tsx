@@ -3,15 +3,16 @@ import { useConnection, useWindow } from "@roomkeeper/react";
 import { useEffect, useMemo, useRef, useState } from "react";
 
 import type { Entry } from "../app/model.ts";
+import { describeMute, mentionsIn } from "./content.ts";
+import { readDraft, writeDraft } from "./drafts.ts";
 import { Editor, focusAtEnd } from "./editor.tsx";
 import { Log, type LogHandle } from "./log.tsx";
+import { Question } from "./message.tsx";
 import { dropMessageFromAddress, usePlace } from "./place.tsx";
 import { useRoom } from "./session.ts";
 import { useTyping } from "./typing.ts";
 
 const PAGE = 100;
-/** Unsent text by room or thread, kept while the user is elsewhere. */
-const drafts = new Map<string, string>();
 
 interface PaneProps {
   room: string;
@@ -20,26 +21,32 @@ interface PaneProps {
   introduction: string;
   users: string[];
   isManager: boolean;
+  /** Set while a manager has muted the user. */
+  mutedUntil: number | undefined;
+  /** The other user of a direct message, if the room shows what they have seen. */
+  partner?: string | undefined;
 }
 
-export function Pane({ room, thread, label, introduction, users, isManager }: PaneProps) {
+export function Pane({ room, thread, label, introduction, users, isManager, mutedUntil, partner }: PaneProps) {
   const place = usePlace();
   const linked = place.thread === thread ? place.message : undefined;
   // Each jump opens another window, in a new list.
-  const [start, setStart] = useState({ jumps: 0, place, around: linked, unread: !linked && !thread });
+  const [start, setStart] = useState({ jumps: 0, place, around: linked, unread: !linked });
   const jumpTo = (around: string | undefined) => setStart({ jumps: start.jumps + 1, place, around, unread: false });
   if (linked && place !== start.place) jumpTo(linked);
 
-  const view = useWindow<Entry>(room, { around: start.around, unread: start.unread, ref: thread, page: PAGE });
+  // `unread` refers to the room's read position, which says nothing about a thread.
+  const view = useWindow<Entry>(room, { around: start.around, unread: start.unread && !thread, ref: thread, page: PAGE });
   const { send } = useRoom(room);
   const connection = useConnection();
   const [typing, announceTyping] = useTyping(room);
   const [dismissed, setDismissed] = useState<typeof view.restored>();
   const log = useRef<LogHandle>(null);
   const field = useRef<HTMLTextAreaElement>(null);
+  const canWrite = mutedUntil === undefined;
   const scope = useMemo(
-    () => ({ room, thread, users, isManager, focusComposer: () => field.current?.focus() }),
-    [room, thread, users, isManager],
+    () => ({ room, thread, users, isManager, canWrite, partner, focusComposer: () => field.current?.focus() }),
+    [room, thread, users, isManager, canWrite, partner],
   );
   const draftKey = thread ?? room;
   const isShown = view.status === "live" || view.status === "stale";
@@ -57,19 +64,20 @@ export function Pane({ room, thread, label, introduction, users, isManager }: Pa
   }
 
   function say(text: string): void {
-    send({ type: "say", text }, thread ? { ref: thread } : undefined);
-    drafts.delete(draftKey);
+    send({ type: "say", text }, { mentions: mentionsIn(text, users), ...(thread && { ref: thread, thread: true }) });
+    writeDraft(draftKey, "");
     announceTyping(false);
     showLatest();
   }
 
   function keepDraft(text: string): void {
-    drafts.set(draftKey, text);
+    writeDraft(draftKey, text);
     announceTyping(true);
   }
 
   return (
     <>
+      {view.root && <Question scope={scope} root={view.root} />}
       {isShown ? (
         <Log key={start.jumps} ref={log} scope={scope} view={view} start={start} introduction={introduction} onJumpToLatest={showLatest} />
       ) : view.error ? (
@@ -94,15 +102,19 @@ export function Pane({ room, thread, label, introduction, users, isManager }: Pa
           </p>
         )}
         {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
-        <Editor
-          field={field}
-          label={label}
-          initial={drafts.get(draftKey) ?? ""}
-          users={users}
-          onSubmit={say}
-          onInput={keepDraft}
-          onUp={() => log.current?.focus()}
-        />
+        {canWrite ? (
+          <Editor
+            field={field}
+            label={label}
+            initial={() => readDraft(draftKey)}
+            users={users}
+            onSubmit={say}
+            onInput={keepDraft}
+            onUp={() => log.current?.focus()}
+          />
+        ) : (
+          <p className="restricted">{describeMute(mutedUntil)} You can still read, and delete your messages.</p>
+        )}
         <small role="status">{typing.length > 0 && `${typing.join(" and ")} ${typing.length > 1 ? "are" : "is"} typing…`}</small>
       </footer>
     </>

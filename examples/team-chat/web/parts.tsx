@@ -17,6 +17,10 @@ const ICONS = {
   done: "m5 13 5 5 9-11",
   thread: "M4 5h16v11H10l-4 4v-4H4z",
   link: "M10 7H7a5 5 0 0 0 0 10h3M14 7h3a5 5 0 0 1 0 10h-3M8 12h8",
+  bell: "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4",
+  muted: "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4M3 3l18 18",
+  settings: "M4 7h16M4 17h16M9 4v6M15 14v6",
+  leave: "M10 4H5v16h5M10 12h10M16 8l4 4-4 4",
   members: "M9 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M2 21c0-8 14-8 14 0M17 5c3 1 3 5 0 6M19 15c2 1 3 3 3 6",
 };
 

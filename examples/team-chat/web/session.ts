@@ -12,8 +12,9 @@ export const me = new URLSearchParams(location.search).get("user") ?? "";
 /** Gives a room the types of the app, so that a misspelt event does not compile. */
 export const useRoom = (room: string) => useClient()!.room<typeof app, Entry>(appRoom<typeof app>(room));
 
-export async function api<Reply>(method: "GET" | "POST", path: string): Promise<Reply> {
-  const response = await fetch(`/api/${path}`, { method, headers: { "Demo-User": encodeURIComponent(me) } }).catch((cause) => {
+export async function api<Reply>(method: "GET" | "POST", path: string, body?: object): Promise<Reply> {
+  const request = { method, headers: { "Demo-User": encodeURIComponent(me) }, body: body ? JSON.stringify(body) : null };
+  const response = await fetch(`/api/${path}`, request).catch((cause) => {
     throw new Error("The server is unreachable. Try again when you are online.", { cause });
   });
   const reply = await response.json();
@@ -22,7 +23,8 @@ export async function api<Reply>(method: "GET" | "POST", path: string): Promise<
 }
 
 /** Joins or creates a conversation, and returns its room. */
-export const openRoom = (kind: Conversation["kind"], name: string) => api<string>("POST", `open?${new URLSearchParams({ kind, name })}`);
+export const openRoom = (kind: Conversation["kind"], name: string, topic = "") =>
+  api<string>("POST", `open?${new URLSearchParams({ kind, name, topic })}`);
 
 /** Runs actions that need a connection, and keeps the last one's error. */
 export function useAction() {

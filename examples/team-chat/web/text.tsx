@@ -1,8 +1,8 @@
-/** A message's text, with its links and mentions. Everything else stays text. */
-import { find } from "linkifyjs";
-import type { ReactNode } from "react";
+/** A message's text, with its formatting, links and mentions. */
+import { createElement, memo, type ReactNode } from "react";
 
-import { BOT, MENTION } from "../app/model.ts";
+import { BOT, EVERYBODY, MENTION } from "../app/model.ts";
+import { type Markup, parse } from "./markdown.ts";
 import { PlaceLink, placeOf } from "./place.tsx";
 
 interface TextProps {
@@ -11,36 +11,35 @@ interface TextProps {
   tabIndex: number;
 }
 
-function Link({ href, tabIndex }: { href: string; tabIndex: number }) {
+function Link({ href, tabIndex, children }: { href: string; tabIndex: number; children?: ReactNode }) {
   if (href.startsWith(`${location.origin}/`) && new URL(href).hash) {
     return (
       <PlaceLink to={placeOf(new URL(href).hash)} tabIndex={tabIndex}>
-        {href}
+        {children}
       </PlaceLink>
     );
   }
   return (
-    <a href={href} target="_blank" rel="noreferrer" tabIndex={tabIndex}>
-      {href}
+    <a href={href} title={href} target="_blank" rel="noreferrer" tabIndex={tabIndex}>
+      {children}
     </a>
   );
 }
 
-export function Text({ text, users, tabIndex }: TextProps) {
-  // Without a scheme, file names such as `setup.py` would become links.
-  const links = find(text, "url")
-    .filter(({ value }) => /^https?:\/\//i.test(value))
-    .map(({ start, end, value }) => ({ start, end, node: <Link key={start} href={value} tabIndex={tabIndex} /> }));
-  const mentions = [...text.matchAll(MENTION)]
-    .filter(([, name = ""]) => [BOT, ...users].includes(name.toLowerCase()))
-    .map(({ 0: mention, index }) => ({ start: index, end: index + mention.length, node: <mark key={index}>{mention}</mark> }));
-
-  const nodes: ReactNode[] = [];
-  let position = 0;
-  for (const { start, end, node } of [...links, ...mentions].sort((one, other) => one.start - other.start)) {
-    if (start < position) continue;
-    nodes.push(text.slice(position, start), node);
-    position = end;
+export const Text = memo(function Text({ text, users, tabIndex }: TextProps) {
+  /** Splitting leaves the names at the odd positions. */
+  function withMentions(part: string, index: number): ReactNode {
+    if (index % 2 === 0) return part;
+    return [BOT, EVERYBODY, ...users].includes(part.toLowerCase()) ? <mark key={index}>@{part}</mark> : `@${part}`;
   }
-  return [...nodes, text.slice(position)];
-}
+
+  function render(node: Markup | string, key: number): ReactNode {
+    if (typeof node === "string") return node.split(MENTION).map(withMentions);
+    const { tag, href, start, children } = node;
+    if (tag === "code" || tag === "pre") return createElement(tag, { key }, children.join(""));
+    return href
+      ? createElement(Link, { key, href, tabIndex }, children.map(render))
+      : createElement(tag, { key, start }, children.map(render));
+  }
+  return parse(text).map(render);
+});

@@ -1,4 +1,10 @@
 import { defineConfig } from "vite";
 
-// virtua's "use client" means nothing in a page without server components.
-export default defineConfig({ build: { rolldownOptions: { checks: { moduleLevelDirective: false } } } });
+export default defineConfig({
+  build: {
+    // The page needs all of its code for the first screen.
+    chunkSizeWarningLimit: 600,
+    // virtua's "use client" means nothing in a page without server components.
+    rolldownOptions: { checks: { moduleLevelDirective: false } },
+  },
+});

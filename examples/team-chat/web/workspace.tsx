@@ -8,7 +8,7 @@ import { Chat } from "./chat.tsx";
 import { AddChannel } from "./dialogs.tsx";
 import { Inbox } from "./inbox.tsx";
 import { Problem } from "./parts.tsx";
-import { goTo, type Place, usePlace } from "./place.tsx";
+import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
 import { me, openRoom, useAction } from "./session.ts";
 
 const toGeneral = () => goTo({ room: GENERAL });
@@ -18,19 +18,18 @@ export function Workspace({ users }: { users: string[] }) {
   const place = usePlace();
   // Everybody belongs to #general, so its presence says who is online.
   useEnter(GENERAL);
-  // A phone shows the inbox instead of this place, until the next navigation.
-  const [covered, setCovered] = useState<Place>();
   const [isAdding, setAdding] = useState(false);
-  const filterField = useRef<HTMLInputElement>(null);
+  const searchField = useRef<HTMLInputElement>(null);
 
   const rooms = granted.rooms.filter(({ name }) => conversationOf(name, me));
-  const conversation = conversationOf(place.room, me);
-  const current = rooms.some(({ name }) => name === place.room) ? conversation : undefined;
+  const current = rooms.find(({ name }) => name === place.room);
+  const conversation = conversationOf(place.room, me, current?.meta);
   // The open conversation stays joined when it leaves the list, to learn why.
   const [opened, setOpened] = useState<string>();
   if (current && opened !== place.room) setOpened(place.room);
 
-  const unread = rooms.reduce((sum, room) => sum + room.unread, 0);
+  // The badge follows each room's level and mute. A mention in a thread is no unread message.
+  const unread = Math.max(granted.badge.messages, granted.badge.mentions);
   useEffect(() => {
     document.title = unread > 0 ? `(${unread}) Team chat` : "Team chat";
   }, [unread]);
@@ -39,37 +38,38 @@ export function Workspace({ users }: { users: string[] }) {
     function onKeyDown(event: KeyboardEvent): void {
       if (event.key !== "k" || !(event.ctrlKey || event.metaKey)) return;
       event.preventDefault();
-      flushSync(() => setCovered(place));
-      filterField.current?.focus();
+      if (isPhone()) flushSync(() => goTo(INBOX));
+      searchField.current?.focus();
     }
     addEventListener("keydown", onKeyDown);
     return () => removeEventListener("keydown", onKeyDown);
-  }, [place]);
+  }, []);
 
-  async function open(kind: Conversation["kind"], name: string): Promise<void> {
-    const room = await openRoom(kind, name);
+  async function open(kind: Conversation["kind"], name: string, topic?: string): Promise<void> {
+    const room = await openRoom(kind, name, topic);
     await granted.refresh();
     // An open dialog would keep the focus.
     flushSync(() => setAdding(false));
     goTo({ room });
   }
 
-  const content = current ? (
-    <Chat key={place.room} {...current} users={users} onBack={() => setCovered(place)} onLeft={toGeneral} />
-  ) : granted.status === "live" ? (
-    <Closed room={place.room}>
-      <h2>You are not a member of this conversation</h2>
-      {conversation?.kind === "public" && <JoinButton channel={conversation.title} />}
-    </Closed>
-  ) : (
-    <main className="empty">{granted.error?.message ?? "Connecting…"}</main>
-  );
+  const content =
+    current && conversation ? (
+      <Chat key={place.room} info={current} conversation={conversation} users={users} />
+    ) : granted.status === "live" ? (
+      <Closed room={place.room}>
+        <h2>You are not a member of this conversation</h2>
+        {conversation?.kind === "public" && <JoinButton channel={conversation.title} />}
+      </Closed>
+    ) : (
+      <main className="empty">{granted.error?.message ?? "Connecting…"}</main>
+    );
   return (
-    <div className={covered === place ? "workspace list-shown" : "workspace"}>
+    <div className={place.isInbox ? "workspace list-shown" : "workspace"}>
       <Inbox
         rooms={rooms}
         users={users}
-        filterField={filterField}
+        searchField={searchField}
         onAddChannel={() => setAdding(true)}
         onStartDirect={(user) => open("direct", user)}
       />

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => chat.stop());
 
-const say = (text: string) => ({ messages: [{ id: crypto.randomUUID(), data: { type: "say", text } }] });
+const say = (text: string, mentions?: object) => ({ messages: [{ id: crypto.randomUUID(), data: { type: "say", text }, mentions }] });
 const open = async (user: string, kind: string, name: string): Promise<string> =>
   (await chat.api(user, `open?kind=${kind}&name=${name}`)).json();
 const canRead = async (user: string, room: string) => (await chat.room(user, "GET", `${room}/messages`)).ok;
@@ -39,6 +39,14 @@ test("anybody joins a public channel, but a private channel's name admits nobody
   expect(await listed.json()).toEqual(["design", "general"]);
 });
 
+test("a channel has its description from its creation, and the backend is no member", async () => {
+  await chat.api("ann", "open?kind=public&name=style&topic=Colours");
+  await chat.api("bob", "open?kind=public&name=style&topic=Other");
+  const { value } = await (await chat.room("bob", "GET", "team:public.style/views/~cluster:summary")).json();
+  expect(value).toMatchObject({ meta: { title: "style", topic: "Colours" }, members: ["ann", "bob"] });
+  expect((await chat.api("ann", `open?kind=public&name=long&topic=${"x".repeat(201)}`)).status).toBe(400);
+});
+
 test("unknown users and unsigned webhooks are refused", async () => {
   expect((await chat.api("team.backend", "token")).status).toBe(401);
   expect((await chat.api("ann", "open?kind=direct&name=nobody")).status).toBe(404);
@@ -49,7 +57,10 @@ test("the demo starts the chat without tokens, prints notifications as plain tex
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-demo-"));
   const port = await freePorts();
   const command = `${BINARY} dev --nodes 1 --port ${port} --data ${folder}`;
-  const demo = new Program(`exec node examples/team-chat/dist/server/demo.js ${command}`, repository, { CHAT_PORT: "0" });
+  const demo = new Program(`exec node examples/team-chat/dist/server/demo.js ${command}`, repository, {
+    CHAT_PORT: "0",
+    CHAT_NOTIFY_DELAY: "1s",
+  });
   onTestFinished(async () => {
     await demo.stop();
     rmSync(folder, { recursive: true });
@@ -59,18 +70,15 @@ test("the demo starts the chat without tokens, prints notifications as plain tex
   await fetch(url, {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    body: JSON.stringify(say("@bot\n\x1b[2J @dan 2000-01-01")),
+    body: JSON.stringify(say("@bot\n\x1b[2J @dan 2000-01-01", { users: ["dan"] })),
   });
-  await demo.says(/Would notify dan: .*\n/);
-  expect(demo.output.match(/Would notify .*/g)).toEqual(
-    ["bob", "carol", "dan"].map(
-      (user) => `Would notify ${user}: ann${user === "dan" ? " mentioned you" : ""} in #general: @bot  [2J @dan 2000-01-01`,
-    ),
-  );
+  expect(await demo.says(/Notifying dan: (ann .*)\n/)).toBe("ann mentioned you in #general: @bot  [2J @dan 2000-01-01");
   const last = async () => (await (await fetch(`${url}&last=1`)).json()).items[0].data;
   await expect
     .poll(last, { interval: 200 })
     .toMatchObject({ type: "answered", ok: true, text: expect.stringMatching(/^That date is [\d,]+ days ago/) });
+
+  expect(demo.output).not.toContain("Notifying team.backend");
 
   await demo.stop();
   await demo.ends();

@@ -6,6 +6,7 @@ import type { AddressInfo } from "node:net";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
+import { isOnDisk } from "../../../console/test/chromium.js";
 import { act, badge, button, goOffline, goOnline, inspect, link, message, openBrowser, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 
@@ -41,7 +42,7 @@ async function startBot() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, answers, write };
 }
 
-test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { timeout: 600_000 }, async () => {
+test("invite, chat, edit, mute and remove a member, ask the bot, and lose the owner", { timeout: 600_000 }, async () => {
   const bot = await startBot();
   const chat = await startChat(3, { CHAT_BOT_URL: bot.url });
   onTestFinished(chat.stop);
@@ -58,7 +59,6 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await createChannel(ann, "launch", true);
   for (const user of ["bob", "carol", "dan"]) await manage(ann, user, "Invite");
   const room = new URL(ann.url()).hash.slice(1);
-  await expect.poll(async () => (await (await chat.room("ann", "GET", "team:public.general/presence")).json()).members?.length).toBe(3);
   await say(ann, "The release is on Tuesday.");
   await expect.poll(() => badge(bob, "launch")).toBe(1);
   for (const page of [bob, carol]) await link(page, "launch").click();
@@ -73,10 +73,6 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await button(ann, "Remove").first().waitFor();
   await inspect(ann, "team-members");
   await button(ann, "Close").click();
-
-  // Only dan is away. Members are notified in alphabetical order, so no line can follow his.
-  await chat.backend.says(/Would notify dan: ann in #launch: The release is on Tuesday\./);
-  expect(chat.backend.output.match(/Would notify/g)).toHaveLength(1);
 
   // Typing, markup that stays text, an edit, reactions and a deletion.
   await expect
@@ -98,6 +94,22 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   const expected = ["The release is on Thursday. (edited)", MARKUP, "This message was deleted"];
   for (const page of [ann, bob, carol]) await expect.poll(() => texts(page)).toEqual(expected);
 
+  // A manager mutes Bob, whose message from the tunnel is refused. She also sets the topic.
+  await goOffline(bob);
+  await say(bob, "From the tunnel");
+  await manage(ann, "bob", "Mute 1 h");
+  await goOnline(bob);
+  await message(bob, "From the tunnel").getByText("Not sent: A manager has muted you here until").waitFor();
+  await bob.getByText("You can still read").waitFor();
+  await inspect(bob, "team-muted");
+  await button(bob, "Discard").click();
+  await manage(ann, "bob", "Unmute");
+  await bob.getByPlaceholder("Message #launch").waitFor();
+  await button(ann, "Settings").click();
+  await ann.getByLabel("Topic").fill("Version 2");
+  await button(ann, "Save").click();
+  await bob.getByText("Version 2").waitFor();
+
   // Carol is removed while she is offline. Her message is refused, and her copy of the channel is gone.
   await goOffline(carol);
   await say(carol, "Am I still here?");
@@ -114,9 +126,11 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await carol.getByPlaceholder("Message ann").fill("Good luck with the release!");
   await link(carol, "general").click();
   expect(await carol.getByPlaceholder("Message #general").inputValue()).toBe("");
+  await carol.reload();
   await link(carol, "ann").click();
   await carol.getByPlaceholder("Message ann").press("Enter");
   await expect.poll(() => badge(ann, "carol")).toBe(1);
+  await carol.getByText("Sent", { exact: true }).waitFor();
 
   // The bot's answer survives a reload, and any member can stop one.
   await say(ann, "@bot What is left?");
@@ -160,8 +174,18 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await ann.setViewportSize({ width: 390, height: 800 });
   await button(ann, "All conversations").click();
   await inspect(ann, "team-list");
-  await ann.setViewportSize({ width: 390, height: 800 });
   await link(ann, "carol").click();
   await message(ann, "Good luck").waitFor();
+  await carol.getByText("Seen", { exact: true }).waitFor();
+  await inspect(carol, "team-seen");
+
+  // Signing out removes the drafts and the messages from the device.
+  await carol.getByPlaceholder("Message ann").fill("A secret");
+  await button(carol, "Sign out").click();
+  await carol.getByText("Choose a demo user").waitFor();
+  expect([await carol.evaluate(() => JSON.stringify(localStorage)), await isOnDisk(carol, "Good luck")]).toEqual([
+    expect.not.stringContaining("A secret"),
+    false,
+  ]);
   expect(errors).toEqual([]);
 });

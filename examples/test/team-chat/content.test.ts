@@ -1,8 +1,8 @@
 /** What the page shows of incomplete answers, and of what its earlier versions stored. */
-import type { Json, Message } from "@roomkeeper/client";
+import { type Json, type Message, RoomkeeperError } from "@roomkeeper/client";
 import { expect, test } from "vitest";
 
-import { contentOf, reactionsOf } from "../../team-chat/web/content.js";
+import { contentOf, mentionsIn, reactionsOf, reasonOf } from "../../team-chat/web/content.js";
 
 const stored = <T>(data: T, from = "ann"): Message<T> => ({ kind: "message", id: "id", state: "stored", time: 1, own: false, from, data });
 const delta = (text: string) => ({ type: "delta", call: "1", text });
@@ -12,7 +12,32 @@ test("a reaction with isOn: false cancels that user's earlier ones of the same e
   const react = (from: string, emoji: string, isOn: boolean) => stored({ type: "react" as const, emoji, isOn }, from);
   const first = [react("ann", "👍", true), react("ann", "🎉", true), react("bob", "👍", true)];
   const latestReactions = [...first, react("ann", "👍", false), react("bob", "👍", false), react("bob", "👍", true)];
-  expect(reactionsOf({ latestReactions }).map(({ key, users }) => `${key} ${users}`)).toEqual(["🎉 ann", "👍 bob"]);
+  const reactionTotals = [{ data: first[0]!.data, users: 2, own: [] }];
+  const tallies = reactionsOf({ latestReactions, reactionTotals });
+  expect(tallies.map(({ key, count, users }) => `${key} ${count} ${users}`)).toEqual(["🎉 1 ann", "👍 1 bob"]);
+});
+
+test("reactions are counted by the server's totals", () => {
+  const reactionTotals = [{ data: { type: "react" as const, emoji: "👍", isOn: true }, users: 120, own: ["mine"] }];
+  expect(reactionsOf({ latestReactions: [], reactionTotals })).toMatchObject([{ key: "👍", count: 120, own: ["mine"] }]);
+});
+
+test("a text mentions the team's users and everybody, but no addresses", () => {
+  expect(mentionsIn("@Bob, @all and @eve", ["ann", "bob"])).toEqual({ users: ["bob"], all: true });
+  expect(mentionsIn("ann@bob.example @bot", ["ann", "bob"])).toBeUndefined();
+});
+
+test("a refusal shows a check's own words, and a manager's mute as a time", () => {
+  expect(reasonOf(new RoomkeeperError("invalid", "message 0: …", false, { items: [{ reason: "No links" }] }))).toBe("No links");
+  for (const until of [1, Number.MAX_SAFE_INTEGER])
+    expect(reasonOf(new RoomkeeperError("forbidden", `restricted until ${until}: …`, false))).toMatch(
+      /^A manager has muted you here until /,
+    );
+});
+
+test("the bot names its tool without the arguments", () => {
+  const toolCalls = [{ id: "1", name: "days_until", arguments: '{"date":"2030-01-01"}' }];
+  expect(contentOf(answer({ type: "answered", call: "1", ok: true, text: "", toolCalls })).note).toBe("Used the tool “days until”");
 });
 
 test("a result without a stream is an answer, and a stop without a ref is a notice", () => {

@@ -1,10 +1,12 @@
 /** What people do in the team chat's page. */
 import axe from "axe-core";
-import type { Locator, Page, WebSocketRoute } from "playwright-core";
+import type { BrowserContextOptions, Locator, Page, WebSocketRoute } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 
 import { launch, picture } from "../../../console/test/chromium.js";
 import { PATIENCE_MS } from "../support/program.js";
+
+export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
 
 export const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
 export const link = (page: Page, title: string) => page.locator("nav .room", { has: page.locator(".title", { hasText: title }) });
@@ -37,7 +39,9 @@ export async function inspect(page: Page, step: string): Promise<void> {
     const findings = serious.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`));
     expect.soft(findings, `${step}, ${colorScheme}`).toEqual([]);
   }
+  const size = page.viewportSize()!;
   await picture(page, step);
+  await page.setViewportSize(size);
 }
 
 const offline = new Set<Page>();
@@ -76,8 +80,9 @@ export async function openBrowser(origin: string) {
   const browser = await launch();
   onTestFinished(() => browser.close());
   const errors: Error[] = [];
-  async function signIn(user: string, node: number, hash = ""): Promise<Page> {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, permissions: ["clipboard-read", "clipboard-write"] });
+  async function signIn(user: string, node: number, hash = "", device: BrowserContextOptions = {}): Promise<Page> {
+    const permissions = ["clipboard-read", "clipboard-write", "notifications"];
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, permissions, ...device });
     page.setDefaultTimeout(PATIENCE_MS);
     page.on("pageerror", (error) => errors.push(error)).on("dialog", (dialog) => dialog.accept());
     await page.routeWebSocket(/./, (socket) => {

@@ -55,20 +55,21 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   expect((await texts(bob)).length).toBeLessThan(60);
 
   await act(bob, "Friday", "Reply in thread");
-  await thread(bob).getByPlaceholder("Reply").fill("@bot Is that 2000-01-07?");
+  await thread(bob).getByPlaceholder("Reply").fill("@bot Is that 2000-01-07, as @ann says?");
   await press(bob, "Enter");
-  await button(ann, "3 replies").click();
-  await message(thread(ann), "Called the tool days_until").waitFor();
+  await button(ann, "3 replies 3 new").click();
+  await message(thread(ann), "Used the tool “days until”").waitFor();
   await message(thread(ann), "days ago").waitFor();
-  await expect.poll(() => badge(ann, "archive")).toBe(0);
+  await button(ann, "3 replies").waitFor();
   expect(await badge(bob, "archive")).toBeGreaterThanOrEqual(400);
   await inspect(ann, "team-thread");
 
-  // The end of the conversation leads to the replies, and an unknown id leads to the end.
+  // The end of the conversation leads to the reply that mentions Ann, and an unknown id leads to the end.
   await ann.evaluate((hash) => location.assign(hash), `#${room}?message=${crypto.randomUUID()}`);
   await ann.getByText("This message does not exist").waitFor();
   await button(ann, "Jump to latest").click();
-  await ann.getByRole("link", { name: "bob in a thread" }).click();
+  await expect.poll(() => badge(ann, "archive")).toBe(0);
+  await ann.getByRole("link", { name: "bob mentioned you in a thread" }).click();
   await thread(ann).locator("[aria-current=true]", { hasText: "Is that" }).waitFor();
 });
 
@@ -104,6 +105,43 @@ test("a conversation opens at its first unread message, and only what was seen i
   await button(laptop, "1 new message").click();
   await expect.poll(() => belowLine.and(laptop.locator(".mentioned")).locator("mark").allTextContents()).toEqual(["@carol"]);
   await expect.poll(() => badge(phone, "news")).toBe(0);
+});
+
+test("replies stay in their thread, whose question stays in sight, and a search opens one of them", SLOW, async () => {
+  const room = await chat.joinChannel("kernel", "ann", "bob");
+  const [question] = await chat.post("ann", room, "Why does it not boot?");
+  await chat.reply("bob", room, question!, "Try the café's **bootloader**.", ...notes(59));
+  const ann = await (await openPages())("ann", room);
+  await button(ann, "60 replies 60 new").waitFor();
+  expect([await texts(ann), await badge(ann, "kernel")]).toEqual([["Why does it not boot?"], 0]);
+
+  await ann.getByRole("searchbox").fill("cafe bootloader");
+  const hit = ann.getByRole("region", { name: "Found messages" }).getByRole("link", { name: "bob in #kernel" });
+  await expect.poll(() => hit.locator("mark").allTextContents()).toEqual(["café", "bootloader"]);
+  await hit.click();
+  await expect.poll(() => focused(ann)).toContain("bootloader");
+  await inspect(ann, "team-search");
+  await button(ann, "60 new messages").click();
+  await expect.poll(() => isOnScreen(message(thread(ann), "Note 58."))).toBe(true);
+  expect((await message(thread(ann), "not boot?").boundingBox())!.y).toBeGreaterThan(0);
+  await button(ann, "60 replies").waitFor();
+});
+
+test("a level and a mute decide what the title counts, on every device", SLOW, async () => {
+  const room = await chat.joinChannel("noise", "ann", "carol");
+  const open = await openPages();
+  const desk = await open("carol", "team:public.general");
+  const laptop = await open("carol", room);
+  await button(laptop, "Settings").click();
+  await laptop.getByLabel("Notify me about").selectOption("mentions");
+  await expect.poll(() => laptop.getByLabel("Notify me about").inputValue()).toBe("mentions");
+  await button(laptop, "Mute for an hour").click();
+  await link(desk, "noise").getByText("Muted").waitFor();
+  await laptop.close();
+  await chat.post("ann", room, "One", "Two, @carol", "Three");
+  await expect.poll(async () => [await badge(desk, "noise"), await desk.title()]).toEqual([3, "Team chat"]);
+  await chat.room("carol", "POST", `${room}/notify`, { level: "mentions" });
+  await expect.poll(() => desk.title()).toBe("(1) Team chat");
 });
 
 test("older pages keep loading while the scrollbar is held at the top", SLOW, async () => {

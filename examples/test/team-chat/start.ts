@@ -7,9 +7,11 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 
 import { startNodes } from "../../../clients/typescript/test/support/cluster.js";
+import { mentionsIn } from "../../team-chat/web/content.js";
 import { Program, repository } from "../support/program.js";
 
 export const BINARY = process.env["ROOMKEEPER_BIN"]!;
+const USERS = ["ann", "bob", "carol", "dan"];
 
 /** Texts of different heights. */
 export const notes = (count: number) => Array.from({ length: count }, (_, n) => `Note ${n}.${" More about it.".repeat((n * 7) % 20)}`);
@@ -20,7 +22,14 @@ export async function startChat(count: number, settings: Record<string, string> 
   execFileSync(BINARY, ["token", "key", "--out", key], { env: {}, stdio: "pipe" });
   const nodes = await startNodes(count, { ROOMKEEPER_AUTH_KEYS: `main EdDSA file:${key}.pub` });
   const url = `http://127.0.0.1:${nodes.port}`;
-  const env = { PATH: `${dirname(BINARY)}:${process.env["PATH"]}`, ROOMKEEPER_URL: url, CHAT_KEY: key, CHAT_PORT: "0", ...settings };
+  const env = {
+    PATH: `${dirname(BINARY)}:${process.env["PATH"]}`,
+    ROOMKEEPER_URL: url,
+    CHAT_KEY: key,
+    CHAT_PORT: "0",
+    CHAT_PUSH_LOOPBACK: "1",
+    ...settings,
+  };
   const backend = new Program("exec node examples/team-chat/dist/server/main.js", repository, env);
   async function stop(): Promise<void> {
     await backend.stop();
@@ -49,9 +58,15 @@ export async function startChat(count: number, settings: Record<string, string> 
 
   /** Returns the ids of the messages. */
   async function post(user: string, name: string, ...all: string[]): Promise<string[]> {
-    const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text } }));
+    const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text }, mentions: mentionsIn(text, USERS) }));
     expect((await room(user, "POST", `${name}/messages`, { messages })).status).toBe(200);
     return messages.map(({ id }) => id);
+  }
+
+  /** Posts replies that stay in the thread of the message `ref`. */
+  async function reply(user: string, name: string, ref: string, ...all: string[]): Promise<void> {
+    const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text }, ref, thread: true }));
+    expect((await room(user, "POST", `${name}/messages`, { messages })).status).toBe(200);
   }
 
   /** Runs the command line as an administrator. */
@@ -63,5 +78,5 @@ export async function startChat(count: number, settings: Record<string, string> 
   }
   const backUp = () => operate("backup", "create", join(folder, "backups"));
   const restore = () => nodes.restore(join(folder, "backups"));
-  return { origin, backend, log: nodes.log, api, room, joinChannel, post, operate, backUp, restore, stop };
+  return { origin, backend, log: nodes.log, api, room, joinChannel, post, reply, operate, backUp, restore, stop };
 }

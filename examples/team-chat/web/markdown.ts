@@ -1,0 +1,50 @@
+/** Parses a message's Markdown into a tree, from which the page builds elements. No HTML is produced or accepted. */
+import MarkdownIt, { type Token } from "markdown-it";
+
+/** Deeper formatting is dropped, so that no message can overflow its readers' stacks. */
+const DEPTH_MAX = 20;
+/** Without images, which would tell their host who reads the message. Without headings, because `#` names a channel. */
+const RULES = ["emphasis", "strikethrough", "backticks", "fence", "blockquote", "list", "link", "autolink", "linkify", "newline", "escape"];
+
+const parser = new MarkdownIt("zero", { linkify: true }).enable(RULES);
+parser.validateLink = (url) => /^https?:\/\//i.test(url);
+
+export interface Markup {
+  tag: string;
+  /** The attributes `href` of a link, and `start` of a numbered list. */
+  href?: string | undefined;
+  start?: number | undefined;
+  children: (Markup | string)[];
+}
+
+function leafOf({ type, content }: Token): Markup | string {
+  if (type === "code_inline") return { tag: "code", children: [content] };
+  if (type === "fence") return { tag: "pre", children: [content] };
+  return type === "softbreak" || type === "hardbreak" ? "\n" : content;
+}
+
+export function parse(text: string): Markup["children"] {
+  const open: Markup["children"][] = [[]];
+  // The paragraphs of a compact list are hidden.
+  for (const token of parser.parse(text, {}).flatMap((token) => token.children ?? (token.hidden ? [] : token))) {
+    const siblings = open.at(-1)!;
+    if (token.nesting < 0) open.pop();
+    else if (token.nesting === 0) siblings.push(leafOf(token));
+    else if (open.length > DEPTH_MAX) open.push(siblings);
+    else {
+      const { href, start } = Object.fromEntries(token.attrs ?? []) as Pick<Markup, "href" | "start">;
+      const markup: Markup = { tag: token.tag, href, start, children: [] };
+      siblings.push(markup);
+      open.push(markup.children);
+    }
+  }
+  return open[0]!;
+}
+
+function textOf(node: Markup | string): string {
+  if (typeof node === "string") return node;
+  return node.children.map(textOf).join("") + (["p", "li", "pre"].includes(node.tag) ? " " : "");
+}
+
+/** A message without its formatting, for previews. */
+export const plainText = (text: string): string => parse(text).map(textOf).join("").trim();
