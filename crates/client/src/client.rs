@@ -1,14 +1,14 @@
 //! The client: its seeds and its rooms.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 use roomkeeper_tls::Roots;
-use roomkeeper_types::{RoomName, UserId};
-use tokio::sync::watch;
+use roomkeeper_types::{MessageId, RoomName, UserId};
+use tokio::sync::{broadcast, watch};
 
 use crate::dial::{Targets, are_encrypted, parse_base};
 use crate::driver::Lives;
@@ -19,6 +19,8 @@ use crate::{Connection, Error, Room, TokenSource, driver};
 
 /// Longest window: what a semaphore and a channel of that size cost is still small.
 const WINDOW_MAX: usize = 1 << 16;
+/// A [`Window`](crate::Window) that falls further behind the marks of threads is loaded again.
+const THREAD_MARKS_MAX: usize = 16;
 
 /// A client of a cluster. Cheap to clone.
 ///
@@ -31,6 +33,10 @@ pub struct Client {
     pub(crate) http: reqwest::Client,
     metrics: Arc<Metrics>,
     pub(crate) budget: Arc<Budget>,
+    /// Whether a node has reported format 5 or a later one.
+    pub(crate) has_format_5: Arc<AtomicBool>,
+    /// Tells all windows the room and root of each thread that one of them has marked as read.
+    pub(crate) thread_marks: broadcast::Sender<(RoomName, MessageId)>,
 }
 
 impl Client {
@@ -59,7 +65,15 @@ impl Client {
                 url: "the HTTP client".into(),
                 reason: error.to_string(),
             })?;
-        Ok(Self { config: Arc::new(config), seeds, http, metrics: Arc::default(), budget: Arc::default() })
+        Ok(Self {
+            config: Arc::new(config),
+            seeds,
+            http,
+            metrics: Arc::default(),
+            budget: Arc::default(),
+            has_format_5: Arc::default(),
+            thread_marks: broadcast::Sender::new(THREAD_MARKS_MAX),
+        })
     }
 
     /// The same client for another user; its counters are shared.

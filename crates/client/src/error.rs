@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_protocol::{CloseCode, ErrorCode};
 use roomkeeper_tls::explain;
-use roomkeeper_types::Offset;
+use roomkeeper_types::{Offset, Timestamp};
 
 /// Longest wait that a server or proxy can ask for with `Retry-After`.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
@@ -211,6 +211,21 @@ impl Error {
             _ => return false,
         };
         reason.starts_with("no grant")
+    }
+
+    /// Why a check or an app has refused the first of the refused messages, in words for its sender.
+    #[must_use]
+    pub fn reason(&self) -> Option<&str> {
+        let Self::Server(error) = self else { return None };
+        error.items.first().map(|item| item.reason.as_str())
+    }
+
+    /// If the room refused because the user is [restricted](crate::Client::restrict): until when.
+    #[must_use]
+    pub fn restricted_until(&self) -> Option<Timestamp> {
+        let Self::Server(error) = self else { return None };
+        let rest = error.message.strip_prefix("restricted until ").filter(|_| error.code == ErrorCode::Forbidden)?;
+        rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(Timestamp)
     }
 
     /// Whether the token was revoked, which is also the first step of erasing a user.

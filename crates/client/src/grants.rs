@@ -2,14 +2,16 @@
 
 use std::future::ready;
 
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Command, CommandKind, Create, Placement, Reply, RoomRef, encode_command_json,
+    self as current, Command, CommandKind, Conversation, Create, Placement, Reply, RoomRef, encode_command_json,
 };
-use roomkeeper_types::{Access, Actions, ConsumerId, Offset, RoomName, Since, UserId, Via};
+use roomkeeper_types::{Access, Actions, ConsumerId, Member, Offset, RoomName, Since, Timestamp, UserId, Via};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::protocol::{self, Item, RoomOptions, RoomSummary};
 use crate::rest::{LIST_PATH, json, reply_to};
@@ -27,6 +29,13 @@ pub struct NewRoom {
     pub access: Access,
     /// Where to put it; `None`: by its name's hash.
     pub placement: Option<Placement>,
+    /// Its description: the text of a JSON object of at most 4,096 bytes. By convention it has `title` and `picture`.
+    pub meta: Option<Bytes>,
+    /// Whether members see how far the others have read. Only a granted room can have receipts.
+    pub receipts: bool,
+    /// Up to 100 distinct users who get a grant. They make the room granted, whatever `access` says. A creator whose token has
+    /// `manage` then gets no grant.
+    pub members: Option<Vec<Member>>,
 }
 
 impl NewRoom {
@@ -36,11 +45,26 @@ impl NewRoom {
         Self { access: Access::Granted, ..Self::default() }
     }
 
-    pub(crate) fn into_command(self) -> Command {
+    /// A granted room in which these users have [`Actions::MEMBER`].
+    #[must_use]
+    pub fn with_members(users: impl IntoIterator<Item = UserId>) -> Self {
+        let members = users.into_iter().map(|user| Member { user, actions: Actions::MEMBER }).collect();
+        Self { members: Some(members), ..Self::granted() }
+    }
+
+    /// The same with this [description](NewRoom::meta).
+    #[must_use]
+    pub fn with_meta(self, meta: impl Into<Bytes>) -> Self {
+        Self { meta: Some(meta.into()), ..self }
+    }
+
+    pub(crate) fn into_create(self) -> Create {
         // Older servers refuse the option, even with its default value.
         let access = Some(self.access).filter(|access| *access != Access::Token);
         let options = current::RoomOptions { access, ..self.options.into() };
-        Command::Create(Create { options, placement: self.placement, ..Create::default() })
+        let conversation =
+            Box::new(Conversation { meta: self.meta, receipts: self.receipts, members: self.members });
+        Create { options, placement: self.placement, conversation, ..Create::default() }
     }
 }
 
@@ -52,6 +76,10 @@ pub struct RoomDetails {
     pub info: RoomInfo,
     /// Whether users need a grant.
     pub access: Access,
+    /// Its description: the text of a JSON object.
+    pub meta: Option<Bytes>,
+    /// Whether members see how far the others have read.
+    pub receipts: bool,
 }
 
 /// A grant to give or change, for [`Client::grant`].
@@ -90,6 +118,8 @@ pub struct Grant {
     pub actions: Actions,
     /// The first offset that the user sees.
     pub since: Offset,
+    /// When the user's [restriction](Client::restrict) ends, while it lasts. Only managers and the user see it.
+    pub restricted_until: Option<Timestamp>,
 }
 
 /// A page of [`Client::granted_rooms`].
@@ -142,7 +172,7 @@ pub enum Notice {
 }
 
 impl Client {
-    /// As [`Client::room_info`], with the room's access.
+    /// As [`Client::room_info`], with the room's access and description.
     ///
     /// # Errors
     /// `not_found`, `forbidden`, [`Error::Deadline`].
@@ -150,6 +180,9 @@ impl Client {
         #[derive(Deserialize)]
         struct Body {
             options: Options,
+            meta: Option<Box<RawValue>>,
+            #[serde(default)]
+            receipts: bool,
         }
         #[derive(Deserialize)]
         struct Options {
@@ -157,8 +190,9 @@ impl Client {
             access: Access,
         }
         let (url, body) = self.get_any(&format!("/v1/rooms/{}", room.in_path()), &[]).await?;
-        let Body { options } = json(&url, &body)?;
-        Ok(RoomDetails { info: json(&url, &body)?, access: options.access })
+        let Body { options, meta, receipts } = json(&url, &body)?;
+        let meta = meta.map(|text| Bytes::copy_from_slice(text.get().as_bytes()));
+        Ok(RoomDetails { info: json(&url, &body)?, access: options.access, meta, receipts })
     }
 
     /// Gives or changes a user's grant in a granted room, and returns the offset from which it holds. Requires `manage`.
@@ -196,7 +230,12 @@ impl Client {
     /// `forbidden`, `not_found`, [`Error::Deadline`].
     pub async fn grants(&self, room: &RoomName) -> Result<Vec<Grant>, Error> {
         let path = format!("/v1/rooms/{}/grants", room.in_path());
-        let grant = |current::GrantEntry { user, actions, since }| Grant { user, actions, since };
+        let grant = |current::GrantEntry { user, actions, since, restricted_until }| Grant {
+            user,
+            actions,
+            since,
+            restricted_until,
+        };
         let (mut grants, mut after) = (Vec::new(), None::<UserId>);
         loop {
             let mut query = vec![("limit", "1000".to_owned())];

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt};
 use roomkeeper_protocol::{CommandKind, ErrorCode, Reply};
-use roomkeeper_types::{RoomName, UserId};
+use roomkeeper_types::{NotifyLevel, RoomName, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -22,7 +22,7 @@ use crate::retry::at_least;
 use crate::room::wrong_reply;
 use crate::session::{PAGES, unsupported};
 use crate::summary::Summaries;
-use crate::{Client, Error, Notice, Summary, SummarySnapshot, ViewStatus};
+use crate::{Badge, Client, Error, Notice, Summary, SummarySnapshot, ViewStatus};
 
 /// As many as a server allows on one socket by default.
 const ROOMS_MAX: usize = 10_000;
@@ -48,6 +48,24 @@ impl Inbox {
         let mut rooms: Vec<_> = self.rooms.iter().collect();
         rooms.sort_by_key(|(_, summary)| Reverse(summary.last.as_ref().map(|last| last.item.time)));
         rooms
+    }
+
+    /// What [`Client::unread`] would count at this time. A room without `meta` does not tell its size, so its default level counts
+    /// as `all`.
+    #[must_use]
+    pub fn badge(&self, now: Timestamp) -> Badge {
+        let mut badge = Badge::default();
+        for summary in self.rooms.values().filter(|summary| !summary.notify.is_muted(now)) {
+            let messages = match summary.notify.level.effective(summary.member_count) {
+                NotifyLevel::Default | NotifyLevel::All => summary.unread,
+                NotifyLevel::Mentions => summary.mentions,
+                NotifyLevel::None => continue,
+            };
+            badge.rooms += u64::from(messages > 0 || summary.mentions > 0);
+            badge.messages += messages;
+            badge.mentions += summary.mentions;
+        }
+        badge
     }
 }
 

@@ -2,7 +2,7 @@
 
 use roomkeeper_protocol::{Data, Item, NewMessage};
 use roomkeeper_types::{
-    Attributes, Epoch, ItemKind, ItemRole, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
+    Attributes, Epoch, ItemKind, ItemRole, Mentions, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
 };
 
 /// An item of a room's log, of any kind.
@@ -41,6 +41,25 @@ impl LogItem {
     /// Whether it is unread for this user, if it follows the user's read position.
     pub(crate) fn is_unread_for(&self, user: Option<&UserId>) -> bool {
         self.attributes.is_unread(self.via, self.data != Data::Withheld) && Some(&self.from) != user
+    }
+
+    /// Whether it is another sender's message that mentions this user, by name or as one of everyone.
+    #[must_use]
+    pub fn mentions(&self, user: &UserId) -> bool {
+        self.attributes.mentions.as_ref().is_some_and(|mentions| mentions.names(user))
+            && self.attributes.can_notify(self.via, self.data != Data::Withheld)
+            && !self.is_sent_by(user)
+    }
+
+    pub(crate) fn is_sent_by(&self, user: &UserId) -> bool {
+        self.via == Via::Client && self.from == *user
+    }
+
+    /// Removes what a redaction or an erasure removes on the server.
+    pub(crate) fn redact(&mut self) {
+        self.data = Data::Withheld;
+        self.attributes.is_redacted = true;
+        self.attributes.mentions = None;
     }
 }
 
@@ -153,6 +172,30 @@ impl Draft {
     pub fn quiet(mut self) -> Self {
         self.attributes.is_quiet = self.attributes.kind == ItemKind::Message;
         self
+    }
+
+    /// Mentions these users too, at most 50 in all. The server refuses mentions in edits, redactions, parts and quiet messages.
+    pub fn mentioning(self, users: impl IntoIterator<Item = UserId>) -> Self {
+        self.with_mentions(|mentions| mentions.users.extend(users))
+    }
+
+    /// Mentions everyone. In a room with more than 100 grants, that requires `manage`.
+    pub fn mentioning_all(self) -> Self {
+        self.with_mentions(|mentions| mentions.all = true)
+    }
+
+    fn with_mentions(mut self, change: impl FnOnce(&mut Mentions)) -> Self {
+        let mut mentions = self.attributes.mentions.take().unwrap_or_default();
+        change(&mut mentions);
+        self.attributes = self.attributes.mentioning(Some(mentions));
+        self
+    }
+
+    /// Makes it a reply to `root` that stays in the thread: it is neither unread in the room, nor the room's last message. Once it is
+    /// stored, the client marks the thread as read up to it.
+    pub fn in_thread(mut self, root: MessageId) -> Self {
+        self.attributes.in_thread = true;
+        self.referring_to(root)
     }
 
     pub(crate) fn into_message(self, id: MessageId, sent: Option<Timestamp>) -> NewMessage {

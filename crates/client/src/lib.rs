@@ -36,6 +36,9 @@
 //! [`LogItem`]s. [`NewRoom::granted`] makes a private room, [`Client::grant`] admits users to it, and [`Client::granted_rooms`] lists a
 //! user's rooms.
 //!
+//! [`Room::create_if_missing`] makes a conversation with its title and members, and [`Draft::mentioning`] addresses users.
+//! [`Client::notify`] mutes a room, [`Client::unread`] counts badges, and [`Client::search`] finds messages.
+//!
 //! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
 //! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
 //! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
@@ -44,10 +47,12 @@
 mod calls;
 mod client;
 mod connection;
+mod conversation;
 mod dial;
 mod driver;
 mod error;
 mod feed;
+mod format;
 mod grants;
 mod handle;
 mod heartbeat;
@@ -66,6 +71,7 @@ mod resume;
 mod retry;
 mod room;
 mod roster;
+mod search;
 mod session;
 mod silence;
 mod subscription;
@@ -77,6 +83,7 @@ mod window;
 
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
+pub use conversation::{Badge, Badges, Creation, Description};
 pub use error::Error;
 pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, RoomPage, RoomQuery};
 pub use inbox::Inbox;
@@ -90,13 +97,14 @@ pub use outbox::timeline::{
     TimelineView,
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
-pub use page::{CurrentMessage, MessagePage, PageQuery};
+pub use page::{CurrentMessage, MessagePage, PageQuery, ReactionTotal};
 pub use proofs::Proven;
 #[doc(hidden)]
 pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
+pub use search::{Hit, Search, SearchQuery};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
-pub use summary::{Summary, SummarySnapshot};
+pub use summary::{Summary, SummaryQuery, SummarySnapshot};
 pub use token::TokenSource;
 pub use transfer::{GrantSource, Imported};
 pub use view::{ViewSnapshot, ViewStatus};

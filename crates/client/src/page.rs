@@ -1,7 +1,7 @@
 //! Pages of messages in their latest state. docs/reading.md specifies them.
 
 use bytes::Bytes;
-use roomkeeper_protocol::{self as current, Command, CommandKind, Reply, RoomRef};
+use roomkeeper_protocol::{self as current, CONVERSATIONS_FEATURE, Command, CommandKind, Reply, RoomRef};
 use roomkeeper_types::{Direction, LifeId, MessageId, Offset, Only, Progress, RoomName, Start, Timestamp};
 use serde::Deserialize;
 
@@ -26,12 +26,14 @@ pub struct PageQuery {
     pub thread: Option<MessageId>,
     /// Leaves replies out, or selects a thread's reactions.
     pub only: Option<Only>,
+    /// Whether to count each message's [unread replies](CurrentMessage::unread_replies).
+    pub threads: bool,
 }
 
 impl PageQuery {
     /// The messages from this start on.
     pub const fn new(from: Start, direction: Direction) -> Self {
-        Self { from, direction, limit: 50, thread: None, only: None }
+        Self { from, direction, limit: 50, thread: None, only: None, threads: false }
     }
 
     /// The newest messages.
@@ -52,6 +54,11 @@ impl PageQuery {
     /// The same among the replies to this message.
     pub const fn in_thread(self, root: MessageId) -> Self {
         Self { thread: Some(root), ..self }
+    }
+
+    /// The same with each message's [unread replies](CurrentMessage::unread_replies).
+    pub const fn with_unread_replies(self) -> Self {
+        Self { threads: true, ..self }
     }
 
     /// The same with at most this many messages.
@@ -89,6 +96,7 @@ impl PageQuery {
         ];
         pairs.extend(self.thread.map(|root| ("ref", root.to_string())));
         pairs.extend(only.map(|only| ("only", only.to_owned())));
+        pairs.extend(self.threads.then(|| ("threads", true.to_string())));
         pairs
     }
 }
@@ -119,21 +127,51 @@ pub struct CurrentMessage {
     pub edited: Option<Timestamp>,
     /// The number of its replies, without redacted ones.
     pub replies: u64,
+    /// Those after the user's read position in its thread, at most 100. It is 0 unless the [query](PageQuery::threads) asks for it.
+    pub unread_replies: u64,
     /// The number of its reactions, without redacted ones.
     pub reactions: u64,
     /// The newest of those, oldest first: up to 100.
     pub latest_reactions: Vec<LogItem>,
+    /// All its reactions by kind, the most used first: up to 50 kinds. A cluster without conversations sends none.
+    pub reaction_totals: Vec<ReactionTotal>,
     /// The parts of a stream, each the text of a JSON value.
     pub parts: Vec<Bytes>,
     /// How far a stream has come; `None` for other messages, and after a redaction.
     pub progress: Option<Progress>,
 }
 
+/// The reactions to a message whose data is the same JSON value, of at most 128 bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReactionTotal {
+    /// The text of that value.
+    pub data: Bytes,
+    /// The number of distinct users who sent it.
+    pub users: u64,
+    /// The ids of this user's reactions among them, at most 10. Redact them to take the reaction back.
+    pub own: Vec<MessageId>,
+}
+
+impl From<current::ReactionTotal> for ReactionTotal {
+    fn from(current::ReactionTotal { data, users, own }: current::ReactionTotal) -> Self {
+        Self { data, users, own }
+    }
+}
+
 impl From<current::CurrentMessage> for CurrentMessage {
     fn from(current::CurrentMessage { item, relations }: current::CurrentMessage) -> Self {
-        let current::Relations { edited, replies, reactions, latest_reactions, parts, progress } = relations;
-        let latest_reactions = all(latest_reactions);
-        Self { item: item.into(), edited, replies, reactions, latest_reactions, parts, progress }
+        Self {
+            item: item.into(),
+            edited: relations.edited,
+            replies: relations.replies,
+            unread_replies: relations.unread_replies,
+            reactions: relations.reactions,
+            latest_reactions: all(relations.latest_reactions),
+            reaction_totals: all(relations.reaction_totals),
+            parts: relations.parts,
+            progress: relations.progress,
+        }
     }
 }
 
@@ -144,9 +182,9 @@ impl Room {
     /// `not_found`: the room is missing, or the id is unknown, trimmed or older than the user's grant. `bad_request`: the cluster
     /// has no pages yet. `forbidden`, [`Error::Deadline`].
     pub async fn page(&self, query: PageQuery) -> Result<MessagePage, Error> {
-        let PageQuery { from, direction, limit, thread, only } = query;
+        let PageQuery { from, direction, limit, thread, only, threads } = query;
         let (direction, limit) = (Some(direction), Some(limit));
-        let page = current::Page { room: RoomRef::default(), from, direction, limit, thread, only };
+        let page = current::Page { room: RoomRef::default(), from, direction, limit, thread, only, threads };
         page_of(self.handle.call(Command::Page(page)).await?)
     }
 }
@@ -160,6 +198,9 @@ impl Client {
         #[derive(Deserialize)]
         struct Body {
             head: Option<Offset>,
+        }
+        if query.threads {
+            self.require_format_5(CONVERSATIONS_FEATURE).await?;
         }
         let path = format!("/v1/rooms/{}/messages", room.in_path());
         let answer = self.get_any(&path, &query.url_pairs()).await?;

@@ -281,7 +281,8 @@ impl Client {
         command: &Command,
     ) -> Result<Reply, Error> {
         let body = if method == Method::DELETE { Bytes::new() } else { encode_command_json(command) };
-        let answer = self.send_any(method, &format!("/v1/rooms/{}{what}", room.in_path()), &body).await?;
+        let path = format!("/v1/rooms/{}{what}", room.in_path());
+        let answer = self.send_any(Purpose::Write, method, &path, &body).await?;
         reply_to(command.kind(), &answer)
     }
 }
@@ -337,11 +338,12 @@ impl Client {
     /// Has a command carried out, sent to one seed after the other: it may be carried out twice.
     pub(crate) async fn send_any(
         &self,
+        purpose: Purpose,
         method: Method,
         path: &str,
         body: &Bytes,
     ) -> Result<(Url, Bytes), Error> {
-        self.until_answered(Purpose::Write, |base, _| {
+        self.until_answered(purpose, |base, _| {
             let url = at(&base, path, &[]);
             let (method, body) = (method.clone(), body.clone());
             async move { self.answer(method, &url, Some(body)).await.map(|body| (url, body)) }.boxed()

@@ -365,10 +365,20 @@ impl Room {
     /// Creates the room with these settings, for example [`NewRoom::granted`].
     ///
     /// # Errors
-    /// As [`Room::create`]; `bad_request`: the cluster has no grants yet.
+    /// As [`Room::create`]; `bad_request`: the cluster has no grants or no conversations yet.
     pub async fn create_with(&self, settings: NewRoom) -> Result<CreateOk, Error> {
-        match self.handle.call(settings.into_command()).await? {
-            Reply::Create(ok) => Ok(ok.into()),
+        self.send_create(settings.into_create()).await.map(Into::into)
+    }
+
+    pub(crate) async fn send_create(&self, create: current::Create) -> Result<current::CreateOk, Error> {
+        let has_meta = create.conversation.meta.is_some();
+        let command = Command::Create(create);
+        if has_meta {
+            // JSON frames carry it as it is, and the server cannot say whose an unreadable frame was.
+            current::validate(&command, &current::Limits::default())?;
+        }
+        match self.handle.call(command).await? {
+            Reply::Create(ok) => Ok(ok),
             other => Err(wrong_reply("create", &other)),
         }
     }

@@ -1,9 +1,13 @@
 //! A room's last message and unread count, for one user. docs/reading.md specifies summaries.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use roomkeeper_protocol::{self as current, RoomRef, SUMMARY_VIEW, Watch};
-use roomkeeper_types::{Actions, LifeId, Offset, RoomName};
+use roomkeeper_protocol::{self as current, CONVERSATIONS_FEATURE, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch};
+use roomkeeper_types::{
+    Actions, LifeId, MessageId, NotifySetting, Offset, RoomName, Timestamp, UserId, thread_consumer,
+};
 use serde::Deserialize;
 
 use crate::handle::Handle;
@@ -22,33 +26,85 @@ pub struct Summary {
     pub head: Offset,
     /// The read position, which all devices of the user share, or 0.
     pub committed: Offset,
-    /// Other users' messages after it.
+    /// Other users' messages after it, without the replies that stay in their threads.
     pub unread: u64,
+    /// Other users' messages after it that mention the user, also in threads.
+    pub mentions: u64,
     /// The newest message, without its replies and reactions. Of a stream it has the first 32 parts.
     pub last: Option<CurrentMessage>,
     /// The user's grant.
     pub actions: Option<Actions>,
     /// The room's option.
     pub retain_ms: Option<u64>,
+    /// The room's description: the text of a JSON object.
+    pub meta: Option<Bytes>,
+    /// The first five users by name who have a grant. Empty unless the room has `meta`.
+    pub first_members: Vec<UserId>,
+    /// The number of grants. 0 unless the room has `meta`.
+    pub member_count: u32,
+    /// Whether members see how far the others have read.
+    pub receipts: bool,
+    /// The user's notification setting.
+    pub notify: NotifySetting,
+    /// When the user's restriction ends. It may lie in the past.
+    pub restricted_until: Option<Timestamp>,
+    /// The members' read positions, if the [query](SummaryQuery::seen) asks for them, and the room has `receipts` and at most 100
+    /// grants.
+    pub seen: Option<BTreeMap<UserId, Offset>>,
     /// For a subscriber: about how many clients have the room open.
     pub(crate) readers: u64,
 }
 
 impl From<current::Summary> for Summary {
     fn from(summary: current::Summary) -> Self {
-        let current::Summary {
-            life,
-            first,
-            head,
-            committed,
-            unread,
-            last,
-            actions,
-            retain_ms,
-            readers,
-            tag: _,
-        } = summary;
-        Self { life, first, head, committed, unread, last: last.map(Into::into), actions, retain_ms, readers }
+        Self {
+            life: summary.life,
+            first: summary.first,
+            head: summary.head,
+            committed: summary.committed,
+            unread: summary.unread,
+            mentions: summary.mentions,
+            last: summary.last.map(Into::into),
+            actions: summary.actions,
+            retain_ms: summary.retain_ms,
+            meta: summary.meta,
+            first_members: summary.members,
+            member_count: summary.member_count,
+            receipts: summary.receipts,
+            notify: summary.notify,
+            restricted_until: summary.restricted_until,
+            seen: summary.seen,
+            readers: summary.readers,
+        }
+    }
+}
+
+/// Selects a summary. The default is the user's own, without `seen`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use]
+pub struct SummaryQuery {
+    /// Whose summary it is, if not your own. Requires `manage` in the token.
+    pub user: Option<UserId>,
+    /// Whether to include [`Summary::seen`]. A watch then also yields when another member reads.
+    pub seen: bool,
+}
+
+impl SummaryQuery {
+    /// This user's summary.
+    pub fn of(user: UserId) -> Self {
+        Self { user: Some(user), seen: false }
+    }
+
+    /// The same with the members' read positions.
+    pub fn with_seen(self) -> Self {
+        Self { seen: true, ..self }
+    }
+
+    /// `None` for the default, which needs no conversations.
+    fn into_args(self) -> Option<String> {
+        let args = SummaryArgs { user: self.user, seen: self.seen, ..SummaryArgs::default() };
+        (args != SummaryArgs::default()).then(|| serde_json::json!(args).to_string())
     }
 }
 
@@ -107,7 +163,18 @@ impl Room {
     /// # Errors
     /// As [`Client::summary`].
     pub async fn watch_summary(&self) -> Result<BoxStream<'static, SummarySnapshot>, Error> {
-        self.handle.watch_summary(None, None).await
+        self.watch_summary_with(SummaryQuery::default()).await
+    }
+
+    /// The same for another user, or with the members' read positions.
+    ///
+    /// # Errors
+    /// As [`Client::summary_with`].
+    pub async fn watch_summary_with(
+        &self,
+        query: SummaryQuery,
+    ) -> Result<BoxStream<'static, SummarySnapshot>, Error> {
+        self.handle.watch_summary(None, query.into_args().map(Bytes::from)).await
     }
 
     /// The summaries for a subscriber: without `last`, and new items alone cause none.
@@ -124,6 +191,15 @@ impl Room {
     pub async fn mark_read(&self, offset: Offset) -> Result<Offset, Error> {
         self.commit(crate::outbox::timeline::read_position(), offset).await
     }
+
+    /// The same for the replies to `root`, which have their own read position. Open windows learn of it only when they load again;
+    /// [`Window::mark_read`](crate::Window::mark_read) updates them at once.
+    ///
+    /// # Errors
+    /// As [`Room::commit`].
+    pub async fn mark_thread_read(&self, root: MessageId, offset: Offset) -> Result<Offset, Error> {
+        self.commit(thread_consumer(root), offset).await
+    }
 }
 
 impl Client {
@@ -132,12 +208,24 @@ impl Client {
     /// # Errors
     /// `not_found`, `forbidden`; `bad_request`: the cluster has no summaries yet; [`Error::Deadline`].
     pub async fn summary(&self, room: &RoomName) -> Result<Summary, Error> {
+        self.summary_with(room, SummaryQuery::default()).await
+    }
+
+    /// The same for another user, or with the members' read positions.
+    ///
+    /// # Errors
+    /// As [`Client::summary`]; `bad_request`: the cluster has no conversations yet.
+    pub async fn summary_with(&self, room: &RoomName, query: SummaryQuery) -> Result<Summary, Error> {
         #[derive(Deserialize)]
         struct Body {
             value: current::Summary,
         }
-        let (url, body) =
-            self.get_any(&format!("/v1/rooms/{}/views/{SUMMARY_VIEW}", room.in_path()), &[]).await?;
+        let args = query.into_args().map(|args| ("args", args));
+        if args.is_some() {
+            self.require_format_5(CONVERSATIONS_FEATURE).await?;
+        }
+        let path = format!("/v1/rooms/{}/views/{SUMMARY_VIEW}", room.in_path());
+        let (url, body) = self.get_any(&path, args.as_slice()).await?;
         Ok(json::<Body>(&url, &body)?.value.into())
     }
 }

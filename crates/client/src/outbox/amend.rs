@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use roomkeeper_protocol::Data;
+use roomkeeper_protocol::{Data, NewMessage};
 use roomkeeper_types::{ItemKind, MessageId, RoomName};
 
 use super::State;
@@ -68,7 +68,7 @@ impl State {
             group.target_of(ItemKind::Edit) == Some(id) && (group.tried.is_none() || group.ended.is_some())
         };
         let replaced: Vec<_> = earlier().filter(is_replaced).cloned().collect();
-        self.set_data(target, id, &edit.messages[0].data);
+        self.change_message(target, id, |message| message.data = edit.messages[0].data.clone());
         let is_kept = keeps_changes(target);
         let carrier = if is_kept { Some(edit.id()) } else { target.ended.is_none().then(|| target.id()) };
         for change in replaced.iter().chain((!is_kept).then_some(edit)) {
@@ -80,7 +80,10 @@ impl State {
         self.delete_content_of(&target.room, &HashSet::from([id]), &Error::Discarded);
         // A part keeps its place, or the server would refuse the rest of its stream.
         if keeps_changes(target) || (target.has_parts() && target.ended.is_none()) {
-            return self.set_data(target, id, &Data::default());
+            return self.change_message(target, id, |message| {
+                message.data = Data::default();
+                message.attributes = message.attributes.take().and_then(|it| it.mentioning(None).boxed());
+            });
         }
         self.delete(std::slice::from_ref(target), &Error::Discarded);
         let messages: Vec<_> = target.messages.iter().filter(|message| message.id != id).cloned().collect();
@@ -91,10 +94,10 @@ impl State {
         self.must_purge = true;
     }
 
-    fn set_data(&mut self, group: &Group, id: MessageId, data: &Data) {
+    fn change_message(&mut self, group: &Group, id: MessageId, change: impl Fn(&mut NewMessage)) {
         let mut group = group.clone();
         for message in group.messages.iter_mut().filter(|message| message.id == id) {
-            message.data = data.clone();
+            change(message);
         }
         let group = Arc::new(group);
         for waiter in self.receipts.get(&group.id()).into_iter().flatten() {

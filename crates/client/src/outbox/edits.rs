@@ -50,7 +50,7 @@ impl Outbox {
         self.submit(room, vec![Draft::redaction(target)])
     }
 
-    /// The kind and `ref` of an entry of [`Outbox::view`]; `None` if there is no such entry.
+    /// The kind, `ref` and mentions of an entry of [`Outbox::view`]; `None` if there is no such entry.
     #[must_use]
     pub fn attributes(&self, id: MessageId) -> Option<Attributes> {
         let state = self.shared().state.lock();

@@ -6,13 +6,14 @@
 //! history/       copies of what the server has, which may be deleted at any time (see `timeline`)
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
-//! JSON  = {"format": 1 | 2 | 3, "users"?: {"first", "last"}} in the first line, then [change, …]
+//! JSON  = {"format": 1 to 4, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "may_be_stored"?, "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?, "part_index"?}, … one for each message]}} | {"drop": id}
+//!          "may_be_stored"?, "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?, "part_index"?,
+//!          "mentions"?, "thread"?}, … one for each message]}} | {"drop": id}
 //! ```
 //!
-//! A file has the lowest format that its groups allow: 2 with `attributes`, 3 with `stream`. Earlier releases would send an edit as a
-//! new message, and a part as a reaction.
+//! A file has the lowest format that its groups allow: 2 with `attributes`, 3 with `stream`, 4 with `mentions` or `thread`. Earlier
+//! releases would send an edit as a new message, a part as a reaction, and a message without its mentions.
 //!
 //! A write is reported when it is synced. What a crash leaves of an unreported one is an incomplete last line, which is ignored.
 //! Any other line that does not match its checksum is damage: the file is kept under another name, and the rest is used.
@@ -24,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Command, Data, NewMessage, Publish, RoomRef, encode_command_json};
-use roomkeeper_types::{Attributes, ItemKind, MessageId, StreamStep, Timestamp, UserId};
+use roomkeeper_types::{Attributes, ItemKind, Mentions, MessageId, StreamStep, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
@@ -39,6 +40,7 @@ const COMPACT_BYTES_MIN: u64 = 1 << 20;
 const FORMAT_PLAIN: u32 = 1;
 const FORMAT_ATTRIBUTES: u32 = 2;
 const FORMAT_STREAMS: u32 = 3;
+const FORMAT_CONVERSATIONS: u32 = 4;
 
 /// What is wrong with an outbox's folder.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -142,12 +144,18 @@ struct SavedAttributes {
     stream: Option<StreamStep>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     part_index: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mentions: Option<Mentions>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    thread: bool,
 }
 
 impl SavedAttributes {
     fn of(message: &NewMessage) -> Self {
-        let Attributes { kind, reference, is_quiet, stream, part_index, .. } = Draft::of(message).attributes;
-        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet, stream, part_index }
+        let Attributes { kind, reference, is_quiet, stream, part_index, mentions, in_thread, .. } =
+            Draft::of(message).attributes;
+        let kind = kind.name().to_owned();
+        Self { kind, reference, quiet: is_quiet, stream, part_index, mentions, thread: in_thread }
     }
 
     fn restore(self, message: &mut NewMessage) {
@@ -156,15 +164,20 @@ impl SavedAttributes {
         if attributes.kind == ItemKind::Redaction {
             message.data = Data::Withheld;
         }
+        let attributes = attributes.mentioning(self.mentions).staying_in_thread(self.thread);
         message.attributes = attributes.at_part_index(self.part_index).boxed();
     }
 }
 
 /// The lowest format that can hold the group.
 fn format_of(group: &Group) -> u32 {
-    let attributes = group.messages.iter().filter_map(|message| message.attributes.as_ref());
-    let formats = attributes.map(|it| if it.stream.is_some() { FORMAT_STREAMS } else { FORMAT_ATTRIBUTES });
-    formats.max().unwrap_or(FORMAT_PLAIN)
+    let format = |message: &NewMessage| match message.attributes.as_deref() {
+        None => FORMAT_PLAIN,
+        Some(attributes) if attributes.mentions.is_some() || attributes.in_thread => FORMAT_CONVERSATIONS,
+        Some(attributes) if attributes.stream.is_some() => FORMAT_STREAMS,
+        Some(_) => FORMAT_ATTRIBUTES,
+    };
+    group.messages.iter().map(format).max().unwrap_or(FORMAT_PLAIN)
 }
 
 /// New versions of groups; `None`: it was stored or discarded.
@@ -409,7 +422,7 @@ fn read(
         };
         let Ok(changes) = serde_json::from_str::<Vec<Change>>(json) else {
             match serde_json::from_str(json) {
-                Ok(Header { format, .. }) if format > FORMAT_STREAMS => {
+                Ok(Header { format, .. }) if format > FORMAT_CONVERSATIONS => {
                     return Err(StorageError::Newer { folder: folder.to_owned(), format });
                 }
                 Ok(header) => *users = header.users,

@@ -18,6 +18,8 @@ use crate::Draft;
 const PUBLISH_BYTES_MAX: usize = 64 << 10;
 /// Bytes that a message takes beside its data.
 const MESSAGE_BYTES: usize = 100;
+/// Bytes that a mentioned user takes beside the name.
+const MENTION_BYTES: usize = 3;
 
 /// The messages of one `send` or `send_all`: the server stores all of them or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +69,10 @@ impl Group {
         self.messages.iter().any(|message| message.attributes.as_ref().is_some_and(|it| it.is_part()))
     }
 
+    pub(super) fn mentions_all(&self) -> bool {
+        self.messages.iter().filter_map(NewMessage::mentions).any(|mentions| mentions.all)
+    }
+
     /// The streams that it continues.
     fn streams(&self) -> impl Iterator<Item = MessageId> {
         let attributes = self.messages.iter().filter_map(|message| message.attributes.as_ref());
@@ -74,7 +80,9 @@ impl Group {
     }
 
     fn bytes(&self) -> usize {
-        self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum()
+        let data: usize = self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum();
+        let mentioned = self.messages.iter().filter_map(NewMessage::mentions).flat_map(|it| &it.users);
+        data + mentioned.map(|user| user.as_str().len() + MENTION_BYTES).sum::<usize>()
     }
 
     /// Whether it is stored or refused with the group before it in the room.

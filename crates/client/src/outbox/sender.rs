@@ -182,9 +182,10 @@ impl Sender<'_> {
                 self.shared.redacted(self.room, &HashSet::from([target]));
                 continue;
             }
-            // A missing stream is `not_found` too, and concerns only its parts.
-            let of_all =
-                of_all && !(error.code == ErrorCode::NotFound && groups.iter().any(|it| it.has_parts()));
+            // A missing stream concerns only its parts, and the right to mention everyone only the messages that do.
+            let may_be_of_one = (error.code == ErrorCode::NotFound && groups.iter().any(|it| it.has_parts()))
+                || (error.code == ErrorCode::Forbidden && groups.iter().any(|it| it.mentions_all()));
+            let of_all = of_all && !may_be_of_one;
             let mut seams: Vec<_> = (1..groups.len()).filter(|at| !groups[*at].together).collect();
             // What belongs together is parted only if some of it was stored before.
             if seams.is_empty() && error.code == ErrorCode::Conflict {

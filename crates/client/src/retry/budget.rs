@@ -29,9 +29,9 @@ impl Access {
         use CommandKind::*;
         match kind {
             Hello | Join | History | Page | Presence | Rooms | Watch | Summaries | Unwatch | Grants
-            | Life => Self::Read,
+            | Life | Unread | Search => Self::Read,
             Leave | Publish | Signal | Commit | Credit | Heartbeat | Create | Delete | Confirm | Rollback
-            | Grant | Revoke => Self::Write,
+            | Grant | Revoke | Describe | Notify | Restrict => Self::Write,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Commands that an older server would misread. It ignores fields that it does not know, and would create an open room instead of a
 //! granted one.
 
-use roomkeeper_protocol::{Command, SUMMARY_VIEW};
+use roomkeeper_protocol::{CONVERSATIONS_FEATURE, Command, SEARCH_FEATURE, SUMMARY_VIEW};
 use tokio::time::Instant;
 
 use super::Session;
@@ -15,12 +15,14 @@ pub(crate) const PAGES: &str = "pages";
 
 /// The error for a server that lacks a feature.
 pub(crate) fn unsupported(feature: &str) -> Error {
-    let text = format!("the server does not support the feature \"{feature}\": upgrade the cluster");
+    let text = format!("the server does not support the feature \"{feature}\": upgrade the cluster, and run `roomkeeper upgrade finish`");
     roomkeeper_protocol::Error::bad_request(text).into()
 }
 
 fn required_feature(command: &Command) -> Option<&'static str> {
     match command {
+        Command::Search(_) => Some(SEARCH_FEATURE),
+        _ if command.properties().needs_format_5 => Some(CONVERSATIONS_FEATURE),
         Command::Publish(publish) => {
             let mut attributes = publish.messages.iter().filter_map(|it| it.attributes.as_ref()).peekable();
             attributes.peek()?;

@@ -17,6 +17,7 @@
 mod features;
 mod recovery;
 mod subscription;
+mod threads;
 mod views;
 
 use std::collections::VecDeque;
@@ -371,6 +372,9 @@ impl<W> Session<W> {
                 }
                 self.calls.ease();
                 self.learn_access(kind);
+                if let (Command::Publish(publish), Reply::Publish(ok)) = (&entry.request.command, &reply) {
+                    self.mark_own_replies(publish, ok);
+                }
                 match (entry.origin, reply) {
                     (Origin::Session, Reply::Hello(ok)) => self.greeted(ok, now),
                     (Origin::Session, Reply::Join(ok)) => self.joined(ok, now),
@@ -470,6 +474,10 @@ impl<W> Session<W> {
             Command::Grant(grant) => &mut grant.room,
             Command::Revoke(revoke) => &mut revoke.room,
             Command::Grants(grants) => &mut grants.room,
+            Command::Describe(describe) => &mut describe.room,
+            Command::Notify(notify) => &mut notify.room,
+            Command::Restrict(restrict) => &mut restrict.room,
+            Command::Search(search) => &mut search.room,
             // These begin a life, or speak of what was joined.
             Command::Hello(_)
             | Command::Join(_)
@@ -478,6 +486,7 @@ impl<W> Session<W> {
             | Command::Heartbeat(_)
             | Command::Rooms(_)
             | Command::Summaries(_)
+            | Command::Unread(_)
             | Command::Life(_)
             | Command::Create(_) => return,
         };

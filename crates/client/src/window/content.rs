@@ -1,22 +1,25 @@
 //! The messages of a window, and what the room's items do to them.
 //!
 //! Pages may be ahead of the subscription, so each message remembers which items it reflects. An item whose effect only the server
-//! knows, such as the redaction of a reply, marks the content as outdated.
+//! knows, such as the redaction of a reply, marks the content as outdated. If only the counts of one message are in doubt, that
+//! message is read again.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use roomkeeper_protocol::Data;
 use roomkeeper_types::{
-    Direction, ItemKind, ItemRole, LifeId, Offset, Only, Progress, Start, StreamStep, Via,
+    Direction, ItemKind, ItemRole, LifeId, MessageId, Offset, Only, Progress, Start, StreamStep, UserId, Via,
 };
 
 use super::WindowSnapshot;
+use super::totals::{lists_all_reactions, totals_of};
 use crate::{CurrentMessage, LogItem, MessagePage, PageQuery};
 
 pub(super) const MESSAGES_MAX: usize = 1_000;
 /// As many as a page has.
 const REACTIONS_MAX: usize = 100;
+const UNREAD_REPLIES_MAX: u64 = 100;
 
 #[derive(Debug)]
 struct Entry {
@@ -40,6 +43,8 @@ pub(super) struct Content {
     pub(super) applied: Offset,
     /// Whether it must be loaded again.
     pub(super) is_outdated: bool,
+    /// The messages that must be read again.
+    pub(super) doubted: BTreeSet<MessageId>,
 }
 
 fn entries_of(page: MessagePage) -> impl DoubleEndedIterator<Item = Entry> {
@@ -50,7 +55,18 @@ impl Content {
     pub(super) fn new(query: PageQuery, page: MessagePage) -> Self {
         let MessagePage { previous, next, head, life, .. } = page;
         let entries = entries_of(page).collect();
-        Self { query, life, entries, root: None, previous, next, head, applied: head, is_outdated: false }
+        Self {
+            query,
+            life,
+            entries,
+            root: None,
+            previous,
+            next,
+            head,
+            applied: head,
+            is_outdated: false,
+            doubted: BTreeSet::new(),
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -61,11 +77,17 @@ impl Content {
         self.entries.iter().chain(&self.root).any(|entry| entry.message.progress == Some(Progress::Streaming))
     }
 
+    /// The number of reactions to its most popular message.
+    pub(super) fn most_reactions(&self) -> u64 {
+        self.entries.iter().chain(&self.root).map(|entry| entry.message.reactions).max().unwrap_or(0)
+    }
+
     pub(super) fn write_to(&self, snapshot: &mut WindowSnapshot) {
         snapshot.messages = self.entries.iter().map(|entry| entry.message.clone()).collect();
         snapshot.root = self.root.as_ref().map(|entry| entry.message.clone());
         snapshot.has_older = self.previous.is_some();
         snapshot.has_newer = self.next < self.head;
+        snapshot.last_offset = Offset(self.next.get().saturating_sub(1));
     }
 
     /// The adjoining page; `None` at that end of the room.
@@ -88,6 +110,25 @@ impl Content {
     /// Takes the thread's message from a page that starts at it.
     pub(super) fn set_root(&mut self, page: MessagePage) {
         self.root = entries_of(page).find(|entry| Some(entry.message.item.id) == self.query.thread);
+    }
+
+    /// Has this message read again, if the window shows it.
+    pub(super) fn doubt(&mut self, id: MessageId) {
+        if self.find(id).is_some() {
+            self.doubted.insert(id);
+        }
+    }
+
+    /// Replaces a message by its state in this page.
+    pub(super) fn refresh(&mut self, id: MessageId, page: MessagePage) {
+        let fresh = entries_of(page).find(|entry| entry.message.item.id == id);
+        if let (Some(entry), Some(fresh)) = (self.find(id), fresh) {
+            *entry = fresh;
+        }
+    }
+
+    fn find(&mut self, id: MessageId) -> Option<&mut Entry> {
+        self.root.iter_mut().chain(self.entries.iter_mut().rev()).find(|entry| entry.message.item.id == id)
     }
 
     /// Adds the answer to [`Content::query_beyond`].
@@ -118,19 +159,21 @@ impl Content {
         self.previous.take_if(|previous| *previous < first);
     }
 
-    /// Applies the subscription's next item.
-    pub(super) fn apply(&mut self, item: LogItem) {
+    /// Applies the next item of this user's subscription.
+    pub(super) fn apply(&mut self, item: LogItem, reader: &UserId) {
         if item.offset < self.applied {
             return;
         }
         self.applied = item.offset.next();
         self.head = self.head.max(self.applied);
         match item.attributes.kind {
-            ItemKind::Message | ItemKind::Edit => self.add_to_target(&item),
-            ItemKind::Redaction => self.redact(&item),
+            ItemKind::Message | ItemKind::Edit => self.add_to_target(&item, reader),
+            ItemKind::Redaction => self.redact(&item, reader),
             ItemKind::Erasure => {
                 let user = item.attributes.user.as_ref();
-                self.remove(|it| it.via == Via::Client && Some(&it.from) == user && it.offset < item.offset);
+                let is_erased =
+                    |it: &LogItem| it.via == Via::Client && Some(&it.from) == user && it.offset < item.offset;
+                self.remove(is_erased, reader);
                 self.is_outdated = true;
             }
             _ => {}
@@ -153,41 +196,64 @@ impl Content {
         item.role() == role && is_in_scope
     }
 
-    fn add_to_target(&mut self, item: &LogItem) {
+    fn add_to_target(&mut self, item: &LogItem, reader: &UserId) {
         let Some(target) = item.attributes.reference else { return };
-        let mut entries = self.root.iter_mut().chain(self.entries.iter_mut().rev());
-        if let Some(entry) = entries.find(|entry| entry.message.item.id == target)
-            && item.offset >= entry.head
-        {
-            add_relation(Arc::make_mut(&mut entry.message), item);
+        let counts_unread = self.query.threads;
+        let Some(entry) = self.find(target) else {
+            if item.attributes.kind == ItemKind::Edit {
+                self.edit_reaction(target);
+            }
+            return;
+        };
+        if item.offset < entry.head {
+            return;
         }
-        if item.attributes.kind == ItemKind::Edit {
-            let mut reactions =
-                self.entries.iter().chain(&self.root).flat_map(|it| &it.message.latest_reactions);
-            self.is_outdated |= reactions.any(|reaction| reaction.id == target);
+        let message = Arc::make_mut(&mut entry.message);
+        // Its sender may have an equal reaction that is not listed.
+        let is_doubted = item.role() == ItemRole::Reaction && !lists_all_reactions(message);
+        add_relation(message, item, reader);
+        if counts_unread && item.role() == ItemRole::Message && item.data != Data::Withheld {
+            // The device that sent such a reply moves the thread's cursor.
+            let marks_read = item.attributes.in_thread && item.is_sent_by(reader);
+            message.unread_replies =
+                if marks_read { 0 } else { UNREAD_REPLIES_MAX.min(message.unread_replies + 1) };
+        }
+        if is_doubted {
+            self.doubted.insert(target);
+        }
+        if item.attributes.kind == ItemKind::Edit && self.query.only == Some(Only::Reactions) {
+            self.edit_reaction(target);
         }
     }
 
-    fn redact(&mut self, redaction: &LogItem) {
+    /// Doubts the messages that may have the edited item among their reactions.
+    fn edit_reaction(&mut self, edited: MessageId) {
+        for Entry { message, .. } in self.entries.iter().chain(&self.root) {
+            if !lists_all_reactions(message) || message.latest_reactions.iter().any(|it| it.id == edited) {
+                self.doubted.insert(message.item.id);
+            }
+        }
+    }
+
+    fn redact(&mut self, redaction: &LogItem, reader: &UserId) {
         let is_target = |item: &LogItem| Some(item.id) == redaction.attributes.reference;
         let shows_whole_effect = |Entry { message, .. }: &Entry| {
-            let has_all_reactions = message.latest_reactions.len() as u64 == message.reactions;
             (is_target(&message.item) && message.item.attributes.reference.is_none())
-                || (has_all_reactions && message.latest_reactions.iter().any(is_target))
+                || (lists_all_reactions(message) && message.latest_reactions.iter().any(is_target))
         };
         self.is_outdated |= !self.entries.iter().chain(&self.root).any(shows_whole_effect);
-        self.remove(is_target);
+        self.remove(is_target, reader);
     }
 
     /// Removes the content of these messages and reactions.
-    fn remove(&mut self, is_removed: impl Fn(&LogItem) -> bool) {
+    fn remove(&mut self, is_removed: impl Fn(&LogItem) -> bool, reader: &UserId) {
         if self.query.thread.is_some() {
             self.entries.retain(|entry| !is_removed(&entry.message.item));
         }
         for Entry { message, .. } in self.entries.iter_mut().chain(&mut self.root) {
             if is_removed(&message.item) {
                 let message = Arc::make_mut(message);
-                (message.item.data, message.item.attributes.is_redacted) = (Data::Withheld, true);
+                message.item.redact();
                 (message.edited, message.progress) = (None, None);
                 message.parts.clear();
             }
@@ -196,6 +262,7 @@ impl Content {
                 let removed =
                     message.latest_reactions.extract_if(.., |reaction| is_removed(reaction)).count();
                 message.reactions = message.reactions.saturating_sub(removed as u64);
+                recount(message, reader);
             }
         }
     }
@@ -207,15 +274,17 @@ pub(super) fn new_message(item: LogItem) -> CurrentMessage {
         item,
         edited: None,
         replies: 0,
+        unread_replies: 0,
         reactions: 0,
         latest_reactions: Vec::new(),
+        reaction_totals: Vec::new(),
         parts: Vec::new(),
         progress: is_streaming.then_some(Progress::Streaming),
     }
 }
 
 /// Applies an edit, part, reply or reaction to its message.
-fn add_relation(message: &mut CurrentMessage, item: &LogItem) {
+fn add_relation(message: &mut CurrentMessage, item: &LogItem, reader: &UserId) {
     if item.attributes.stream == Some(StreamStep::End) && message.progress.is_some() {
         message.progress = Some(Progress::Ended);
     }
@@ -231,11 +300,19 @@ fn add_relation(message: &mut CurrentMessage, item: &LogItem) {
         ItemRole::Message => message.replies += 1,
         ItemRole::Reaction => {
             message.reactions += 1;
-            if message.latest_reactions.len() >= REACTIONS_MAX {
+            message.latest_reactions.push(item.clone());
+            recount(message, reader);
+            if message.latest_reactions.len() > REACTIONS_MAX {
                 message.latest_reactions.remove(0);
             }
-            message.latest_reactions.push(item.clone());
         }
         ItemRole::Hidden => {}
+    }
+}
+
+/// Updates the totals, unless only the server can.
+fn recount(message: &mut CurrentMessage, reader: &UserId) {
+    if lists_all_reactions(message) {
+        message.reaction_totals = totals_of(&message.latest_reactions, reader);
     }
 }

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_types::{Direction, RoomName, Start};
-use tokio::sync::{mpsc, watch};
+use roomkeeper_types::{Direction, MessageId, Offset, RoomName, Start, UserId};
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, interval_at, sleep, sleep_until};
 
 use super::content::Content;
-use super::{Load, WindowSnapshot};
+use super::{Request, Task, WindowSnapshot};
 use crate::driver::Lives;
-use crate::retry::Backoff;
-use crate::{Client, Error, Event, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus};
+use crate::retry::{Backoff, at_least};
+use crate::{Client, Error, Event, MessagePage, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus};
 
 /// Items that may wait while a page is loaded.
 const CREDIT: u64 = 1_000;
@@ -21,20 +21,25 @@ const CREDIT: u64 = 1_000;
 const CATCH_UP_MAX: u64 = 1_000;
 /// The redactions of this long share one reload.
 const RELOAD_PAUSE: Duration = Duration::from_millis(500);
+/// If more messages are in doubt, the whole window is loaded again instead.
+const REREADS_MAX: usize = 8;
+/// All readers read a popular message again after each reaction. Its reactions add a millisecond each to their pause, up to this time.
+const REREAD_SPREAD_MAX: Duration = Duration::from_secs(3);
 /// No item announces that a stream is abandoned, so a window with an open stream is loaded again this often.
 const STREAM_CHECK: Duration = Duration::from_secs(300);
 
-/// Loads the first messages, and follows the room until `loads` is closed.
+/// Loads the first messages, and follows the room until `requests` is closed.
 pub(super) async fn start(
     client: Client,
     room: RoomName,
     query: PageQuery,
-    loads: mpsc::Receiver<Load>,
+    requests: mpsc::Receiver<Request>,
 ) -> Result<watch::Receiver<WindowSnapshot>, Error> {
+    let thread_marks = client.thread_marks.subscribe();
     let source = Source { client, room, query };
     let content = source.open(query).await?;
     let (shown, snapshots) = watch::channel(WindowSnapshot::default());
-    let follower = Follower { source, content, shown, loads };
+    let follower = Follower { source, content, shown, requests, thread_marks };
     follower.show();
     tokio::spawn(follower.run());
     Ok(snapshots)
@@ -56,15 +61,22 @@ impl Source {
                 self.extend(&mut content, direction).await?;
             }
         }
-        if let Some(root) = self.query.thread {
-            let query = PageQuery::new(Start::Id(root), Direction::Forward).with_limit(1);
-            match self.client.page(&self.room, query).await {
-                Ok(page) => content.set_root(page),
-                Err(error) if error.code() == Some(ErrorCode::NotFound) => {}
-                Err(error) => return Err(error),
-            }
+        if let Some(root) = self.query.thread
+            && let Some(page) = self.page_at(root).await?
+        {
+            content.set_root(page);
         }
         Ok(content)
+    }
+
+    /// A page of this message alone; `None` if the user cannot read it.
+    async fn page_at(&self, id: MessageId) -> Result<Option<MessagePage>, Error> {
+        let query = PageQuery::new(Start::Id(id), Direction::Forward).with_limit(1);
+        match self.client.page(&self.room, PageQuery { threads: self.query.threads, ..query }).await {
+            Ok(page) => Ok(Some(page)),
+            Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Adds pages until one has a message, or the room ends.
@@ -110,14 +122,15 @@ struct Follower {
     source: Source,
     content: Content,
     shown: watch::Sender<WindowSnapshot>,
-    loads: mpsc::Receiver<Load>,
+    requests: mpsc::Receiver<Request>,
+    thread_marks: broadcast::Receiver<(RoomName, MessageId)>,
 }
 
 impl Follower {
     async fn run(mut self) {
         let mut backoff = Backoff::default();
         let shown = self.shown.clone();
-        while !self.loads.is_closed() {
+        while !self.requests.is_closed() {
             let lives = Lives::Continuing(Some(self.content.life));
             let room = self.source.client.open(self.source.room.clone(), lives, watch::Sender::default());
             let result = tokio::select! {
@@ -135,9 +148,9 @@ impl Follower {
             }
             tracing::debug!(room = %room.name(), %error, "joining again");
             shown.send_modify(|snapshot| snapshot.status = ViewStatus::Stale);
-            while let Ok(load) = self.loads.try_recv() {
+            while let Ok(request) = self.requests.try_recv() {
                 // The caller may have stopped waiting.
-                let _ = load.done.send(Err(error.clone()));
+                let _ = request.done.send(Err(error.clone()));
             }
             let pause = backoff.next(&mut rand::rng());
             sleep(pause).await;
@@ -165,14 +178,16 @@ impl Follower {
     async fn serve(&mut self, room: &Room, mut subscription: Subscription) -> Result<(), Error> {
         // The summary of a joined client is not pushed when retention removes messages that the user has read.
         let mut summaries = room.watch_summary().await?.filter_map(|it| ready(it.summary)).fuse();
+        let reader = room.connect().await?.user;
         let mut first = subscription.joined().first;
         self.content.trim(first);
         self.show();
         let mut stream_checks = interval_at(Instant::now() + STREAM_CHECK, STREAM_CHECK);
         let mut reload_at = Instant::now();
+        let mut reread_at = Instant::now();
         loop {
             tokio::select! {
-                event = subscription.next() => self.take(room, event.ok_or(Error::Stopped)??)?,
+                event = subscription.next() => self.take(room, event.ok_or(Error::Stopped)??, &reader)?,
                 Some(summary) = summaries.next() => if summary.life == self.content.life && summary.first != first {
                     // A wider grant shows older messages.
                     self.content.is_outdated |= summary.first < first;
@@ -180,26 +195,40 @@ impl Follower {
                     self.content.trim(first);
                     self.show();
                 },
-                load = self.loads.recv() => {
-                    let Some(Load { direction, done }) = load else { return Ok(()) };
-                    let result = self.source.extend(&mut self.content, direction).await;
+                request = self.requests.recv() => {
+                    let Some(Request { task, done }) = request else { return Ok(()) };
+                    let result = match task {
+                        Task::Load(direction) => self.source.extend(&mut self.content, direction).await,
+                        Task::MarkRead(offset) => self.mark_read(room, offset).await,
+                    };
                     self.show();
                     // The caller may have stopped waiting.
                     let _ = done.send(result);
                 }
+                mark = self.thread_marks.recv(), if self.source.query.threads => match mark {
+                    Ok((name, root)) if name == self.source.room => self.content.doubt(root),
+                    Ok(_) => {}
+                    // It has missed some marks.
+                    Err(_) => self.content.is_outdated = true,
+                },
                 _ = stream_checks.tick() => self.content.is_outdated |= self.content.is_streaming(),
                 () = sleep_until(reload_at), if self.content.is_outdated => {
                     self.reload(room).await?;
                     reload_at = Instant::now() + RELOAD_PAUSE;
                 }
+                () = sleep_until(reread_at), if !self.content.doubted.is_empty() => {
+                    self.reread(room).await?;
+                    let spread = Duration::from_millis(self.content.most_reactions()).min(REREAD_SPREAD_MAX);
+                    reread_at = Instant::now() + at_least(RELOAD_PAUSE + spread);
+                }
             }
         }
     }
 
-    fn take(&mut self, room: &Room, event: Event) -> Result<(), Error> {
+    fn take(&mut self, room: &Room, event: Event, reader: &UserId) -> Result<(), Error> {
         match event {
             Event::Log(items) => {
-                items.into_iter().for_each(|item| self.content.apply(item));
+                items.into_iter().for_each(|item| self.content.apply(item, reader));
                 self.show();
             }
             // The session joins another life only if that continues the window's.
@@ -226,6 +255,31 @@ impl Follower {
         }
         self.content = content;
         self.show();
+        Ok(())
+    }
+
+    /// Reads the doubted messages again.
+    async fn reread(&mut self, room: &Room) -> Result<(), Error> {
+        if self.content.doubted.len() > REREADS_MAX {
+            return self.reload(room).await;
+        }
+        for id in self.content.doubted.clone() {
+            match self.source.page_at(id).await? {
+                Some(page) if page.life != self.content.life => return Err(replaced()),
+                Some(page) => self.content.refresh(id, page),
+                None => {}
+            }
+        }
+        self.content.doubted.clear();
+        self.show();
+        Ok(())
+    }
+
+    async fn mark_read(&self, room: &Room, offset: Offset) -> Result<(), Error> {
+        let Some(root) = self.source.query.thread else { return room.mark_read(offset).await.map(drop) };
+        room.mark_thread_read(root, offset).await?;
+        // It cannot fail, because this window has a receiver.
+        let _ = self.source.client.thread_marks.send((self.source.room.clone(), root));
         Ok(())
     }
 

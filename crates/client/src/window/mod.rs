@@ -1,15 +1,17 @@
 //! A live range of a room's messages or of a thread.
 //!
-//! [`content`] is the range as a plain value, and [`follow`] the task that loads pages and receives the room's items.
+//! [`content`] is the range as a plain value, and [`follow`] the task that loads pages and receives the room's items. [`totals`]
+//! counts reactions.
 
 mod content;
 mod follow;
 #[cfg(test)]
 mod tests;
+mod totals;
 
 use std::sync::Arc;
 
-use roomkeeper_types::{Direction, RoomName};
+use roomkeeper_types::{Direction, Offset, RoomName};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::{Client, CurrentMessage, Error, PageQuery, ViewStatus};
@@ -35,7 +37,7 @@ use crate::{Client, CurrentMessage, Error, PageQuery, ViewStatus};
 #[derive(Debug, Clone)]
 pub struct Window {
     snapshots: watch::Receiver<WindowSnapshot>,
-    loads: mpsc::Sender<Load>,
+    requests: mpsc::Sender<Request>,
 }
 
 /// A [`Window`] at one moment.
@@ -52,13 +54,23 @@ pub struct WindowSnapshot {
     pub has_older: bool,
     /// Whether [`Window::load_newer`] may find more. Otherwise new messages appear by themselves.
     pub has_newer: bool,
+    /// The last offset that the messages cover.
+    last_offset: Offset,
 }
 
-/// A request for one more page.
+/// A call of the application, for the window's task.
 #[derive(Debug)]
-struct Load {
-    direction: Direction,
+struct Request {
+    task: Task,
     done: oneshot::Sender<Result<(), Error>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Task {
+    /// Add one more page.
+    Load(Direction),
+    /// Move the read position to this offset.
+    MarkRead(Offset),
 }
 
 impl Client {
@@ -67,9 +79,9 @@ impl Client {
     /// # Errors
     /// As [`Room::page`](crate::Room::page).
     pub async fn window(&self, room: &RoomName, query: PageQuery) -> Result<Window, Error> {
-        let (loads, requests) = mpsc::channel(1);
-        let snapshots = follow::start(self.clone(), room.clone(), query, requests).await?;
-        Ok(Window { snapshots, loads })
+        let (requests, receiver) = mpsc::channel(1);
+        let snapshots = follow::start(self.clone(), room.clone(), query, receiver).await?;
+        Ok(Window { snapshots, requests })
     }
 }
 
@@ -85,7 +97,7 @@ impl Window {
     /// # Errors
     /// As [`Room::page`](crate::Room::page). [`Error::Stopped`]: the window has failed.
     pub async fn load_older(&self) -> Result<(), Error> {
-        self.load(Direction::Backward).await
+        self.request(Task::Load(Direction::Backward)).await
     }
 
     /// Adds the page after the newest message, if there is one.
@@ -93,12 +105,24 @@ impl Window {
     /// # Errors
     /// As [`Window::load_older`].
     pub async fn load_newer(&self) -> Result<(), Error> {
-        self.load(Direction::Forward).await
+        self.request(Task::Load(Direction::Forward)).await
     }
 
-    async fn load(&self, direction: Direction) -> Result<(), Error> {
+    /// Marks everything up to the end of this window as read, on all devices of the user.
+    ///
+    /// A thread's window moves only the thread's read position, and this client's windows then update their
+    /// [unread replies](CurrentMessage::unread_replies). Any other window moves the room's position.
+    ///
+    /// # Errors
+    /// As [`Room::commit`](crate::Room::commit). [`Error::Stopped`]: the window has failed.
+    pub async fn mark_read(&self) -> Result<(), Error> {
+        let offset = self.snapshots.borrow().last_offset;
+        self.request(Task::MarkRead(offset)).await
+    }
+
+    async fn request(&self, task: Task) -> Result<(), Error> {
         let (done, result) = oneshot::channel();
-        self.loads.send(Load { direction, done }).await.map_err(|_| Error::Stopped)?;
+        self.requests.send(Request { task, done }).await.map_err(|_| Error::Stopped)?;
         result.await.map_err(|_| Error::Stopped)?
     }
 }

@@ -7,6 +7,7 @@ mod support;
 mod balancer;
 mod company;
 mod consumers;
+mod conversations;
 mod edits;
 mod marks;
 mod outbox;

@@ -19,6 +19,8 @@ pub struct TimelineSnapshot {
     pub lines: Vec<Line>,
     /// Messages of others behind the read position, which all devices of a user share.
     pub unread: u64,
+    /// Messages of others after the read position that mention the user, also in threads.
+    pub mentions: u64,
     /// Whether [`Timeline::load_older`](super::Timeline::load_older) finds more.
     pub has_older: bool,
     /// The room's owner, once it was joined.
@@ -46,7 +48,7 @@ pub enum Line {
 pub struct MessageLine {
     /// The message, with the content of its latest edit, or [`Data::Withheld`] if it is redacted.
     pub message: Message,
-    /// Its `ref`, whether it counts as unread, and whether it is redacted. Each step of a stream has its own line; a
+    /// Its `ref` and mentions, whether it counts as unread, and whether it is redacted. Each step of a stream has its own line; a
     /// [`Window`](crate::Window) joins them.
     pub attributes: Attributes,
     /// When it was last edited.
@@ -160,6 +162,7 @@ impl Lines {
 impl MessageLine {
     fn redact(&mut self) {
         (self.message.data, self.attributes.is_redacted, self.edited) = (Data::Withheld, true, None);
+        self.attributes.mentions = None;
     }
 
     /// An edit has no content if it was erased, or if only the room's app may see it.
@@ -193,7 +196,7 @@ pub(super) fn remove_redacted(mut items: Vec<&mut LogItem>) -> HashSet<MessageId
         let is_named = item.attributes.content_of().iter().chain([&item.id]).any(|id| redacted.contains(id));
         let is_erased = item.via == Via::Client && erased_before.get(&item.from) > Some(&item.offset);
         if is_erased || item.attributes.is_redacted || is_named {
-            (item.data, item.attributes.is_redacted) = (Data::Withheld, true);
+            item.redact();
             if item.attributes.kind == ItemKind::Message {
                 redacted.insert(item.id);
             }

@@ -28,7 +28,9 @@ pub(super) struct Log {
 pub(super) struct Counted {
     pub(super) offsets: Range<Offset>,
     pub(super) count: u64,
-    /// The user of a summary. `None`: the count is a join's, which includes own and redacted messages.
+    /// The mentions of `reader` among these offsets.
+    pub(super) mentions: u64,
+    /// The user of a summary. `None`: the count is a join's, which includes own and redacted messages, and threads.
     pub(super) reader: Option<UserId>,
 }
 
@@ -40,6 +42,10 @@ impl Counted {
             None => item.attributes.is_counted(),
         };
         items.filter(counts).count() as u64
+    }
+
+    fn mentions_among<'a>(&self, items: impl Iterator<Item = &'a LogItem>) -> u64 {
+        items.filter(|item| self.reader.as_ref().is_some_and(|reader| item.mentions(reader))).count() as u64
     }
 }
 
@@ -67,8 +73,9 @@ impl Log {
             && let Some(middle) = self.items.keys().nth(ITEMS_MAX / 2).copied()
         {
             if let Some(counted) = self.counted.as_mut().filter(|counted| counted.offsets.end < middle) {
-                counted.count +=
-                    counted.among(self.items.range(counted.offsets.end..middle).map(|(_, item)| item));
+                let dropped = self.items.range(counted.offsets.end..middle).map(|(_, item)| item);
+                counted.count += counted.among(dropped.clone());
+                counted.mentions += counted.mentions_among(dropped);
                 counted.offsets.end = middle;
             }
             self.items = self.items.split_off(&middle);
@@ -166,11 +173,27 @@ impl Log {
             self.items.range(Offset(known + 1)..).filter(|(_, item)| item.is_unread_for(user)).count();
         let unloaded = (start.get() - 1).saturating_sub(known);
         // Not all of those are messages. The server's count bounds them, unless it predates some of them.
-        let bound = self.counted.as_ref().filter(|counted| *start <= counted.offsets.end).map(|counted| {
+        let counted = self.counted.as_ref().filter(|counted| *start <= counted.offsets.end);
+        let bound = counted.map(|counted| {
             let loaded = self.items.values().filter(|item| counted.offsets.contains(&item.offset));
             counted.count.saturating_sub(counted.among(loaded))
         });
-        loaded as u64 + unloaded.min(bound.unwrap_or(u64::MAX))
+        // The copy of an earlier release does not tell which replies stay in their threads, but a summary leaves them out.
+        let summary = counted.filter(|counted| counted.reader.is_some());
+        let most = summary.map(|summary| summary.count + summary.among(self.items_from(summary.offsets.end)));
+        (loaded as u64 + unloaded.min(bound.unwrap_or(u64::MAX))).min(most.unwrap_or(u64::MAX))
+    }
+
+    /// Messages after an offset that mention the user. Only a summary of that read position tells of those that are not loaded.
+    pub(super) fn mentions_after(&self, offset: Offset, user: &UserId) -> u64 {
+        let loaded = self.items_from(offset.next().max(self.first)).filter(|item| item.mentions(user)).count();
+        let counted = self.counted.as_ref().filter(|counted| offset < counted.offsets.start);
+        let reported = counted.map(|it| it.mentions + it.mentions_among(self.items_from(it.offsets.end)));
+        reported.unwrap_or(0).max(loaded as u64)
+    }
+
+    fn items_from(&self, first: Offset) -> impl Iterator<Item = &LogItem> {
+        self.items.range(first..).map(|(_, item)| item)
     }
 
     /// All messages with the gaps between them. It begins with a gap only if what was there is trimmed.
@@ -201,7 +224,7 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_types::{Attributes, Epoch, MessageId, Timestamp, Via};
+    use roomkeeper_types::{Attributes, Epoch, Mentions, MessageId, Timestamp, Via};
 
     use super::*;
 
@@ -273,10 +296,28 @@ mod tests {
     #[test]
     fn count_of_a_summary_survives_the_dropping_of_items() {
         let ann: UserId = "ann".parse().unwrap();
-        let counted = Counted { offsets: Offset(1)..Offset(11), count: 2, reader: Some(ann.clone()) };
+        let counted =
+            Counted { offsets: Offset(1)..Offset(11), count: 2, mentions: 0, reader: Some(ann.clone()) };
         let mut counting = Log { counted: Some(counted), ..log(1, &[9, 10]) };
         counting.add(log(1, &(11..).take(ITEMS_MAX).collect::<Vec<_>>()).newest(ITEMS_MAX));
         assert_eq!(counting.others_after(Offset(0), Some(&ann)), 2 + ITEMS_MAX as u64 / 2);
+    }
+
+    #[test]
+    fn summary_corrects_a_copy_that_lacks_threads_and_mentions() {
+        let ann: UserId = "ann".parse().unwrap();
+        let mut copy = log(1, &[1, 3, 5, 6]);
+        let everyone = Mentions { users: Vec::new(), all: true };
+        for item in copy.items_mut().skip(2) {
+            item.attributes = Attributes::default().mentioning(Some(everyone.clone()));
+        }
+        let counts = |log: &Log, read: u64| {
+            (log.others_after(Offset(read), Some(&ann)), log.mentions_after(Offset(read), &ann))
+        };
+        assert_eq!(counts(&copy, 0), (3, 1));
+        let reader = Some(ann.clone());
+        copy.counted = Some(Counted { offsets: Offset(1)..Offset(4), count: 1, mentions: 1, reader });
+        assert_eq!([counts(&copy, 0), counts(&copy, 6)], [(2, 2), (0, 0)]);
     }
 
     #[test]
@@ -286,7 +327,7 @@ mod tests {
         assert_eq!(log(1, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 4);
         assert_eq!(log(2, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 3);
         assert_eq!(log(1, &[]).others_after(Offset(0), Some(&ann)), 0);
-        let counted = Counted { offsets: Offset(1)..Offset(6), count: 4, reader: None };
+        let counted = Counted { offsets: Offset(1)..Offset(6), count: 4, mentions: 0, reader: None };
         let one_edit_before = Log { counted: Some(counted), ..log(1, &[3, 4, 5]) };
         assert_eq!(one_edit_before.others_after(Offset(0), Some(&ann)), 3);
     }

@@ -78,7 +78,9 @@ impl Inner {
             state.committed = state.committed.max(summary.committed);
             state.read = state.read.max(summary.committed);
             let offsets = summary.committed.next()..summary.head;
-            state.log.counted = Some(Counted { offsets, count: summary.unread, reader: Some(user.clone()) });
+            let reader = Some(user.clone());
+            state.log.counted =
+                Some(Counted { offsets, count: summary.unread, mentions: summary.mentions, reader });
             drop(state);
             self.changes.send_replace(());
         }

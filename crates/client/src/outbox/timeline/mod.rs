@@ -325,6 +325,7 @@ impl Live {
             status,
             lines: fold::lines(stored, unsent, user),
             unread: state.log.others_after(state.read, user),
+            mentions: user.map_or(0, |user| state.log.mentions_after(state.read, user)),
             has_older: state.log.missing().is_some(),
             owner: state.owner,
             restored: state.restored.clone(),

@@ -162,6 +162,9 @@ impl Connection {
                 if state.is_deleted.load(Ordering::SeqCst) {
                     return Some(Err(Error::new(ErrorCode::NotFound, "the room was deleted")));
                 }
+                if publish.messages.iter().any(|message| message.mentions().is_some_and(|it| it.all)) {
+                    return Some(Err(Error::new(ErrorCode::Forbidden, "only a manager may mention all")));
+                }
                 if publish.messages.iter().any(|message| message.data == Data::json_string(REFUSED)) {
                     return Some(Err(Error::new(ErrorCode::Invalid, "the room's app refused it")));
                 }

@@ -1,0 +1,162 @@
+//! Descriptions of rooms, notification settings, restrictions and badges. docs/conversations.md and docs/notifications.md specify
+//! them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use reqwest::Method;
+use roomkeeper_protocol::{
+    self as current, CONVERSATIONS_FEATURE, Command, CommandKind, Limits, Reply, RoomRef, encode_command_json,
+    validate,
+};
+use roomkeeper_types::{NotifySetting, RoomName, Timestamp, UserId};
+
+use crate::protocol::CreateOk;
+use crate::rest::{Purpose, reply_to};
+use crate::room::wrong_reply;
+use crate::{Client, Error, NewRoom, Room};
+
+/// The result of [`Room::create_if_missing`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Creation {
+    /// The room's owner and life.
+    pub room: CreateOk,
+    /// Whether the room existed. An earlier attempt of the same call may have created it, if that attempt's answer was lost.
+    pub existed: bool,
+}
+
+/// A change for [`Client::describe`]. A field that is `None` keeps its value.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+#[must_use]
+pub struct Description {
+    /// Replaces all of [`NewRoom::meta`]. `{}` removes it.
+    pub meta: Option<Bytes>,
+    /// Replaces [`NewRoom::receipts`].
+    pub receipts: Option<bool>,
+}
+
+impl Description {
+    /// The same with this text of a JSON object.
+    pub fn with_meta(self, meta: impl Into<Bytes>) -> Self {
+        Self { meta: Some(meta.into()), ..self }
+    }
+
+    /// The same with read receipts turned on or off.
+    pub fn with_receipts(self, receipts: bool) -> Self {
+        Self { receipts: Some(receipts), ..self }
+    }
+}
+
+/// The result of [`Client::unread`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Badges {
+    /// A badge for each user.
+    pub users: BTreeMap<UserId, Badge>,
+    /// Whether some shards did not answer. The counts may then be too low, so keep the badges that you have.
+    pub is_incomplete: bool,
+}
+
+/// What a user has not read in the granted rooms that are not muted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Badge {
+    /// The rooms with unread messages.
+    pub rooms: u64,
+    /// Those messages. At the level `mentions`, only mentions count.
+    pub messages: u64,
+    /// The unread messages that mention the user.
+    pub mentions: u64,
+}
+
+impl Room {
+    /// As [`Room::create_with`], but an existing room is no error, and stays unchanged.
+    ///
+    /// ```no_run
+    /// # use roomkeeper_client::{NewRoom, Room};
+    /// # async fn example(room: Room) -> Result<(), Box<dyn std::error::Error>> {
+    /// let pair = NewRoom::with_members(["ann".parse()?, "bob".parse()?]).with_meta(r#"{"title":"Red bicycle"}"#);
+    /// if !room.create_if_missing(pair).await?.existed {
+    ///     println!("a new conversation");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `already_exists`: the room is granted, and this user has no grant there. `bad_request`: the cluster has no conversations yet.
+    pub async fn create_if_missing(&self, settings: NewRoom) -> Result<Creation, Error> {
+        let create = current::Create { if_missing: true, ..settings.into_create() };
+        let ok = self.send_create(create).await?;
+        Ok(Creation { existed: ok.existed, room: ok.into() })
+    }
+}
+
+impl Client {
+    /// Changes a room's description, which the summaries of all members carry. Requires `manage`.
+    ///
+    /// # Errors
+    /// `forbidden`, `not_found`, `too_large`; `bad_request`: the change is empty or invalid, or the cluster has no conversations yet.
+    /// After an [unknown](Error::is_unknown) outcome it is not sent again, because that could undo another client's change.
+    pub async fn describe(&self, room: &RoomName, change: Description) -> Result<(), Error> {
+        let Description { meta, receipts } = change;
+        let describe = current::Describe { room: RoomRef::default(), meta, receipts };
+        self.change_once(room, &Command::Describe(describe)).await.map(drop)
+    }
+
+    /// Replaces a user's notification setting in a room, and returns it. `user`: whose it is, if not your own.
+    ///
+    /// # Errors
+    /// As [`Client::describe`]. It requires `subscribe`, and for another user `manage` in the token.
+    pub async fn notify(
+        &self,
+        room: &RoomName,
+        user: Option<UserId>,
+        setting: NotifySetting,
+    ) -> Result<NotifySetting, Error> {
+        let NotifySetting { level, muted_until } = setting;
+        let notify = current::Notify { room: RoomRef::default(), user, level, muted_until };
+        match self.change_once(room, &Command::Notify(notify)).await? {
+            Reply::Notify(setting) => Ok(setting),
+            other => Err(wrong_reply("notify", &other)),
+        }
+    }
+
+    /// Keeps a user from publishing and editing until this time; `None` lifts the restriction. The user can still read, and redact
+    /// own messages. Requires `manage`.
+    ///
+    /// # Errors
+    /// As [`Client::describe`].
+    pub async fn restrict(&self, room: &RoomName, user: UserId, until: Option<Timestamp>) -> Result<(), Error> {
+        let restrict = current::Restrict { room: RoomRef::default(), user, until: until.unwrap_or_default() };
+        self.change_once(room, &Command::Restrict(restrict)).await.map(drop)
+    }
+
+    /// The badges of 1 to 100 users, or with `None` your own. `prefix` limits them to the rooms whose names begin with it.
+    ///
+    /// # Errors
+    /// `forbidden`: other users require `manage` in the token. `bad_request`: the cluster has no conversations yet.
+    /// [`Error::Deadline`].
+    pub async fn unread(&self, users: Option<Vec<UserId>>, prefix: Option<String>) -> Result<Badges, Error> {
+        self.require_format_5(CONVERSATIONS_FEATURE).await?;
+        let body = encode_command_json(&Command::Unread(current::Unread { users, prefix }));
+        let answer = self.send_any(Purpose::List, Method::POST, "/v1/unread", &body).await?;
+        let ok = match reply_to(CommandKind::Unread, &answer)? {
+            Reply::Unread(ok) => ok,
+            other => return Err(wrong_reply("unread", &other)),
+        };
+        let badge = |current::Badge { rooms, messages, mentions }| Badge { rooms, messages, mentions };
+        let users = ok.users.into_iter().map(|(user, counts)| (user, badge(counts))).collect();
+        Ok(Badges { users, is_incomplete: ok.incomplete })
+    }
+
+    async fn change_once(&self, room: &RoomName, command: &Command) -> Result<Reply, Error> {
+        // `meta` is written into the body as it is.
+        validate(command, &Limits::default())?;
+        self.require_format_5(CONVERSATIONS_FEATURE).await?;
+        let path = format!("/v1/rooms/{}/{}", room.in_path(), command.name());
+        reply_to(command.kind(), &self.send_once(Method::POST, &path, encode_command_json(command)).await?)
+    }
+}
