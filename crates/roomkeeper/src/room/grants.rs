@@ -50,10 +50,16 @@ pub(super) fn show_change(what: &str, offset: Offset, json: bool) {
 
 pub(super) async fn grants(client: &Client, room: &RoomName, json: bool) -> Result<()> {
     let mut table = print::table(["USER", "ACTIONS", ">SINCE"]);
-    for Grant { user, actions, since, .. } in client.grants(room).await? {
+    for Grant { user, actions, since, restricted_until, .. } in client.grants(room).await? {
+        let mut object = json!({ "user": user, "actions": actions, "since": since });
+        let mut allowed = names(actions);
+        if let Some(until) = restricted_until {
+            object["restricted_until"] = until.millis().into();
+            allowed = format!("{allowed} (restricted until {})", print::time(until.millis()));
+        }
         match json {
-            true => println!("{}", json!({ "user": user, "actions": actions, "since": since })),
-            false => table.add_row([user.to_string(), names(actions), since.get().to_string()]),
+            true => println!("{object}"),
+            false => table.add_row([user.to_string(), allowed, since.get().to_string()]),
         }
     }
     if !json {

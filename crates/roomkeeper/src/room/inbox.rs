@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use roomkeeper_client::types::RoomName;
+use roomkeeper_client::types::{NotifySetting, RoomName};
 use roomkeeper_client::{Client, Inbox, Summary, ViewStatus};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::conversation::{meta_json, title};
 use super::read::{message_json, message_text};
 use super::tail::time;
 use crate::cli::print;
@@ -63,10 +64,22 @@ fn show_all(inbox: &Inbox, json: bool) {
     if json {
         return rooms.iter().for_each(|(room, summary)| println!("{}", line(room, summary, json)));
     }
-    let mut table = print::table(["ROOM", ">UNREAD", "TIME", "LAST MESSAGE"]);
+    let is_wide = rooms.iter().any(|(_, summary)| summary.meta.is_some() || summary.mentions > 0);
+    let mut table = match is_wide {
+        true => print::table(["ROOM", "TITLE", ">UNREAD", ">MENTIONS", "TIME", "LAST MESSAGE"]),
+        false => print::table(["ROOM", ">UNREAD", "TIME", "LAST MESSAGE"]),
+    };
     for (room, summary) in &rooms {
         let time = summary.last.as_ref().map_or("-".to_owned(), |last| time(last.item.time));
-        table.add_row([room.to_string(), print::number(summary.unread), time, preview(summary)]);
+        let cells = [
+            Some(room.to_string()),
+            is_wide.then(|| title(summary.meta.as_deref()).unwrap_or_else(|| "-".to_owned())),
+            Some(print::number(summary.unread)),
+            is_wide.then(|| print::number(summary.mentions)),
+            Some(time),
+            Some(preview(summary)),
+        ];
+        table.add_row(cells.into_iter().flatten());
     }
     super::show_rooms(&table, rooms.len(), false);
 }
@@ -94,12 +107,34 @@ fn show_changes(before: &Inbox, now: &Inbox, json: bool) {
 }
 
 fn line(room: &RoomName, summary: &Summary, json: bool) -> String {
-    let Summary { committed, unread, last, .. } = summary;
+    let Summary { committed, unread, mentions, last, meta, .. } = summary;
     if !json {
-        return format!("{room}: {} unread  {}", print::number(*unread), preview(summary));
+        let title = title(meta.as_deref()).map(|title| format!(" {}", json!(title))).unwrap_or_default();
+        let mentions = if *mentions > 0 { format!(", {}", print::count(*mentions, "mention")) } else { String::new() };
+        return format!("{room}{title}: {} unread{mentions}  {}", print::number(*unread), preview(summary));
     }
     let last = last.as_ref().map_or_else(|| "null".to_owned(), message_json);
-    format!(r#"{{"committed":{},"last":{last},"room":{},"unread":{unread}}}"#, committed.get(), json!(room))
+    format!(
+        r#"{{"committed":{},"last":{last},"room":{},"unread":{unread}{}}}"#,
+        committed.get(),
+        json!(room),
+        conversation_fields(summary)
+    )
+}
+
+/// The JSON fields that a summary has only where they apply, each after a comma.
+fn conversation_fields(summary: &Summary) -> String {
+    let fields = [
+        ("mentions", json!((summary.mentions > 0).then_some(summary.mentions))),
+        ("meta", json!(summary.meta.as_deref().map(meta_json))),
+        ("members", json!((!summary.first_members.is_empty()).then_some(&summary.first_members))),
+        ("member_count", json!((summary.member_count > 0).then_some(summary.member_count))),
+        ("receipts", json!(summary.receipts.then_some(true))),
+        ("notify", json!((summary.notify != NotifySetting::default()).then_some(summary.notify))),
+        ("restricted_until", json!(summary.restricted_until)),
+    ];
+    let present = fields.into_iter().filter(|(_, value)| !value.is_null());
+    present.map(|(key, value)| format!(r#","{key}":{value}"#)).collect()
 }
 
 fn preview(summary: &Summary) -> String {

@@ -1,6 +1,8 @@
 //! `roomkeeper room …`: manages, reads and writes rooms.
 
 mod activity;
+mod conversation;
+mod create;
 mod full_disk;
 mod grants;
 mod inbox;
@@ -8,6 +10,7 @@ mod largest;
 mod own_rooms;
 mod publish;
 mod read;
+mod search;
 pub(crate) mod set;
 mod tail;
 mod top;
@@ -18,11 +21,12 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
-use roomkeeper_client::protocol::{Placement, RoomOptions, Rooms};
+use roomkeeper_client::protocol::{RoomOptions, Rooms};
 use roomkeeper_client::types::{Access, ConsumerId, Offset, RoomName, UserId};
-use roomkeeper_client::{Client, LocalCopy, NewRoom, RoomDetails, RoomInfo};
+use roomkeeper_client::{Client, LocalCopy, RoomDetails, RoomInfo};
 use serde_json::json;
 
+use self::conversation::{meta_json, title};
 use self::full_disk::unless_full;
 use self::own_rooms::Retry;
 use self::tail::{members_json, since};
@@ -63,25 +67,16 @@ enum RoomCommand {
     },
     /// List the rooms by size, the largest first. Requires the role operator
     Largest(largest::LargestArgs),
-    /// Show a room's owner, options, offsets and replicas
+    /// Show a room's title, owner, options, offsets and replicas
     #[command(alias = "info")]
     Show {
         /// The room
         room: RoomName,
     },
     /// Create a room
-    Create {
-        /// The room
-        room: RoomName,
-        #[command(flatten)]
-        options: OptionArgs,
-        /// How to choose the room's shard
-        #[arg(long, value_enum, default_value = "hash")]
-        placement: PlacementArg,
-        /// Who may use the room: everybody whose token allows it, or only users who also have a grant
-        #[arg(long, value_parser = ["token", "granted"], default_value = "token")]
-        access: String,
-    },
+    Create(create::CreateArgs),
+    /// Change a room's description, or whether it has read receipts
+    Describe(conversation::DescribeArgs),
     /// Let a user into a room that was created with --access granted, or change the user's actions
     Grant(grants::GrantArgs),
     /// Remove a user's grant
@@ -96,6 +91,8 @@ enum RoomCommand {
         /// The room
         room: RoomName,
     },
+    /// Keep a user from writing to a room for a time
+    Restrict(conversation::RestrictArgs),
     /// Change a room's limits. Messages beyond the new limits are deleted for good
     Set(set::SetArgs),
     /// Write a room with its messages, cursors and app state as JSON Lines
@@ -122,6 +119,12 @@ enum RoomCommand {
         #[arg(long)]
         follow: bool,
     },
+    /// Count users' unread messages and mentions, in their granted rooms that are not muted
+    Unread(conversation::UnreadArgs),
+    /// Replace your notification setting in a room: its level and its mute
+    Notify(conversation::NotifyArgs),
+    /// Find messages by their text, newest first
+    Search(search::SearchArgs),
     /// Print a room's messages as they arrive
     Tail(tail::TailArgs),
     /// Append a message, or one per line of standard input
@@ -147,61 +150,6 @@ enum RoomCommand {
     Cursor(CursorArgs),
 }
 
-/// Options of a new room. Omitted options come from the cluster's configuration.
-#[derive(Debug, Args)]
-struct OptionArgs {
-    /// Trim messages older than this: 7d, 12h, 30m
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
-    retain: Option<Duration>,
-    /// Keep only the newest N messages; edits, reactions and grants count too
-    #[arg(long, value_name = "N")]
-    retain_messages: Option<u64>,
-    /// Keep only the newest messages, up to this much data, such as 10MB
-    #[arg(long, value_name = "SIZE", value_parser = roomkeeper_text::parse_size)]
-    retain_bytes: Option<u64>,
-    /// Refuse new users once this many users are members
-    #[arg(long, value_name = "N")]
-    max_members: Option<u32>,
-    /// Disable presence: members are neither counted nor announced
-    #[arg(long)]
-    no_presence: bool,
-    /// Enable proofs of the room's messages, for `roomkeeper audit export`
-    #[arg(long)]
-    proofs: bool,
-}
-
-impl From<OptionArgs> for RoomOptions {
-    fn from(args: OptionArgs) -> Self {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        Self {
-            retain_ms: args.retain.map(millis),
-            retain_messages: args.retain_messages,
-            retain_bytes: args.retain_bytes,
-            presence: args.no_presence.then_some(false),
-            max_members: args.max_members,
-            proofs: args.proofs.then_some(true),
-        }
-    }
-}
-
-/// Where a room is put.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum PlacementArg {
-    /// On the shard that its name hashes to
-    Hash,
-    /// On a shard of the least loaded node
-    LeastLoaded,
-}
-
-impl From<PlacementArg> for Placement {
-    fn from(arg: PlacementArg) -> Self {
-        match arg {
-            PlacementArg::Hash => Self::Hash,
-            PlacementArg::LeastLoaded => Self::LeastLoaded,
-        }
-    }
-}
-
 /// Runs `roomkeeper room`.
 pub(crate) async fn run(args: RoomArgs) -> Result<()> {
     ensure!(
@@ -216,14 +164,12 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::List { prefix, limit, .. } => list(&client, prefix, limit, args.json).await,
         RoomCommand::Largest(largest) => largest::largest(&args.connect, largest, args.json).await,
         RoomCommand::Show { room } => show(&client, &room, args.json).await,
-        RoomCommand::Create { room, options, placement, access } => {
-            let mut settings = if access == "granted" { NewRoom::granted() } else { NewRoom::default() };
-            (settings.options, settings.placement) = (options.into(), Some(placement.into()));
-            create(&client, room, settings, args.json).await
-        }
+        RoomCommand::Create(create) => create::create(&client, create, args.json).await,
+        RoomCommand::Describe(describe) => conversation::describe(&client, describe, args.json).await,
         RoomCommand::Grant(grant) => grants::grant(&client, grant, args.json).await,
         RoomCommand::Revoke { room, member } => grants::revoke(&client, &room, member, args.json).await,
         RoomCommand::Grants { room } => grants::grants(&client, &room, args.json).await,
+        RoomCommand::Restrict(restrict) => conversation::restrict(&client, restrict, args.json).await,
         RoomCommand::Set(set) => set::set(&client, &args.connect, set, args.json).await,
         RoomCommand::Export(export) => transfer::export(&client, export).await,
         RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
@@ -231,6 +177,9 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Delete { room, yes, admin } => delete(&client, &args.connect, &admin, room, yes).await,
         RoomCommand::Read(read) => read::read(&client, read, args.json).await,
         RoomCommand::Inbox { follow } => inbox::inbox(&client, follow, args.json).await,
+        RoomCommand::Unread(unread) => conversation::unread(&client, unread, args.json).await,
+        RoomCommand::Notify(notify) => conversation::notify(&client, notify, args.json).await,
+        RoomCommand::Search(search) => search::search(&client, search, args.json).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
         RoomCommand::Publish(publish) => publish::publish(&client, publish).await,
         RoomCommand::Edit(edit) => publish::change(&client, edit.target, Some((&edit.text, edit.data))).await,
@@ -290,7 +239,7 @@ fn show_rooms(table: &print::Table, listed: usize, has_more: bool) {
 }
 
 async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
-    let RoomDetails { info, access, .. } = client.room_details(room).await?;
+    let RoomDetails { info, access, meta, receipts, .. } = client.room_details(room).await?;
     let map = client.cluster_map().await?;
     let copies = map.nodes.iter().map(|node| async {
         // A node that does not answer has no copy to show; `status` is about nodes.
@@ -306,10 +255,22 @@ async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
         copies.into_iter().filter_map(|(node, copy)| Some((node, copy.transpose()?))).collect();
     if json {
         let copies: Vec<_> = copies.iter().filter_map(|(_, copy)| copy.as_ref().ok()).collect();
-        return print::json(&json!({ "info": info, "access": access, "copies": copies }));
+        let meta = meta.as_deref().map(meta_json);
+        return print::json(
+            &json!({ "info": info, "access": access, "meta": meta, "receipts": receipts, "copies": copies }),
+        );
     }
     show_info(&info);
     println!("access    {}", if access == Access::Granted { "granted: users need a grant" } else { "token" });
+    if let Some(title) = title(meta.as_deref()) {
+        println!("title     {title}");
+    }
+    if let Some(meta) = &meta {
+        println!("meta      {}", meta_json(meta));
+    }
+    if receipts {
+        println!("receipts  members see how far the others have read");
+    }
     let mut table = print::table(["COPY ON", ">NEXT", ">LAG", "HASH"]);
     for (node, copy) in copies {
         let lag = info.replicas.iter().find(|replica| replica.node == node).and_then(|replica| replica.lag);
@@ -364,18 +325,6 @@ fn options_in_words(options: &RoomOptions) -> String {
         .map_or(String::new(), |most| format!(", at most {}", print::count(most.into(), "user")));
     let proofs = if options.proofs == Some(true) { ", with proofs" } else { "" };
     retained + presence + &members + proofs
-}
-
-async fn create(client: &Client, room: RoomName, settings: NewRoom, json: bool) -> Result<()> {
-    let handle = client.room(room.clone());
-    let ok = unless_full(&handle, handle.create_with(settings)).await?;
-    if json {
-        return print::json(&json!({
-            "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string(),
-        }));
-    }
-    println!("{room} created; its owner is {}, epoch {}", ok.owner, ok.epoch.get());
-    Ok(())
 }
 
 async fn delete(

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::Args;
-use roomkeeper_client::protocol::{Data, From, NewMessage};
-use roomkeeper_client::types::{MessageId, Offset, RoomName};
+use roomkeeper_client::protocol::{Data, ErrorCode, From, NewMessage};
+use roomkeeper_client::types::{MessageId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, Draft, Room, message};
 use serde::de::IgnoredAny;
 
@@ -33,6 +33,47 @@ pub(super) struct PublishArgs {
     /// Reply in the thread of this message; an offset or an id
     #[arg(long, value_name = "MESSAGE", conflicts_with = "hold")]
     thread: Option<String>,
+    /// Keep the reply in its thread, so that it does not count as unread in the room
+    #[arg(long, requires = "thread")]
+    thread_only: bool,
+    /// Mention this user; repeat it for up to 50
+    #[arg(long = "mention", value_name = "USER", conflicts_with = "hold")]
+    mentions: Vec<UserId>,
+    /// Mention everyone. Requires the manage action in a room with more than 100 grants
+    #[arg(long, conflicts_with = "hold")]
+    mention_all: bool,
+}
+
+/// Whom the messages of one `room publish` address.
+struct Audience {
+    root: Option<MessageId>,
+    stays_in_thread: bool,
+    mentions: Vec<UserId>,
+    mentions_all: bool,
+}
+
+impl Audience {
+    fn address(&self, draft: Draft) -> Draft {
+        let draft = draft.mentioning(self.mentions.iter().cloned());
+        let draft = if self.mentions_all { draft.mentioning_all() } else { draft };
+        match self.root {
+            Some(root) if self.stays_in_thread => draft.in_thread(root),
+            Some(root) => draft.referring_to(root),
+            None => draft,
+        }
+    }
+
+    /// Marks the thread as read up to the user's last reply. The client's own mark may not have left when this process ends.
+    async fn mark_read(&self, room: &Room, last: Option<&Offset>) {
+        if self.stays_in_thread
+            && let Some((root, last)) = self.root.zip(last)
+            && let Err(error) = room.mark_thread_read(root, *last).await
+            // A user who may only publish has no read position.
+            && error.code() != Some(ErrorCode::Forbidden)
+        {
+            eprintln!("-- the reply is stored, but its thread was not marked as read: {error}");
+        }
+    }
 }
 
 /// A stored message.
@@ -82,20 +123,27 @@ pub(super) struct SignalArgs {
 pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
     let new = |text: &str| anyhow::Ok(message(data_of(text, args.data)?));
     let room = client.room(args.room);
-    let thread = match &args.thread {
+    let root = match &args.thread {
         Some(root) => Some(find_id(&room, "--thread", root).await?),
         None => None,
     };
+    let audience = Audience {
+        root,
+        stays_in_thread: args.thread_only,
+        mentions: args.mentions,
+        mentions_all: args.mention_all,
+    };
     match (args.text, args.hold) {
         (Some(text), None) => {
-            let draft = in_thread(Draft::message(data_of(&text, args.data)?), thread);
+            let draft = audience.address(Draft::message(data_of(&text, args.data)?));
             let ok = unless_full(&room, room.submit(alone(draft))).await?;
             show_stored(&ok.offsets, &ok.answers);
+            audience.mark_read(&room, ok.offsets.last()).await;
             Ok(())
         }
         (Some(text), Some(time)) => hold(&room, vec![new(&text)?], time).await,
-        (None, None) if args.stream => publish_stream(&room, thread, args.data).await,
-        (None, None) => publish_lines(client, &room, thread, args.data).await,
+        (None, None) if args.stream => publish_stream(&room, &audience, args.data).await,
+        (None, None) => publish_lines(client, &room, &audience, args.data).await,
         (None, Some(time)) => {
             let mut messages = Vec::new();
             let mut lines = Stdin::open();
@@ -108,14 +156,14 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
 }
 
 /// One message per line, several on their way at a time, offsets printed in order.
-async fn publish_lines(client: &Client, room: &Room, thread: Option<MessageId>, is_json: bool) -> Result<()> {
+async fn publish_lines(client: &Client, room: &Room, audience: &Audience, is_json: bool) -> Result<()> {
     let mut lines = Stdin::open();
     let (sender, mut tickets) = tokio::sync::mpsc::channel(client.config().window);
     let publishing = async move {
         loop {
             let sent = match next_data(&mut lines, is_json).await {
                 Ok(Some((number, data))) => {
-                    let ticket = room.submit_pipelined(alone(in_thread(Draft::message(data), thread))).await;
+                    let ticket = room.submit_pipelined(alone(audience.address(Draft::message(data)))).await;
                     ticket.map(|ticket| (number, ticket)).with_context(|| place(number))
                 }
                 Ok(None) => break,
@@ -130,11 +178,14 @@ async fn publish_lines(client: &Client, room: &Room, thread: Option<MessageId>, 
         anyhow::Ok(())
     };
     let printing = async move {
+        let mut last = None;
         while let Some(sent) = tickets.recv().await {
             let (number, ticket) = sent?;
             let ok = unless_full(room, ticket).await.with_context(|| place(number))?;
             show_stored(&ok.offsets, &ok.answers);
+            last = ok.offsets.last().copied();
         }
+        audience.mark_read(room, last.as_ref()).await;
         anyhow::Ok(())
     };
     tokio::try_join!(publishing, printing).map(drop)
@@ -142,12 +193,12 @@ async fn publish_lines(client: &Client, room: &Room, thread: Option<MessageId>, 
 
 /// The first line opens the stream, and each further one is a part. After an error the stream gets no end, so that no reader takes it
 /// for whole.
-async fn publish_stream(room: &Room, thread: Option<MessageId>, is_json: bool) -> Result<()> {
+async fn publish_stream(room: &Room, audience: &Audience, is_json: bool) -> Result<()> {
     let mut lines = Stdin::open();
     let first = next_data(&mut lines, is_json).await?;
     let (number, data) = first.context("there is nothing to stream: standard input has no line")?;
     let id = MessageId::generate();
-    let opening = room.submit(vec![(id, in_thread(Draft::stream(data), thread))]);
+    let opening = room.submit(vec![(id, audience.address(Draft::stream(data)))]);
     let ok = unless_full(room, opening).await.with_context(|| place(number))?;
     show_stored(&ok.offsets, &ok.answers);
     let rest = async {
@@ -171,13 +222,6 @@ async fn next_part(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Da
         return next_data(lines, is_json).await;
     }
     Ok(lines.next().await?.map(|(number, line)| (number, Data::json_string(&format!("\n{line}")))))
-}
-
-fn in_thread(draft: Draft, thread: Option<MessageId>) -> Draft {
-    match thread {
-        Some(root) => draft.referring_to(root),
-        None => draft,
-    }
 }
 
 fn alone(draft: Draft) -> Vec<(MessageId, Draft)> {

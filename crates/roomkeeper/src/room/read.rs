@@ -5,8 +5,8 @@ use std::time::UNIX_EPOCH;
 use anyhow::Result;
 use clap::Args;
 use roomkeeper_client::protocol::Data;
-use roomkeeper_client::types::{Direction, Offset, Only, Progress, RoomName, Start, Timestamp, Via};
-use roomkeeper_client::{Client, CurrentMessage, MessagePage, PageQuery, Room};
+use roomkeeper_client::types::{Direction, Mentions, Offset, Only, Progress, RoomName, Start, Timestamp, Via};
+use roomkeeper_client::{Client, CurrentMessage, MessagePage, PageQuery, ReactionTotal, Room};
 use serde_json::{Value, json};
 
 use super::parse_offset;
@@ -105,6 +105,8 @@ fn show(message: &CurrentMessage) {
     let CurrentMessage { item, replies, reactions, .. } = message;
     let notes = [
         item.attributes.reference.map(|_| "reply".to_owned()),
+        item.attributes.in_thread.then(|| "thread only".to_owned()),
+        item.attributes.mentions.as_ref().map(mentions_note),
         message.edited.map(|_| "edited".to_owned()),
         (*replies > 0).then(|| format!("{} in thread", print::number(*replies))),
         (*reactions > 0).then(|| print::count(*reactions, "reaction")),
@@ -118,6 +120,11 @@ fn show(message: &CurrentMessage) {
     let first = lines.next().unwrap_or_default();
     println!("{} {} {notes}<{}> {first}", item.offset.get(), time(item.time), item.from);
     lines.for_each(|line| println!("    {line}"));
+}
+
+/// It names no users, because the sender chooses those names.
+fn mentions_note(mentions: &Mentions) -> String {
+    if mentions.all { "mentions all".to_owned() } else { print::count(mentions.users.len() as u64, "mention") }
 }
 
 /// The content of a message, followed by its parts.
@@ -159,6 +166,7 @@ pub(super) fn message_json(message: &CurrentMessage) -> String {
         ("replies", count(message.replies)),
         ("reactions", count(message.reactions)),
         ("latest_reactions", array(message.latest_reactions.iter().map(item_json).collect())),
+        ("reaction_totals", array(message.reaction_totals.iter().map(total_json).collect())),
         ("parts", array(parts.collect())),
         ("progress", message.progress.map(|progress| json!(progress).to_string())),
     ];
@@ -169,7 +177,13 @@ pub(super) fn message_json(message: &CurrentMessage) -> String {
     object
 }
 
-fn parse_time(text: &str) -> Result<Timestamp, String> {
+fn total_json(total: &ReactionTotal) -> String {
+    let data = String::from_utf8_lossy(&total.data).replace(['\r', '\n'], " ");
+    let own = if total.own.is_empty() { String::new() } else { format!(r#","own":{}"#, json!(total.own)) };
+    format!(r#"{{"data":{data},"users":{}{own}}}"#, total.users)
+}
+
+pub(super) fn parse_time(text: &str) -> Result<Timestamp, String> {
     let time = humantime::parse_rfc3339_weak(text)
         .or_else(|_| humantime::parse_rfc3339(&format!("{text}T00:00:00Z")))
         .map_err(|_| "expected a day or a time in UTC, such as 2026-12-20 or 2026-12-20T18:30:00Z")?;

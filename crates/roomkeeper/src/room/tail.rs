@@ -152,6 +152,8 @@ pub(super) fn item_json(item: &LogItem) -> String {
         ("ref", json!(attributes.reference)),
         ("stream", json!(attributes.stream)),
         ("unread", json!(attributes.is_quiet.then_some(false))),
+        ("mentions", json!(attributes.mentions)),
+        ("thread", json!(attributes.in_thread.then_some(true))),
         ("redacted", json!(attributes.is_redacted.then_some(true))),
         ("user", json!(attributes.user)),
         ("actions", json!((kind == ItemKind::Grant).then_some(attributes.actions))),
