@@ -315,6 +315,17 @@ impl Identity {
         (self.reach != Reach::Shared || room.user().is_some()) && self.allows(Action::Manage, room)
     }
 
+    /// Whether it has `manage` in any room besides its user's own.
+    #[must_use]
+    pub fn manages_shared_rooms(&self) -> bool {
+        match &self.reach {
+            _ if self.has_forbidden_name() => false,
+            Reach::Scopes(scopes) => scopes.iter().any(|scope| scope.actions.has(Action::Manage)),
+            Reach::Shared | Reach::Everything | Reach::App(_) => true,
+            Reach::Session(_) => false,
+        }
+    }
+
     /// Whether it may choose the options of the room when it creates it. A client that may only open the room gets the defaults.
     #[must_use]
     pub fn may_configure(&self, room: &RoomName) -> bool {

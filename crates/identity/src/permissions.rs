@@ -75,6 +75,9 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
             any(required, room)?;
             any(&[Action::Manage], room)
         }
+        Command::Unread(unread) if unread.names_others(identity.user()) && !identity.manages_shared_rooms() => {
+            Err(Error::new(ErrorCode::Forbidden, "users: naming other users needs a token that allows manage"))
+        }
         Command::Heartbeat(heartbeat) => {
             heartbeat.rooms.iter().try_for_each(|(room, _)| any(required, room.as_ref()))
         }
@@ -266,6 +269,15 @@ mod tests {
         assert!(!is_allowed(&[Action::Subscribe], &summary("bob")));
         assert!(!is_allowed(&[Action::Manage], &summary("bob")));
         assert!(is_allowed(&[Action::Subscribe, Action::Manage], &summary("bob")));
+    }
+
+    #[test]
+    fn badges_of_other_users_need_manage() {
+        let unread = |user: &str| Command::Unread(Unread { users: Some(vec![user.parse().unwrap()]), prefix: None });
+        assert!(is_allowed(&[], &unread("ann")));
+        for action in Action::ALL {
+            assert_eq!(is_allowed(&[action], &unread("bob")), action == Action::Manage, "{action}");
+        }
     }
 
     #[test]
