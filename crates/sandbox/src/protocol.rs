@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use roomkeeper_types::AppLine as Line;
 use roomkeeper_types::{
-    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Handled, MessageId, Offset,
+    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Handled, Mentions, MessageId, Offset,
     RefusalCause, RoomName, RowWrite, Since, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Serialize, Serializer};
@@ -173,13 +173,15 @@ pub struct Event {
     pub data: Bytes,
     /// Which handler it is for.
     pub kind: EventKind,
+    /// Whom a message mentions.
+    pub mentions: Option<Mentions>,
 }
 
 impl Event {
     /// A message that refers to no other one.
     #[must_use]
     pub fn new(id: MessageId, data: Bytes) -> Self {
-        Self { id, data, kind: EventKind::Message(None) }
+        Self { id, data, kind: EventKind::Message(None), mentions: None }
     }
 
     /// The message that it edits or redacts.
@@ -191,10 +193,12 @@ impl Event {
         }
     }
 
-    /// Bytes of its data and its target's.
+    /// Bytes of its data, its mentions and its target's data.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.data.len() + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
+        let mentioned = self.mentions.iter().flat_map(|mentions| &mentions.users);
+        let names: usize = mentioned.map(|user| user.as_str().len()).sum();
+        self.data.len() + names + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
     }
 }
 

@@ -371,7 +371,7 @@ impl Worker {
 /// See [`sandbox::Call::details`].
 fn details(publish: &Publish, event: &Event) -> Option<String> {
     let (reference, change) = match &event.kind {
-        EventKind::Message(None) if !publish.can_manage => return None,
+        EventKind::Message(None) if !publish.can_manage && event.mentions.is_none() => return None,
         EventKind::Message(reference) => (*reference, None),
         EventKind::Edit(target) => (Some(target.id), Some("edit")),
         EventKind::Redaction(target) => (Some(target.id), Some("redact")),
@@ -380,8 +380,13 @@ fn details(publish: &Publish, event: &Event) -> Option<String> {
         let data = target.data.as_deref().map(String::from_utf8_lossy);
         json!({ "from": target.from, "via": target.via, "json": data, "redacted": target.is_redacted })
     });
-    let details =
-        json!({ "ref": reference, "canManage": publish.can_manage, "change": change, "target": target });
+    let details = json!({
+        "ref": reference,
+        "mentions": event.mentions,
+        "canManage": publish.can_manage,
+        "change": change,
+        "target": target,
+    });
     Some(details.to_string())
 }
 

@@ -139,7 +139,8 @@ impl Facts {
     /// The message as the worker takes it, or why no handler can.
     fn event(&self, new: &NewMessage, room: &RoomName, can_manage: bool) -> Result<Event, &'static str> {
         let (attributes, content) = new.payload.split();
-        let (kind, reference) = attributes.map_or((ItemKind::Message, None), |it| (it.kind, it.reference));
+        let (kind, reference, mentions) =
+            attributes.map_or((ItemKind::Message, None, None), |it| (it.kind, it.reference, it.mentions));
         let target = || {
             let target = reference.and_then(|id| self.target(id, kind, room, can_manage));
             target.map(Box::new).ok_or("ref names no stored message of this room")
@@ -152,7 +153,7 @@ impl Facts {
             ItemKind::Edit => (EventKind::Edit(target()?), content.bytes),
             _ => (EventKind::Message(reference), content.bytes),
         };
-        Ok(Event { id: new.id, data, kind })
+        Ok(Event { id: new.id, data, kind, mentions })
     }
 
     /// The message that a change of this kind names. A trimmed one has no data, and can only be redacted.
