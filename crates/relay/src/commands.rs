@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use roomkeeper_auth::{Behalf, Identity};
 use roomkeeper_cluster::Owner;
 use roomkeeper_protocol::{
-    Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, decode_error_json, decode_reply_json,
+    Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, Unread, decode_error_json, decode_reply_json,
     encode_command_json,
 };
 use roomkeeper_types::{ItemKind, RefusalCause, RoomName, ShardId};
@@ -107,6 +107,28 @@ impl Peers {
         let (path, behalf) = (list_path(shards, query), Behalf::Of(reader.clone().without_end()));
         let request = Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf };
         self.reply(to, CommandKind::Rooms, &request, deadline).await
+    }
+
+    /// Has the owner of `shards` count badges in their rooms for `asker`.
+    ///
+    /// # Errors
+    /// As [`Peers::send`].
+    pub async fn unread(
+        &self,
+        to: &Owner,
+        (shards, asker): (&[ShardId], &Identity),
+        query: &Unread,
+        deadline: Instant,
+    ) -> Relayed<Result<Reply, Failure>> {
+        let shards: Vec<String> = shards.iter().map(|shard| shard.0.to_string()).collect();
+        let request = Forwarded {
+            method: Method::POST,
+            path: format!("/v1/unread?shards={}", shards.join(",")),
+            headers: HeaderMap::new(),
+            body: encode_command_json(&Command::Unread(query.clone())),
+            behalf: Behalf::Of(asker.clone().without_end()),
+        };
+        self.reply(to, CommandKind::Unread, &request, deadline).await
     }
 
     async fn reply(

@@ -28,7 +28,7 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
 fn refused_as_a_whole(refusal: &Refusal) -> Error {
     let text = refusal.to_string();
     match refusal {
-        Refusal::NotFound | Refusal::WasPrivate | Refusal::UnknownId(_) => {
+        Refusal::NotFound | Refusal::WasPrivate | Refusal::UnknownId(_) | Refusal::NotMember(_) => {
             Error::new(ErrorCode::NotFound, text)
         }
         Refusal::AlreadyExists => Error::new(ErrorCode::AlreadyExists, text),
@@ -39,7 +39,12 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::IdReused(_) | Refusal::PartlyKnown(_) | Refusal::NotOneHold(_) | Refusal::Held(_) => {
             Error::new(ErrorCode::Conflict, text)
         }
-        Refusal::NotSender | Refusal::NoGrant(_) => Error::new(ErrorCode::Forbidden, text),
+        Refusal::NotSender
+        | Refusal::NoGrant(_)
+        | Refusal::NeedsManage
+        | Refusal::MentionOfAll
+        | Refusal::Restricted { .. }
+        | Refusal::ProtectedManager(_) => Error::new(ErrorCode::Forbidden, text),
         Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
             TargetError::Unknown | TargetError::NoStream => Error::new(ErrorCode::NotFound, text),
@@ -58,9 +63,11 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::AppRests(ms) => {
             Error { retry_after_ms: Some(*ms), ..Error::new(ErrorCode::RateLimited, text) }
         }
-        Refusal::AppLimit(_) | Refusal::TooManyGrants | Refusal::TooManyTargets(_) => {
-            Error::new(ErrorCode::TooLarge, text)
-        }
+        Refusal::AppLimit(_)
+        | Refusal::TooManyGrants
+        | Refusal::TooManySettings
+        | Refusal::TooManyRestrictions
+        | Refusal::TooManyTargets(_) => Error::new(ErrorCode::TooLarge, text),
         // The owner knows less of the app than the room does, for a moment.
         Refusal::Stale { .. } | Refusal::NeedsApp(_) => Error::new(ErrorCode::Unavailable, text),
         Refusal::TooLate => Error::new(ErrorCode::TooLate, text),
@@ -140,6 +147,13 @@ pub fn no_app(app: &AppName) -> Error {
 pub(crate) fn needs_format_4() -> Error {
     Error::bad_request(
         "pages, streams and summaries need format 4: an operator has to run `roomkeeper upgrade finish`",
+    )
+}
+
+/// The cluster may still have nodes that know no conversations and search.
+pub(crate) fn needs_format_5() -> Error {
+    Error::bad_request(
+        "the commands and fields of conversations and search need format 5: an operator has to run `roomkeeper upgrade finish`",
     )
 }
 
@@ -242,6 +256,12 @@ mod tests {
             (Refusal::AppLimit(AppLimitError::Key(0)), ErrorCode::TooLarge),
             (Refusal::Stale { now: None, version: AppVersion(1) }, ErrorCode::Unavailable),
             (Refusal::NeedsApp("clock".parse().unwrap()), ErrorCode::Unavailable),
+            (Refusal::NeedsManage, ErrorCode::Forbidden),
+            (Refusal::MentionOfAll, ErrorCode::Forbidden),
+            (Refusal::ProtectedManager("ann".parse().unwrap()), ErrorCode::Forbidden),
+            (Refusal::NotMember("ann".parse().unwrap()), ErrorCode::NotFound),
+            (Refusal::TooManySettings, ErrorCode::TooLarge),
+            (Refusal::TooManyRestrictions, ErrorCode::TooLarge),
             (Refusal::TooLate, ErrorCode::TooLate),
             (Refusal::Gone(ids.clone()), ErrorCode::Gone),
             (Refusal::Held(ids.clone()), ErrorCode::Conflict),

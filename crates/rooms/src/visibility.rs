@@ -29,6 +29,22 @@ impl Reader {
         }
     }
 
+    /// The reader for a client that looks at the room as this user sees it. For another user than its own, that needs `manage`
+    /// in its token: otherwise the reader has no actions.
+    pub(crate) fn of_user(identity: &Identity, room: &RoomName, user: &UserId) -> Self {
+        if user == identity.user() {
+            return Self::new(identity, room);
+        }
+        let actions = identity.actions(room);
+        let token = if actions.has(Action::Manage) { actions } else { Actions::NONE };
+        Self { user: user.clone(), token, is_exempt: false }
+    }
+
+    /// Whether the token allows nothing in the room.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        self.token.is_empty()
+    }
+
     /// Whether it needs a grant in a room with this access.
     #[must_use]
     pub fn needs_grant(&self, access: Access) -> bool {

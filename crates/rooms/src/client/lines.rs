@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Push, decode_summary_args_json};
-use roomkeeper_types::{LifeId, RoomName, ShardId};
+use roomkeeper_types::{LifeId, RoomName, ShardId, UserId};
 
 use super::{Client, NewValue, Outgoing};
-use crate::app_runtime::{FirstValue, ViewId, Viewer};
+use crate::app_runtime::{CurrentReader, FirstValue, ViewId, Viewer};
 use crate::fanout::SharedPush;
 use crate::host::Owned;
+use crate::limits::Payer;
 use crate::summaries::{LineGuard, NewLine};
+use crate::visibility::Reader;
 
 impl Client {
     /// Shows a summary to the client from now on. `None`: its arguments are bad, and `first` got the error. No value is written after
@@ -43,15 +45,25 @@ impl Client {
                 client.end_lines(&room, shard);
             }
         };
+        let reader = match args.user.clone() {
+            Some(user) => self.current_reader_as(view.room.clone(), user),
+            None => self.current_reader(view.room.clone()),
+        };
         let line = NewLine {
             view: view.clone(),
             args,
             life,
-            visit: self.identity().visit(),
-            viewer: Viewer { reader: self.current_reader(view.room.clone()), first, show: Arc::new(show) },
+            payer: Payer::of(&self.identity()),
+            viewer: Viewer { reader, first, show: Arc::new(show) },
             orphaned: Arc::new(orphaned),
         };
         Some(self.rooms.summaries.watch(shard, line, self.rooms.config().hold))
+    }
+
+    /// As [`Client::current_reader`], for a summary of this user. It shows nothing while the client's token lacks `manage`.
+    fn current_reader_as(&self, room: RoomName, user: UserId) -> CurrentReader {
+        let who = self.who.clone();
+        Box::new(move || Reader::of_user(who.lock().identity(), &room, &user))
     }
 
     /// Ends the client's lines in a room without an owner, and its subscription, because `moved` says both.

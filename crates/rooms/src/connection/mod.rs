@@ -93,6 +93,9 @@ impl Rooms {
     ) -> Result<(), Error> {
         roomkeeper_identity::check(identity, command, bound)?;
         let properties = command.properties();
+        if properties.needs_format_5 && !self.host.has_format_5() {
+            return Err(crate::errors::needs_format_5());
+        }
         if properties.needs_format_4 && !self.host.has_format_4() {
             return Err(crate::errors::needs_format_4());
         }
@@ -196,6 +199,7 @@ async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, r
         }
         Ok(Target::Hello(hello)) => greet(client, &hello, responder, || pipeline.recheck_bound()).await,
         Ok(Target::List(query)) => list(client, query, responder),
+        Ok(Target::Badges(query)) => count_badges(client, query, responder),
         Ok(Target::Search(query)) => search(client, query, responder),
         Ok(Target::Summaries(_)) => responder.answer(Err(summaries::needs_multiplexing())),
         Err(error) => responder.answer(Err(error)),
@@ -244,6 +248,10 @@ where
                 search(client, query, responder);
                 continue;
             }
+            Ok(Target::Badges(query)) => {
+                count_badges(client, query, responder);
+                continue;
+            }
             Ok(Target::Summaries(asked)) => {
                 summaries::watch(client, &mut pipelines, asked, responder);
                 continue;
@@ -275,6 +283,15 @@ fn search(client: &Client, query: Box<roomkeeper_protocol::Search>, responder: R
     let reader = client.identity();
     client.rooms.spawn_for_client(async move {
         responder.answer(rooms.search(&reader, &query).await.map(Reply::Search));
+    });
+}
+
+/// Counts badges in a task, so that it holds up no other command.
+fn count_badges(client: &Client, query: roomkeeper_protocol::Unread, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let asker = client.identity();
+    client.rooms.spawn_for_client(async move {
+        responder.answer(rooms.badges(&asker, &query).await.map(Reply::Unread));
     });
 }
 

@@ -1,6 +1,6 @@
 //! Finds out which room a command is about.
 
-use roomkeeper_protocol::{Command, Error, Heartbeat, Hello, Rooms, Search, Summaries};
+use roomkeeper_protocol::{Command, Error, Heartbeat, Hello, Rooms, Search, Summaries, Unread};
 use roomkeeper_types::RoomName;
 
 /// Who runs a command.
@@ -11,6 +11,7 @@ pub(super) enum Target {
     /// Each of its rooms has a name.
     Heartbeat(Heartbeat),
     List(Rooms),
+    Badges(Unread),
     /// A search across rooms.
     Search(Box<Search>),
     /// The pipeline of each of its rooms.
@@ -26,6 +27,7 @@ impl Target {
         match command {
             Command::Hello(hello) => Ok(Self::Hello(hello)),
             Command::Rooms(query) => Ok(Self::List(query)),
+            Command::Unread(query) => Ok(Self::Badges(query)),
             Command::Search(search) if search.room.room.is_none() && bound.is_none() => Ok(Self::Search(search)),
             Command::Summaries(summaries) => Ok(Self::Summaries(summaries)),
             Command::Heartbeat(mut heartbeat) => {

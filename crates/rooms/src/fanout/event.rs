@@ -8,7 +8,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use roomkeeper_protocol::{Codec, CurrentMessage, Data, Item, Push, Relations};
+use roomkeeper_protocol::{Codec, CurrentMessage, Data, Item, Push, ReactionTotal, Relations};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind, read};
 use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, RoomName};
@@ -315,9 +315,16 @@ pub fn to_protocol(item: Stored) -> Item {
 
 /// A message in its latest state, as clients get it.
 pub(crate) fn current_to_protocol(message: read::CurrentMessage) -> CurrentMessage {
-    let read::CurrentMessage { item, edited, replies, reactions, latest_reactions, parts, progress, .. } =
-        message;
-    let latest_reactions = latest_reactions.into_iter().map(to_protocol).collect();
-    let relations = Relations { edited, replies, reactions, latest_reactions, parts, progress };
-    CurrentMessage { item: to_protocol(item), relations }
+    let total = |read::ReactionTotal { data, users, own }| ReactionTotal { data, users, own };
+    let relations = Relations {
+        edited: message.edited,
+        replies: message.replies,
+        reactions: message.reactions,
+        latest_reactions: message.latest_reactions.into_iter().map(to_protocol).collect(),
+        parts: message.parts,
+        progress: message.progress,
+        reaction_totals: message.reaction_totals.into_iter().map(total).collect(),
+        unread_replies: message.unread_replies,
+    };
+    CurrentMessage { item: to_protocol(message.item), relations }
 }

@@ -324,6 +324,8 @@ impl Observer for Hub {
                 | Effect::Redacted { .. }
                 | Effect::Imported { .. }
                 | Effect::CursorMoved { .. }
+                | Effect::Described { .. }
+                | Effect::SettingChanged { .. }
                 | Effect::Worked { .. }
                 | Effect::Noticed => {}
             }

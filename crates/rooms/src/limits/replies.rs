@@ -24,6 +24,8 @@ const ANONYMOUS_PART: u64 = 2;
 const ROOM_OVERHEAD: usize = 256;
 /// Approximate size of a member, without its names.
 const MEMBER_OVERHEAD: usize = 64;
+/// Approximate size of a total of reactions without its data, and of each of its ids.
+const TOTAL_FIELD_BYTES: usize = 40;
 
 /// The budget.
 #[derive(Debug)]
@@ -144,6 +146,7 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         Reply::Grants(page) => {
             page.grants.iter().map(|grant| ITEM_OVERHEAD + grant.user.as_str().len()).sum()
         }
+        Reply::Unread(badges) => badges.users.keys().map(|user| MEMBER_OVERHEAD + user.as_str().len()).sum(),
         Reply::Watch(view) => view.value.len(),
         Reply::Hello(_)
         | Reply::Join(_)
@@ -161,6 +164,9 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         | Reply::Summaries(_)
         | Reply::Grant(_)
         | Reply::Revoke(_)
+        | Reply::Describe
+        | Reply::Notify(_)
+        | Reply::Restrict
         | Reply::Life(_) => 0,
     }
 }
@@ -176,7 +182,8 @@ pub(crate) fn hit_size(hit: &Hit) -> usize {
 
 fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {
     let items: usize = relations.latest_reactions.iter().chain([item]).map(item_size).sum();
-    items + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
+    let totals = relations.reaction_totals.iter().map(|it| it.data.len() + TOTAL_FIELD_BYTES * (1 + it.own.len()));
+    items + totals.sum::<usize>() + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {

@@ -1,10 +1,10 @@
 //! Creates a room: on request, or when a client joins or publishes to a missing one.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{self as protocol, CreateOk, Error, Publish};
+use roomkeeper_protocol::{Conversation, Create, CreateOk, Error, Publish};
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_room::{Command, Create as CreateEntry, Outcome, RoomOptions, is_notice_room};
-use roomkeeper_types::{Access, AppName, ItemKind, LifeId, RoomName, Via};
+use roomkeeper_room::{Command, Create as CreateEntry, CreateConversation, Outcome, RoomOptions, is_notice_room};
+use roomkeeper_types::{Access, AppName, ItemKind, LifeId, MessageId, RoomName, Via};
 
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
@@ -17,28 +17,42 @@ use crate::rooms::Rooms;
 const NOTICES_KEPT: u64 = 100;
 
 impl LocalRoom {
-    /// Creates the room.
+    /// Creates the room, with its description and its first members.
     ///
     /// # Errors
     /// `already_exists`, `rate_limited`, `too_large`; `not_found`: there is no such app; `bad_request`: no operator has enabled
-    /// proofs, or the name is that of another app; `unavailable`, …
-    pub(crate) async fn create(
-        &self,
-        identity: &Identity,
-        options: &protocol::RoomOptions,
-        app: Option<AppName>,
-    ) -> Result<CreateOk, Error> {
-        if let Some(app) = &app {
+    /// proofs, the name is that of another app, or a room without grants asks for receipts; `unavailable`, …
+    pub(crate) async fn create(&self, identity: &Identity, create: Create) -> Result<CreateOk, Error> {
+        if let Some(app) = &create.app {
             check_app(&self.rooms, &self.name, app)?;
         }
-        let mut options = self.rooms.config().defaults_of(&self.name).with(options);
-        options.access = self.access_of_new(options.access, app.as_ref()).await?;
+        let mut options = self.rooms.config().defaults_of(&self.name).with(&create.options);
+        let asked = create.access().unwrap_or(options.access);
+        options.access = self.access_of_new(asked, create.app.as_ref()).await?;
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
-        let life = self.create_entry(identity, true, options, app).await?;
-        let owner = self.rooms.host.identity().node;
-        Ok(CreateOk { owner, epoch: self.owned.epoch(), life })
+        // Earlier formats can store a plain create.
+        if !create.if_missing && *create.conversation == Conversation::default() {
+            let command = self.plain_create(identity, true, options, create.app);
+            return self.submit_create(identity, options, 0, command).await;
+        }
+        let Conversation { meta, receipts, members } = *create.conversation;
+        let member_count = members.as_ref().map_or(0, Vec::len);
+        let entry = CreateConversation {
+            room: self.name.clone(),
+            from: identity.user().clone(),
+            is_exempt: self.is_exempt(identity),
+            if_missing: create.if_missing,
+            options,
+            placed: self.is_placed(),
+            app: create.app,
+            meta,
+            receipts,
+            members,
+            seed: MessageId::from_random(rand::random()),
+        };
+        self.submit_create(identity, options, member_count, Command::CreateConversation(Box::new(entry))).await
     }
 
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
@@ -96,27 +110,39 @@ impl LocalRoom {
         }
         let mut options = self.own_options();
         options.access = self.access_of_new(options.access, None).await?;
-        self.create_entry(identity, false, options, None).await?;
+        self.submit_create(identity, options, 0, self.plain_create(identity, false, options, None)).await?;
         // This node has applied the creation, so it sees the room unless it is deleted already.
         self.find_in(&self.owned.view(), None).await?.ok_or_else(|| errors::not_found(&self.name))
     }
 
-    async fn create_entry(
+    fn plain_create(
         &self,
         identity: &Identity,
         exclusive: bool,
         options: RoomOptions,
         app: Option<AppName>,
-    ) -> Result<LifeId, Error> {
+    ) -> Command {
+        let room = self.name.clone();
+        let from = identity.user().clone();
+        Command::Create(CreateEntry { room, from, exclusive, options, placed: self.is_placed(), app })
+    }
+
+    /// Submits a command that creates the room with these options and so many members.
+    async fn submit_create(
+        &self,
+        identity: &Identity,
+        options: RoomOptions,
+        members: usize,
+        command: Command,
+    ) -> Result<CreateOk, Error> {
         if !self.may_found(identity, options) {
             return Err(errors::no_grant(Action::Create));
         }
-        let reservation = self.admit_room(identity).await?;
-        let from = identity.user().clone();
-        let (room, placed) = (self.name.clone(), self.is_placed());
-        let create = CreateEntry { room, from, exclusive, options, placed, app };
-        match self.submit_reserved(Command::Create(create), reservation).await? {
-            Outcome::Created { life, .. } => Ok(life),
+        let reservation = self.admit_room(identity, members).await?;
+        match self.submit_reserved(command, reservation).await? {
+            Outcome::Created { life, existed } => {
+                Ok(CreateOk { owner: self.rooms.host.identity().node, epoch: self.owned.epoch(), life, existed })
+            }
             other => Err(unexpected(&other)),
         }
     }

@@ -137,18 +137,24 @@ impl LocalRoom {
         if !room.visibility.is_admitted() {
             return Err(errors::no_grant(Action::Subscribe));
         }
-        let life = room.info.life;
         let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
-        let mut found =
-            self.wait_for_rows(move || read::grants(&view, life, ask.after.as_ref(), limit + 1)).await?;
-        let has_more = found.len() > limit;
-        found.truncate(limit);
-        let next = found.last().filter(|_| has_more).map(|(user, _)| user.clone());
-        let grants = found.into_iter().map(|(user, row)| GrantEntry {
-            user,
-            actions: row.actions,
-            since: row.since.offset(),
-        });
-        Ok(GrantsOk { grants: grants.collect(), next })
+        let is_manager = room.visibility.grant.has(Action::Manage);
+        let own = identity.user().clone();
+        let now = self.owned.now();
+        let read_page = move || {
+            let mut found = read::grants(&view, room.info.life, ask.after.as_ref(), limit + 1)?;
+            let has_more = found.len() > limit;
+            found.truncate(limit);
+            let next = found.last().filter(|_| has_more).map(|(user, _)| user.clone());
+            let mut grants = Vec::with_capacity(found.len());
+            for (user, row) in found {
+                let until =
+                    if is_manager || user == own { read::restriction(&view, &room.info, &user)? } else { None };
+                let restricted_until = until.filter(|until| *until > now);
+                grants.push(GrantEntry { user, actions: row.actions, since: row.since.offset(), restricted_until });
+            }
+            Ok(GrantsOk { grants, next })
+        };
+        self.wait_for_rows(read_page).await
     }
 }

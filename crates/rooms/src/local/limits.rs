@@ -87,27 +87,27 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
-    /// Charges an empty room as one message. If the room exists, the command passes, so that the log answers it.
+    /// Charges an empty room as one message, and each of its first members as another. If the room exists, the command passes, so that the log answers it.
     ///
     /// # Errors
     /// As [`LocalRoom::admit_publish`].
-    pub(super) async fn admit_room(&self, identity: &Identity) -> Result<Reservation, Error> {
+    pub(super) async fn admit_room(&self, identity: &Identity, members: usize) -> Result<Reservation, Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
             return Ok(Reservation::default());
         }
         // A user whose rooms are full must still learn of its grants.
         let bytes = if is_notice_room(&self.name) { 0 } else { ROOM_BYTES_MIN };
-        let load = Load { messages: 1, bytes, arrived: Instant::now() };
+        let load = Load { messages: 1 + members as u64, bytes, arrived: Instant::now() };
         let ids = || Ids { life: None, ids: Vec::new(), may_be_held: false };
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
-    /// Counts a grant as one message against the rates.
+    /// Counts a grant, a description or a user's setting as one message against the rates.
     ///
     /// # Errors
     /// `rate_limited`.
-    pub(super) async fn admit_grant(&self, identity: &Identity) -> Result<(), Error> {
+    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<(), Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
             return Ok(());

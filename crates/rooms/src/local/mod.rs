@@ -1,7 +1,9 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod app_rows;
+mod badges;
 mod checked;
+mod conversation;
 mod create;
 mod cursors;
 mod grants;
@@ -247,7 +249,7 @@ impl LocalRoom {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
-                self.admit_grant(identity).await?;
+                self.admit_change(identity).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change).await?)
@@ -258,6 +260,9 @@ impl LocalRoom {
                 Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
+            Command::Describe(describe) => self.set_description(identity, describe).await.map(|()| Reply::Describe)?,
+            Command::Notify(notify) => Reply::Notify(self.set_notify(identity, notify).await?),
+            Command::Restrict(restrict) => self.restrict(identity, restrict).await.map(|()| Reply::Restrict)?,
             Command::Life(_) => Reply::Life(self.life(identity).await?),
             Command::Confirm(hold) => {
                 let reservation = self.admit_confirm(identity, &hold).await?;
@@ -270,9 +275,7 @@ impl LocalRoom {
             Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
             Command::Search(search) => Reply::Search(self.search(identity, &search).await?),
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
-            Command::Create(create) => {
-                Reply::Create(self.create(identity, &create.options, create.app).await?)
-            }
+            Command::Create(create) => Reply::Create(self.create(identity, create).await?),
             Command::Delete(room) => {
                 let life = self.check_grant((identity, Action::Delete), room.life).await?;
                 self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?
@@ -280,6 +283,7 @@ impl LocalRoom {
             Command::Hello(_)
             | Command::Heartbeat(_)
             | Command::Rooms(_)
+            | Command::Unread(_)
             | Command::Summaries(_)
             | Command::Join(_)
             | Command::Leave(_)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Direction, Error, ErrorCode, Page, PageOk, Start};
 use roomkeeper_room::Command;
-use roomkeeper_room::read::{self, PageError, PageQuery};
+use roomkeeper_room::read::{self, PageError, PageQuery, PageReader};
 use roomkeeper_types::Action;
 use tokio::time::Instant;
 
@@ -39,7 +39,12 @@ impl LocalRoom {
             let room = self.visible_in(&view, identity, &[Action::History], page.room.life).await?.info;
             let life = room.life;
             let head = room.next;
-            match self.wait_for_rows(move || read::page(&view, &room, &query)).await? {
+            // Earlier formats cannot store the totals of reactions.
+            let reader = self.rooms.host.has_format_5().then(|| PageReader {
+                user: identity.user().clone(),
+                threads: page.threads,
+            });
+            match self.wait_for_rows(move || read::page(&view, &room, &query, reader.as_ref())).await? {
                 Ok(read::Page { messages, previous, next }) => {
                     let items = messages.into_iter().map(current_to_protocol).collect();
                     return Ok(PageOk { items, previous, next, head, life });

@@ -131,14 +131,14 @@ impl LocalRoom {
         let info =
             self.find_in(&rows, watch.room.life).await?.ok_or_else(|| errors::not_found(&self.name))?;
         let view = ViewId::new(&self.name, watch);
-        let reader = Reader::new(identity, &self.name);
         let value = if view.is_summary() {
             let args = decode_summary_args_json(view.args.as_ref())?;
+            let reader = Reader::of_user(identity, &self.name, args.user.as_ref().unwrap_or(identity.user()));
             let now = self.owned.now();
-            self.wait_for_rows(move || summaries::read_once(&rows, &info, &reader, &args, now)).await??
+            self.wait_for_rows(move || summaries::read_once(&rows, &info, &reader, args, now)).await??
         } else {
             drop(rows);
-            self.rooms.apps.view(&self.owned, &view, &reader).await?
+            self.rooms.apps.view(&self.owned, &view, &Reader::new(identity, &self.name)).await?
         };
         // This node may have been paused since it read.
         if !self.owned.is_current() {

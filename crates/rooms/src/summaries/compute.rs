@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, SummaryArgs, encode_message_json};
 use roomkeeper_room::read::{self, Growth, RoomInfo, Tail};
 use roomkeeper_room::{CursorId, RowsError};
@@ -11,8 +12,11 @@ use roomkeeper_types::{Access, Action, ConsumerId, RoomName, ShardId, Timestamp,
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use super::value::Shared;
-use super::wire::{Answer, Ask, Counts, Interest, Position, Preview, Report, RoomState, Update};
+use super::conversation::SentConversation;
+use super::value::{LineArgs, Shared};
+use super::wire::{
+    Answer, Ask, Conversation, Counts, Interest, Position, Preview, Report, RoomState, Settings, Update,
+};
 use crate::errors;
 use crate::fanout::current_to_protocol;
 use crate::host::View;
@@ -34,7 +38,22 @@ pub(super) struct Memory {
     state: Option<RoomState>,
     preview: Option<Preview>,
     /// The followers that have this preview.
-    pub(super) previewed: BTreeSet<FollowerId>,
+    previewed: BTreeSet<FollowerId>,
+    sent: Option<Box<SentConversation>>,
+}
+
+impl Memory {
+    /// The follower has no lines in the room any more.
+    pub(super) fn forget(&mut self, follower: FollowerId) {
+        self.previewed.remove(&follower);
+        if let Some(sent) = &mut self.sent {
+            sent.forget(follower);
+        }
+    }
+
+    fn conversation(&self) -> Option<&Conversation> {
+        self.sent.as_ref().map(|sent| &sent.conversation)
+    }
 }
 
 /// The work that is due for one room.
@@ -45,6 +64,8 @@ pub(super) struct Job {
     /// See [`Update::users`].
     pub(super) users: BTreeSet<UserId>,
     pub(super) is_rewritten: bool,
+    /// Whether its `meta` may have changed.
+    pub(super) is_described: bool,
     pub(super) memory: Box<Memory>,
 }
 
@@ -55,6 +76,7 @@ struct Found {
     forward: Option<ShardId>,
     growth: Option<Growth>,
     preview: Option<Preview>,
+    conversation: Option<Conversation>,
     /// One for each ask.
     positions: Vec<Result<Position, Error>>,
 }
@@ -114,7 +136,7 @@ impl Job {
         let mut tail = if self.is_rewritten { Tail::default() } else { former };
         let Some(room) = read::room(rows, &self.room)? else {
             let forward = read::forward(rows, &self.room)?;
-            let error = |ask: &Ask| match forward.and(ask.first) {
+            let error = |ask: &Ask| match forward.and(ask.first.as_ref()) {
                 Some(_) => errors::no_owner(),
                 None => errors::not_found(&self.room),
             };
@@ -131,14 +153,31 @@ impl Job {
             Some(preview) if is_unchanged && !is_asked_first => Some(preview.clone()),
             Some(_) | None => read_preview(rows, &room, &mut tail, now)?,
         };
+        let wants_seen = self.interests.values().any(|interest| interest.wants_seen);
+        let unchanged = self.unchanged_conversation(&room, growth.as_ref());
+        let conversation = unchanged.complete(rows, &room, wants_seen, &self.users)?;
         let position = |ask: &Ask| read_position(rows, &room, &mut tail, &ask.reader, ask.consumer.clone());
         let positions = self.asks.iter().map(|(_, ask)| ask).map(position).collect::<Result<_, _>>()?;
         self.memory.tail = tail;
-        Ok(Found { state: Some(state_of(&room)), forward: None, growth, preview, positions })
+        Ok(Found { state: Some(state_of(&room)), forward: None, growth, preview, conversation, positions })
+    }
+
+    /// The remembered conversation, without the parts that have to be read again.
+    fn unchanged_conversation(&self, room: &RoomInfo, growth: Option<&Growth>) -> Conversation {
+        let is_same_life = self.memory.state.is_some_and(|state| state.life == room.life);
+        let mut kept = self.memory.conversation().filter(|_| is_same_life).cloned().unwrap_or_default();
+        if self.is_described {
+            kept.meta = None;
+        }
+        if growth.is_none_or(|growth| !growth.grantees.is_empty()) {
+            kept.members.clear();
+            kept.seen = None;
+        }
+        kept
     }
 
     fn report(&mut self, found: Found, mut answers: Answers) -> Vec<(FollowerId, Report)> {
-        let Found { state, forward, growth, preview, .. } = found;
+        let Found { state, forward, growth, preview, conversation, .. } = found;
         let memory = &mut *self.memory;
         let former = std::mem::replace(&mut memory.state, state);
         let was_known = std::mem::replace(&mut memory.is_known, true);
@@ -148,13 +187,19 @@ impl Job {
             memory.preview = preview;
             memory.previewed.clear();
         }
+        let has_new_conversation = conversation.as_ref() != memory.conversation();
+        match conversation {
+            Some(conversation) => memory.sent.get_or_insert_default().replace(conversation),
+            None => memory.sent = None,
+        }
         let mut users = std::mem::take(&mut self.users);
         // The snapshot may be ahead of the effects, and no line may pass a revocation.
-        let counts = growth.map(|Growth { messages, authors, grantees }| {
+        let counts = growth.and_then(|Growth { messages, authors, grantees, mentioned, mentions_all }| {
             users.extend(grantees);
-            Counts { messages, authors }
+            // After a mention of everyone, each line asks in its turn.
+            (!mentions_all).then_some(Counts { messages, authors, mentioned })
         });
-        let has_changed = is_rewritten || former != state || !users.is_empty();
+        let has_changed = is_rewritten || former != state || has_new_conversation || !users.is_empty();
         let readers = self.interests.values().map(|interest| interest.readers).sum();
         let update = Update { state, forward, counts, is_rewritten, users, readers, ..Update::default() };
 
@@ -172,6 +217,7 @@ impl Job {
             } else {
                 update.keeps_preview = true;
             }
+            update.conversation = memory.sent.as_mut().map(|sent| Box::new(sent.update_for(*follower, *interest)));
             reports.push((*follower, Report { room: self.room.clone(), update: Some(update), answers }));
         }
         reports
@@ -183,17 +229,19 @@ pub(crate) fn read_once(
     rows: &View,
     room: &RoomInfo,
     reader: &Reader,
-    args: &SummaryArgs,
+    args: SummaryArgs,
     now: Timestamp,
 ) -> Result<Result<Bytes, Error>, RowsError> {
+    let args = LineArgs::from(args);
     let mut tail = Tail::default();
     tail.advance(rows, room)?;
-    let position = match read_position(rows, room, &mut tail, reader, args.consumer())? {
+    let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone())? {
         Ok(position) => position,
         Err(error) => return Ok(Err(error)),
     };
     let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
-    Ok(Ok(Shared { state: state_of(room), preview, readers: 0 }.encode(position, args)))
+    let conversation = Conversation::default().complete(rows, room, args.seen, &BTreeSet::new())?.map(Box::new);
+    Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
 }
 
 fn state_of(room: &RoomInfo) -> RoomState {
@@ -220,6 +268,9 @@ fn read_position(
     reader: &Reader,
     consumer: ConsumerId,
 ) -> Result<Result<Position, Error>, RowsError> {
+    if reader.is_shut_out() {
+        return Ok(Err(forbidden(&whole.room)));
+    }
     let access = whole.options.access;
     let visibility = reader.visibility(rows, whole.life, access)?;
     if reader.needs_grant(access) && !visibility.allows_any(&[Action::Subscribe, Action::History]) {
@@ -234,5 +285,11 @@ fn read_position(
         Access::Token => None,
     };
     let unread = tail.unread(rows, &room, &reader.user, committed)?;
-    Ok(Ok(Position { first: room.first, committed, unread, actions }))
+    let mentions = u32::try_from(tail.mentions(rows, &room, &reader.user, committed)?).unwrap_or(u32::MAX);
+    let settings = Settings {
+        notify: read::notify_setting(rows, &room, &reader.user)?,
+        restricted_until: read::restriction(rows, &room, &reader.user)?,
+    };
+    let settings = (settings != Settings::default()).then(|| Box::new(settings));
+    Ok(Ok(Position { first: room.first, committed, unread, actions, mentions, settings }))
 }

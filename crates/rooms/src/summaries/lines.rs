@@ -1,11 +1,10 @@
 //! Decides which lines of one room get a new value, when, and whether the owner must be asked. Does no I/O, and reads no clock.
 //!
-//! A change of one user's cursor or grant goes to that user at once. A change of the room goes to its lines in paced rounds, so that
+//! A change of one user's cursor, grant or settings goes to that user at once. A change of the room goes to its lines in paced rounds, so that
 //! the node's work has a bound however many watch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
-use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +16,11 @@ use roomkeeper_types::{LifeId, Offset, UserId};
 use tokio::time::Instant;
 
 use super::schedule::Due;
-use super::value::Shared;
-use super::wire::{Answer, Ask, FirstAsk, Interest, Position, Update};
+use super::value::{LineArgs, Shared};
+use super::wire::{Answer, Ask, Conversation, Counts, FirstAsk, Interest, Position, Update};
 use crate::app_runtime::{CurrentReader, FirstValue, NextValue, ViewId, Viewer};
 use crate::errors;
+use crate::limits::Payer;
 use crate::visibility::Reader;
 
 /// Most lines of one round, besides as many whose own state has changed.
@@ -36,8 +36,8 @@ pub(crate) struct NewLine {
     pub(crate) args: SummaryArgs,
     /// The first value must be of this life.
     pub(crate) life: Option<LifeId>,
-    /// The connection, if the client is a visitor.
-    pub(crate) visit: Option<NonZeroU32>,
+    /// Who pays for the first value.
+    pub(crate) payer: Payer,
     pub(crate) viewer: Viewer,
     /// Called whenever the shard has had no owner for too long.
     pub(crate) orphaned: Arc<dyn Fn() + Send + Sync>,
@@ -52,7 +52,7 @@ pub(super) struct LineId {
 
 pub(super) struct Line {
     view: Arc<ViewId>,
-    args: SummaryArgs,
+    args: LineArgs,
     reader: CurrentReader,
     /// Until it has its first value.
     first: Option<Box<First>>,
@@ -97,7 +97,9 @@ pub(super) struct Lines {
     /// Boxed, because most rooms have few lines and a node of the tree has space for eleven.
     all: BTreeMap<LineId, Box<Line>>,
     /// How many are not joined.
-    inboxes: usize,
+    inboxes: u32,
+    /// How many have the argument `seen`.
+    seen_lines: u32,
     /// How many are joined, and watch the read position.
     readers: u64,
     /// `None`: unknown, or the room is missing.
@@ -113,22 +115,26 @@ pub(super) struct Lines {
     /// Set if the room has changed since `queued` was filled. That concerns the inboxes, and joined lines whose users had not read
     /// everything below this offset.
     stale_below: Option<Offset>,
+    /// The same for the members' cursors. That concerns the lines with the argument `seen`.
+    is_seen_stale: bool,
     paused_until: Option<Instant>,
     hasher: RandomState,
 }
 
 impl Lines {
     pub(super) fn add(&mut self, number: u64, new: NewLine) -> LineId {
-        let NewLine { view, args, life, visit, viewer, orphaned } = new;
+        let NewLine { view, args, life, payer: Payer { user, visit }, viewer, orphaned } = new;
+        let args = LineArgs::from(args);
         let Viewer { reader, first, show } = viewer;
         let id = LineId { user: reader().user, number };
-        self.inboxes += usize::from(!args.joined);
+        self.inboxes += u32::from(!args.joined);
+        self.seen_lines += u32::from(args.seen);
         self.readers += u64::from(is_reader(&args));
         let line = Line {
             view,
             args,
             reader,
-            first: Some(Box::new(First { life, ask: FirstAsk { visit }, answer: first })),
+            first: Some(Box::new(First { life, ask: FirstAsk { user, visit }, answer: first })),
             show,
             orphaned,
             basis: Basis::Unknown,
@@ -142,7 +148,8 @@ impl Lines {
 
     pub(super) fn remove(&mut self, id: &LineId) -> Option<Box<Line>> {
         let line = self.all.remove(id)?;
-        self.inboxes -= usize::from(!line.args.joined);
+        self.inboxes -= u32::from(!line.args.joined);
+        self.seen_lines -= u32::from(line.args.seen);
         self.readers -= u64::from(is_reader(&line.args));
         self.urgent.remove(id);
         Some(line)
@@ -155,7 +162,9 @@ impl Lines {
 
     /// `None` without lines.
     pub(super) fn interest(&self) -> Option<Interest> {
-        (!self.all.is_empty()).then_some(Interest { has_inboxes: self.inboxes > 0, readers: self.readers })
+        let interest =
+            Interest { has_inboxes: self.inboxes > 0, wants_seen: self.seen_lines > 0, readers: self.readers };
+        (!self.all.is_empty()).then_some(interest)
     }
 
     /// When the next round is due.
@@ -170,7 +179,7 @@ impl Lines {
     }
 
     fn has_backlog(&self) -> bool {
-        self.stale_below.is_some() || !self.queued.is_empty()
+        self.stale_below.is_some() || self.is_seen_stale || !self.queued.is_empty()
     }
 
     /// A new stream begins. Changes since the end of the former one are unknown, so every line asks again.
@@ -178,6 +187,7 @@ impl Lines {
         self.room = None;
         self.queued.clear();
         self.stale_below = None;
+        self.is_seen_stale = false;
         self.all.values_mut().for_each(|line| line.basis = Basis::Unknown);
         self.urgent = self.all.keys().cloned().collect();
     }
@@ -199,9 +209,14 @@ impl Lines {
 
     /// Applies the first part of a report.
     pub(super) fn update(&mut self, update: Update) {
-        let Update { state, counts, is_rewritten, users, keeps_preview, preview, readers, forward: _ } =
+        let Update { state, counts, is_rewritten, users, keeps_preview, preview, readers, conversation, forward: _ } =
             update;
         let former = self.room.take();
+        let former_conversation = former.as_ref().and_then(|former| former.conversation.as_deref());
+        let conversation = conversation.map(|update| Box::new(update.apply(former_conversation)));
+        if former.is_some() {
+            self.note_conversation(former_conversation, conversation.as_deref());
+        }
         if let Some((former, state)) = former.as_ref().map(|former| former.state).zip(state) {
             let has_grown = state.head > former.head && self.inboxes > 0;
             self.stale_below = self.stale_below.max(has_grown.then_some(Offset::FIRST));
@@ -209,19 +224,10 @@ impl Lines {
         }
         self.stale_below = self.stale_below.max(is_rewritten.then_some(Offset::MAX));
         let preview = if keeps_preview { former.and_then(|former| former.preview) } else { preview };
-        self.room = state.map(|state| Shared { state, preview, readers });
+        self.room = state.map(|state| Shared { state, preview, readers, conversation });
 
         match counts.filter(|_| !is_rewritten) {
-            Some(counts) => {
-                self.counted += counts.messages;
-                for (author, own) in counts.authors {
-                    for (_, line) in self.all.range_mut(lines_of(author)) {
-                        if let Basis::Known(known) = &mut line.basis {
-                            known.counted += if sabotage::is(Bug::WrongUnread) { 0 } else { own };
-                        }
-                    }
-                }
-            }
+            Some(counts) => self.count(counts),
             None => self.generation += 1,
         }
         for user in users {
@@ -233,6 +239,38 @@ impl Lines {
                 }
             }
         }
+    }
+
+    fn note_conversation(&mut self, former: Option<&Conversation>, present: Option<&Conversation>) {
+        let plain = Conversation::default();
+        let former = former.unwrap_or(&plain);
+        let present = present.unwrap_or(&plain);
+        if !present.is_described_as(former) {
+            self.stale_below = Some(Offset::MAX);
+        }
+        self.is_seen_stale |= present.seen != former.seen;
+    }
+
+    fn count(&mut self, Counts { messages, authors, mentioned }: Counts) {
+        self.counted += messages;
+        for (author, own) in authors {
+            for known in self.known_of(author) {
+                known.counted += if sabotage::is(Bug::WrongUnread) { 0 } else { own };
+            }
+        }
+        // An inbox asks in its next turn, and a joined line only when something else gives it one.
+        let earlier = self.generation.wrapping_sub(1);
+        for user in mentioned {
+            self.known_of(user).for_each(|known| known.generation = earlier);
+        }
+    }
+
+    /// The answers that a user's lines have.
+    fn known_of(&mut self, user: UserId) -> impl Iterator<Item = &mut Known> {
+        self.all.range_mut(lines_of(user)).filter_map(|(_, line)| match &mut line.basis {
+            Basis::Known(known) => Some(known),
+            Basis::Unknown | Basis::Asked(_) => None,
+        })
     }
 
     /// Applies an answer of a report, after its update.
@@ -255,14 +293,23 @@ impl Lines {
     pub(super) fn round(&mut self, now: Instant, calls: &mut Calls) -> Vec<Ask> {
         let mut ids: Vec<_> = std::iter::from_fn(|| self.urgent.pop_first()).take(ROUND_MAX).collect();
         if self.has_backlog() && self.paused_until.is_none_or(|until| until <= now) {
-            if let Some(end) = self.stale_below.take_if(|_| self.queued.is_empty()) {
-                let stale = self.all.iter().filter(|(_, it)| !it.args.joined || it.committed.next() < end);
-                self.queued = stale.map(|(id, _)| id.clone()).collect();
+            if self.queued.is_empty() {
+                self.queue_stale_lines();
             }
             ids.extend(self.queued.drain(self.queued.len().saturating_sub(ROUND_MAX)..));
             self.paused_until = Some(now + if self.queued.is_empty() { PAUSE } else { ROUND_PAUSE });
         }
         ids.iter().filter_map(|id| self.turn(id, calls)).collect()
+    }
+
+    fn queue_stale_lines(&mut self) {
+        let below = self.stale_below.take();
+        let is_seen_stale = std::mem::take(&mut self.is_seen_stale);
+        let is_stale = |line: &Line| {
+            let is_behind = below.is_some_and(|end| !line.args.joined || line.committed.next() < end);
+            is_behind || (is_seen_stale && line.args.seen)
+        };
+        self.queued = self.all.iter().filter(|(_, line)| is_stale(line)).map(|(id, _)| id.clone()).collect();
     }
 
     fn turn(&mut self, id: &LineId, calls: &mut Calls) -> Option<Ask> {
@@ -274,8 +321,8 @@ impl Lines {
         let line = self.all.get_mut(id)?;
         let reader = (line.reader)();
         line.basis = Basis::Asked(reader.clone());
-        let first = line.first.as_ref().map(|first| first.ask);
-        Some(Ask { number: id.number, reader, consumer: line.args.consumer(), first })
+        let first = line.first.as_ref().map(|first| first.ask.clone());
+        Some(Ask { number: id.number, reader, consumer: line.args.consumer.clone(), first })
     }
 
     /// The line's present value. `None`: only the owner can tell it.
@@ -285,7 +332,7 @@ impl Lines {
             return None;
         }
         let position = match &known.position {
-            Ok(position) => *position,
+            Ok(position) => position,
             Err(error) => return Some(Err(Error::clone(error))),
         };
         let first = self.room.as_ref()?.state.first.max(position.first);
@@ -293,7 +340,7 @@ impl Lines {
         if first > position.first.max(position.committed.next()) {
             return None;
         }
-        Some(Ok(Position { first, unread: position.unread + (self.counted - known.counted), ..position }))
+        Some(Ok(Position { first, unread: position.unread + (self.counted - known.counted), ..position.clone() }))
     }
 
     /// Sends a line's value, if it is news. A line whose first value is an error ends.
@@ -309,7 +356,7 @@ impl Lines {
             Some(room) if wanted.is_some_and(|life| life != room.state.life) => {
                 Err(errors::recreated(room.state.life))
             }
-            room => position.map(|it| room.as_ref().expect("a position has a room").encode(it, &line.args)),
+            room => position.map(|it| room.as_ref().expect("a position has a room").encode(&it, &line.args)),
         };
         let hash = self.hasher.hash_one(value.as_ref().map_err(|error| &error.message));
         if line.shown.replace(hash) == Some(hash) {
@@ -332,6 +379,6 @@ fn lines_of(user: UserId) -> RangeInclusive<LineId> {
     LineId { user: user.clone(), number: 0 }..=LineId { user, number: u64::MAX }
 }
 
-fn is_reader(args: &SummaryArgs) -> bool {
-    args.joined && args.consumer() == SummaryArgs::default().consumer()
+fn is_reader(args: &LineArgs) -> bool {
+    args.joined && args.consumer == SummaryArgs::default().consumer()
 }

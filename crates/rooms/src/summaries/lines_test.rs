@@ -14,11 +14,13 @@ use super::lines::{Calls, Lines, NewLine};
 use super::wire::{Ask, Counts, Position, Preview, RoomState, Update};
 use crate::app_runtime::{ViewId, Viewer};
 use crate::errors;
+use crate::limits::Payer;
 use crate::visibility::Reader;
 
 const LIFE: LifeId = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
 /// Ann has read the first two of three messages.
-const BEHIND: Position = Position { first: Offset(1), committed: Offset(2), unread: 1, actions: None };
+const BEHIND: Position =
+    Position { first: Offset(1), committed: Offset(2), unread: 1, actions: None, mentions: 0, settings: None };
 
 /// Ann's line in a room of three messages.
 struct Trace {
@@ -57,6 +59,13 @@ fn naming_ann(update: Update) -> Update {
     Update { users: ["ann".parse().unwrap()].into(), ..update }
 }
 
+/// Bob's message at offset 4 mentions this user.
+fn mentioning(user: &str) -> Update {
+    let mut update = update(1, 5, &["bob"]);
+    update.counts.as_mut().unwrap().mentioned.insert(user.parse().unwrap());
+    update
+}
+
 impl Trace {
     fn new() -> Self {
         let mut trace = Self {
@@ -79,9 +88,8 @@ impl Trace {
         };
         let view = Arc::new(ViewId { room: "a".parse().unwrap(), view: SUMMARY_VIEW.to_owned(), args: None });
         let args = SummaryArgs::default();
-        trace
-            .lines
-            .add(1, NewLine { view, args, life: None, visit: None, viewer, orphaned: Arc::new(|| {}) });
+        let payer = Payer { user: "ann".parse().unwrap(), visit: None };
+        trace.lines.add(1, NewLine { view, args, life: None, payer, viewer, orphaned: Arc::new(|| {}) });
         let ask = trace.ask();
         assert!(ask.first.is_some());
         trace.lines.update(update(1, 4, &[]));
@@ -120,7 +128,8 @@ impl Trace {
 #[test]
 fn line_counts_the_messages_of_others_without_asking() {
     let mut trace = Trace::new();
-    trace.lines.update(update(1, 6, &["bob", "ann"]));
+    trace.lines.update(mentioning("kim"));
+    trace.lines.update(update(1, 6, &["ann"]));
     trace.lines.update(update(3, 7, &["kim"]));
     assert!(trace.round().is_empty());
     assert_eq!(trace.shown(), json!([[3, 6]]));
@@ -131,7 +140,7 @@ fn line_asks_after_each_change_that_it_cannot_count() {
     let trimmed_unread = update(4, 5, &["bob"]);
     let uncounted = Update { counts: None, ..update(1, 5, &[]) };
     let rewritten = Update { is_rewritten: true, ..update(1, 5, &["bob"]) };
-    for change in [trimmed_unread, uncounted, rewritten, naming_ann(update(1, 5, &["bob"]))] {
+    for change in [trimmed_unread, uncounted, rewritten, naming_ann(update(1, 5, &["bob"])), mentioning("ann")] {
         let mut trace = Trace::new();
         let first = change.state.unwrap().first;
         trace.lines.update(change);

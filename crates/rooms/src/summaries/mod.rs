@@ -7,8 +7,10 @@
 //! - `wire`: the requests and reports on the stream.
 //! - At the client's node, `follower` keeps the stream, and `lines` decides for one room.
 //! - At the owner, `reporter` serves the streams, `reported` decides which room is due, and `compute` reads its rows.
+//! - `conversation`: what a room with `meta` or receipts adds for all its users. Other rooms pay nothing for it.
 
 mod compute;
+mod conversation;
 mod follower;
 mod lines;
 #[cfg(test)]
@@ -38,6 +40,7 @@ use follower::Follower;
 use reporter::Reporters;
 
 pub(crate) use compute::read_once;
+pub(crate) use conversation::read_meta;
 pub(crate) use follower::LineGuard;
 pub(crate) use lines::NewLine;
 

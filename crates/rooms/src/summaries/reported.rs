@@ -1,6 +1,6 @@
 //! Decides which rooms of an owned shard are read for their followers, and when. Does no I/O, and reads no clock.
 //!
-//! An ask is due at once, and a change of a user's cursor or grant almost so. Other changes of a room are reported a few times a second.
+//! An ask is due at once, and a change of a user's cursor, grant or settings almost so. Other changes of a room are reported a few times a second.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -39,6 +39,7 @@ struct Room {
     users: BTreeSet<UserId>,
     users_paused_until: Option<Instant>,
     is_rewritten: bool,
+    is_described: bool,
     /// Whether it has changed since the last job.
     is_stale: bool,
     paused_until: Option<Instant>,
@@ -50,7 +51,9 @@ struct Room {
 enum Change<'e> {
     Appended(&'e [Item]),
     Trimmed,
-    CursorMoved(&'e UserId),
+    /// The user's cursor, notification setting or restriction has changed.
+    OfUser(&'e UserId),
+    Described,
     Rewritten,
 }
 
@@ -59,7 +62,10 @@ impl<'e> Change<'e> {
         match effect {
             Effect::Appended { room, items, .. } => Some((room, Self::Appended(items))),
             Effect::Trimmed { room, .. } => Some((room, Self::Trimmed)),
-            Effect::CursorMoved { room, user } => Some((room, Self::CursorMoved(user))),
+            Effect::CursorMoved { room, user } | Effect::SettingChanged { room, user } => {
+                Some((room, Self::OfUser(user)))
+            }
+            Effect::Described { room, .. } => Some((room, Self::Described)),
             Effect::Redacted { room, .. }
             | Effect::Deleted { room, .. }
             | Effect::Imported { room, .. }
@@ -95,7 +101,11 @@ impl Room {
                 self.is_stale |= self.interests.values().any(|interest| interest.has_inboxes);
             }
             Change::Trimmed => self.is_stale = true,
-            Change::CursorMoved(user) => drop(self.users.insert(user.clone())),
+            Change::OfUser(user) => drop(self.users.insert(user.clone())),
+            Change::Described => {
+                self.is_described = true;
+                self.is_stale = true;
+            }
             Change::Rewritten => {
                 self.is_rewritten = true;
                 self.is_stale = true;
@@ -112,7 +122,7 @@ impl Room {
         self.interests.remove(&follower);
         self.asks.retain(|(asker, _)| *asker != follower);
         if let Some(memory) = &mut self.memory {
-            memory.previewed.remove(&follower);
+            memory.forget(follower);
         }
         !self.interests.is_empty()
     }
@@ -178,6 +188,7 @@ impl ReportedRooms {
                         asks: room.asks.drain(..room.asks.len().min(ASKS_MAX)).collect(),
                         users: std::mem::take(&mut room.users),
                         is_rewritten: std::mem::take(&mut room.is_rewritten),
+                        is_described: std::mem::take(&mut room.is_described),
                         memory: room.memory.take().unwrap_or_default(),
                     });
                 }

@@ -4,10 +4,11 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
 use roomkeeper_protocol::{SUMMARY_UNCHANGED, Summary, SummaryArgs};
+use roomkeeper_types::ConsumerId;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::wire::{Position, Preview, RoomState};
+use super::wire::{Conversation, Position, Preview, RoomState, Seen, Settings};
 
 /// `readers` is a multiple of this. It paces read marks, and must not reveal who is present in a small room.
 const READERS_STEP: u64 = 100;
@@ -17,26 +18,51 @@ pub(super) struct Shared {
     pub(super) state: RoomState,
     pub(super) preview: Option<Preview>,
     pub(super) readers: u64,
+    pub(super) conversation: Option<Box<Conversation>>,
 }
 
-/// A summary whose `last` is encoded already.
+/// What each line keeps of its [`SummaryArgs`]. Its reader names the user.
+pub(super) struct LineArgs {
+    pub(super) consumer: ConsumerId,
+    known: Option<Box<str>>,
+    pub(super) joined: bool,
+    pub(super) trims: bool,
+    pub(super) seen: bool,
+}
+
+impl From<SummaryArgs> for LineArgs {
+    fn from(args: SummaryArgs) -> Self {
+        let consumer = args.consumer();
+        let SummaryArgs { known, joined, trims, seen, consumer: _, user: _ } = args;
+        Self { consumer, known: known.map(String::into_boxed_str), joined, trims, seen }
+    }
+}
+
+/// A summary that borrows the long fields which all lines share.
 #[derive(Serialize)]
 struct Value<'a> {
     #[serde(flatten)]
     summary: Summary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    meta: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seen: Option<&'a Seen>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<&'a RawValue>,
 }
 
 impl Value<'_> {
     fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("a summary has no maps").into()
+        serde_json::to_vec(self).expect("its only map has names as keys").into()
     }
 }
 
 impl Shared {
     /// The value of the view with these arguments.
-    pub(super) fn encode(&self, position: Position, args: &SummaryArgs) -> Bytes {
+    pub(super) fn encode(&self, position: &Position, args: &LineArgs) -> Bytes {
+        let plain = Conversation::default();
+        let conversation = self.conversation.as_deref().unwrap_or(&plain);
+        let Settings { notify, restricted_until } = position.settings.as_deref().copied().unwrap_or_default();
         let summary = Summary {
             life: self.state.life,
             first: position.first,
@@ -47,16 +73,29 @@ impl Shared {
             actions: position.actions,
             retain_ms: self.state.retain_ms,
             readers: if args.joined { self.readers - self.readers % READERS_STEP } else { 0 },
+            mentions: position.mentions.into(),
+            meta: None,
+            members: conversation.members.clone(),
+            member_count: conversation.member_count,
+            receipts: conversation.receipts,
+            notify,
+            restricted_until,
+            seen: None,
             tag: None,
         };
         let preview = self.preview.as_ref().filter(|last| !args.joined && last.offset >= position.first);
-        let mut value = Value { summary, last: preview.map(|last| &*last.json) };
+        let mut value = Value {
+            summary,
+            meta: conversation.meta.as_ref().map(|meta| &*meta.0),
+            seen: conversation.seen.as_deref().filter(|_| args.seen),
+            last: preview.map(|last| &*last.json),
+        };
         let untagged = value.encode();
-        let Some(known) = &args.known else { return untagged };
+        let Some(known) = args.known.as_deref() else { return untagged };
         // Equal on all nodes of one build. Where it differs, the client only gets the value again.
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&untagged);
         let tag = format!("{:012x}", hash >> 16);
-        if tag == *known {
+        if tag == known {
             return Bytes::from_static(SUMMARY_UNCHANGED.as_bytes());
         }
         value.summary.tag = Some(tag);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_protocol::Error;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, Offset, RoomName, ShardId, UserId};
+use roomkeeper_types::{Actions, ConsumerId, LifeId, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -35,6 +35,9 @@ pub(super) struct Request {
 pub(super) struct Interest {
     /// Whether a line is not joined, and so depends on every new item.
     pub(super) has_inboxes: bool,
+    /// Whether a line has the argument `seen`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) wants_seen: bool,
     /// How many lines are joined, and watch the read position.
     pub(super) readers: u64,
 }
@@ -45,19 +48,21 @@ pub(super) struct Ask {
     pub(super) number: u64,
     pub(super) reader: Reader,
     pub(super) consumer: ConsumerId,
-    /// Set for the reply to a `watch`, which reflects everything acked before, and which the user pays for.
+    /// Set for the reply to a `watch`, which reflects everything acked before, and which its sender pays for.
     pub(super) first: Option<FirstAsk>,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct FirstAsk {
+    /// Who has sent the `watch`, which may be for another user's summary.
+    pub(super) user: UserId,
     /// Tells the connections of visitors apart.
     pub(super) visit: Option<NonZeroU32>,
 }
 
 impl Ask {
     pub(super) fn payer(&self) -> Option<Payer> {
-        self.first.map(|first| Payer { user: self.reader.user.clone(), visit: first.visit })
+        self.first.as_ref().map(|first| Payer { user: first.user.clone(), visit: first.visit })
     }
 
     pub(super) fn answer(self, position: Result<Position, Error>) -> Answer {
@@ -88,7 +93,7 @@ pub(super) struct Update {
     /// Whether stored items, its options or its life have changed, which concerns every line.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_rewritten: bool,
-    /// The users whose cursor or grant has changed.
+    /// The users whose cursor, grant or settings have changed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) users: BTreeSet<UserId>,
     /// Whether the last report's preview still holds, and is left out.
@@ -99,6 +104,46 @@ pub(super) struct Update {
     pub(super) preview: Option<Preview>,
     /// The sum of [`Interest::readers`] over all nodes.
     pub(super) readers: u64,
+    /// `None`: the room has neither `meta` nor receipts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) conversation: Option<Box<ConversationUpdate>>,
+}
+
+/// A [`Conversation`] without the long parts that the follower has already.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct ConversationUpdate {
+    pub(super) news: Conversation,
+    /// Whether the last report's `meta` still holds, and is left out.
+    pub(super) keeps_meta: bool,
+    /// The same for `seen`.
+    pub(super) keeps_seen: bool,
+}
+
+/// The part of a summary that a room with `meta` or receipts adds for all users.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Conversation {
+    pub(super) meta: Option<Meta>,
+    /// The first ones by name. Empty without `meta`.
+    pub(super) members: Vec<UserId>,
+    /// 0 without `meta`.
+    pub(super) member_count: u32,
+    pub(super) receipts: bool,
+    /// Only if a line wants it, and the room shows it.
+    pub(super) seen: Option<Arc<Seen>>,
+}
+
+/// The cursor `read` of each member who has one.
+pub(super) type Seen = BTreeMap<UserId, Offset>;
+
+/// A room's `meta`, byte for byte.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Meta(pub(super) Arc<RawValue>);
+
+impl PartialEq for Meta {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.get() == other.0.get()
+    }
 }
 
 /// The part of a summary that all users share.
@@ -117,6 +162,9 @@ pub(super) struct Counts {
     pub(super) messages: u64,
     /// How many of them each user has sent.
     pub(super) authors: BTreeMap<UserId, u64>,
+    /// The users whom new messages name. Only the owner counts mentions, so their lines have to ask.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) mentioned: BTreeSet<UserId>,
 }
 
 /// A summary's `last`, encoded once for all lines.
@@ -140,7 +188,7 @@ pub(super) struct Answer {
 }
 
 /// The part of a summary that belongs to one user.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Position {
     /// The first offset that the user may read.
     pub(super) first: Offset,
@@ -148,6 +196,17 @@ pub(super) struct Position {
     pub(super) unread: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) actions: Option<Actions>,
+    pub(super) mentions: u32,
+    /// Boxed, because each line keeps a position and few users have settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) settings: Option<Box<Settings>>,
+}
+
+/// A user's notification setting and restriction in one room.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Settings {
+    pub(super) notify: NotifySetting,
+    pub(super) restricted_until: Option<Timestamp>,
 }
 
 pub(super) fn encode<T: Serialize + 'static>(values: BoxStream<'static, T>) -> BoxStream<'static, Bytes> {

@@ -1,0 +1,131 @@
+//! Reads a room's [`Conversation`], and sends each follower only the parts that it lacks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use roomkeeper_protocol::SummaryArgs;
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::{CursorId, RowsError};
+use roomkeeper_types::{SMALL_ROOM_GRANTS, UserId};
+use serde_json::value::RawValue;
+
+use super::compute::FollowerId;
+use super::wire::{Conversation, ConversationUpdate, Interest, Meta, Seen};
+use crate::host::View;
+
+/// The room's `meta`, for a value that serde writes.
+pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawValue>>, RowsError> {
+    let meta = read::meta(rows, room)?.map(|text| serde_json::from_slice::<Box<RawValue>>(&text));
+    meta.transpose().map_err(|error| RowsError::Io(error.into()))
+}
+
+impl Conversation {
+    /// Reads the parts that are empty in `self`, and the cursors of the `moved` users. `None`: the room has neither `meta` nor receipts.
+    pub(super) fn complete(
+        self,
+        rows: &View,
+        room: &RoomInfo,
+        wants_seen: bool,
+        moved: &BTreeSet<UserId>,
+    ) -> Result<Option<Self>, RowsError> {
+        if !room.has_meta && !room.receipts {
+            return Ok(None);
+        }
+        let meta = match self.meta {
+            Some(meta) if room.has_meta => Some(meta),
+            Some(_) | None => read_meta(rows, room)?.map(|json| Meta(json.into())),
+        };
+        let has_members = room.has_meta && !self.members.is_empty();
+        let members = if has_members { self.members } else { read::first_members(rows, room)? };
+        let seen: Option<Arc<Seen>> = match self.seen {
+            _ if !wants_seen || !room.receipts || room.grants > SMALL_ROOM_GRANTS => None,
+            Some(seen) => Some(with_moves(seen, rows, room, moved)?),
+            None => Some(Arc::new(read::seen(rows, room)?.into_iter().collect())),
+        };
+        let member_count = if room.has_meta { room.grants } else { 0 };
+        Ok(Some(Self { meta, members, member_count, receipts: room.receipts, seen }))
+    }
+
+    /// Whether the two look the same to a line without the argument `seen`.
+    pub(super) fn is_described_as(&self, other: &Self) -> bool {
+        let Self { meta, members, member_count, receipts, seen: _ } = self;
+        *meta == other.meta
+            && *members == other.members
+            && *member_count == other.member_count
+            && *receipts == other.receipts
+    }
+}
+
+fn with_moves(
+    mut seen: Arc<Seen>,
+    rows: &View,
+    room: &RoomInfo,
+    moved: &BTreeSet<UserId>,
+) -> Result<Arc<Seen>, RowsError> {
+    for user in moved {
+        let id = CursorId { user: user.clone(), consumer: SummaryArgs::default().consumer() };
+        let is_member = read::grant(rows, room.life, user)?.is_some();
+        let cursor = if is_member { read::cursor(rows, room.life, &id)? } else { None };
+        match cursor {
+            Some(offset) => Arc::make_mut(&mut seen).insert(id.user, offset),
+            None => Arc::make_mut(&mut seen).remove(user),
+        };
+    }
+    Ok(seen)
+}
+
+impl ConversationUpdate {
+    /// The whole conversation, at a follower that had `former`.
+    pub(super) fn apply(self, former: Option<&Conversation>) -> Conversation {
+        let mut whole = self.news;
+        if self.keeps_meta {
+            whole.meta = former.and_then(|former| former.meta.clone());
+        }
+        if self.keeps_seen {
+            whole.seen = former.and_then(|former| former.seen.clone());
+        }
+        whole
+    }
+}
+
+/// The conversation that the owner has last read, and the followers that have its long parts.
+#[derive(Default)]
+pub(super) struct SentConversation {
+    pub(super) conversation: Conversation,
+    have_meta: BTreeSet<FollowerId>,
+    have_seen: BTreeSet<FollowerId>,
+}
+
+impl SentConversation {
+    pub(super) fn replace(&mut self, conversation: Conversation) {
+        if conversation.meta != self.conversation.meta {
+            self.have_meta.clear();
+        }
+        if conversation.seen != self.conversation.seen {
+            self.have_seen.clear();
+        }
+        self.conversation = conversation;
+    }
+
+    /// The update for a follower, which must be sent.
+    pub(super) fn update_for(&mut self, follower: FollowerId, interest: Interest) -> ConversationUpdate {
+        let mut news = self.conversation.clone();
+        let keeps_meta = !self.have_meta.insert(follower);
+        let keeps_seen = interest.wants_seen && !self.have_seen.insert(follower);
+        if keeps_meta {
+            news.meta = None;
+        }
+        if keeps_seen || !interest.wants_seen {
+            news.seen = None;
+        }
+        if !interest.wants_seen {
+            self.have_seen.remove(&follower);
+        }
+        ConversationUpdate { news, keeps_meta, keeps_seen }
+    }
+
+    pub(super) fn forget(&mut self, follower: FollowerId) {
+        self.have_meta.remove(&follower);
+        self.have_seen.remove(&follower);
+    }
+}
