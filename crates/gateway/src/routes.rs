@@ -30,7 +30,7 @@ use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
-use crate::http::{commands, manage, proofs, search, sessions, show, sign_in, transfer};
+use crate::http::{badges, commands, manage, proofs, search, sessions, show, sign_in, transfer};
 use crate::origins::check_near;
 use crate::socket::handshake;
 use crate::{events, fallback, link};
@@ -38,6 +38,7 @@ use crate::{events, fallback, link};
 const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
 const SEARCH: &str = "/v1/search";
+const UNREAD: &str = "/v1/unread";
 const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
 const ROWS: &str = "/v1/rooms/{room}/rows";
 const EXPORT: &str = "/v1/rooms/{room}/export";
@@ -65,6 +66,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(LINK_PATH, get(link::accept))
         .route(ROOMS, get(show::list))
         .route(SEARCH, post(search::across_rooms))
+        .route(UNREAD, post(badges::count))
         .route(ROOM, get(show::show).patch(manage::set_options))
         .route(CURSOR, get(show::cursor))
         .route(ROWS, get(manage::rows))
@@ -242,7 +244,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, ROOMS) => {
             &["prefix", "after", "limit", "page", "granted", "consumer", "last", "partial", "shards"]
         }
-        (&Method::POST, SEARCH) => &["shards"],
+        (&Method::POST, SEARCH | UNREAD) => &["shards"],
         (&Method::GET, ROOM) => &["life", "replica", "node"],
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
@@ -275,6 +277,7 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
         (&Method::GET, ROOMS) => CommandKind::Rooms,
         (&Method::POST, SEARCH) => CommandKind::Search,
+        (&Method::POST, UNREAD) => CommandKind::Unread,
         (&Method::GET, PROOFS) => CommandKind::History,
         (&Method::POST, SESSIONS | SESSION) => CommandKind::Publish,
         (&Method::DELETE, SESSION) => CommandKind::Delete,

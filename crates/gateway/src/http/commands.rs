@@ -10,9 +10,9 @@ use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
 use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
-    Command, CommandKind, Error, Grants, Limits, Placement, Presence, RoomRef, Watch, decode_commit_json,
-    decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json, decode_publish_json,
-    decode_redact_json, decode_revoke_json, decode_search_json, decode_signal_json, encode_reply_json,
+    Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch, decode_commit_json,
+    decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json, decode_hold_json, decode_notify_json, decode_publish_json,
+    decode_redact_json, decode_restrict_json, decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, RoomName, UserId};
@@ -42,6 +42,8 @@ struct Encoded<'r> {
     /// The path's `{view}`, if it has one.
     view: &'r str,
     limits: &'r Limits,
+    /// Who sends it.
+    sender: &'r UserId,
 }
 
 impl Form {
@@ -104,6 +106,15 @@ fn forms(kind: CommandKind) -> &'static [Form] {
                 Form::post("/v1/rooms/{room}/revoke", |it| decode_revoke_json(it.body).map(Command::Revoke))
             ]
         }
+        CommandKind::Describe => forms![Form::post("/v1/rooms/{room}/describe", |it| {
+            decode_describe_json(it.body).map(Command::Describe)
+        })],
+        CommandKind::Notify => forms![Form::post("/v1/rooms/{room}/notify", |it| {
+            decode_notify_json(it.body).map(Command::Notify)
+        })],
+        CommandKind::Restrict => forms![Form::post("/v1/rooms/{room}/restrict", |it| {
+            decode_restrict_json(it.body).map(Command::Restrict)
+        })],
         CommandKind::Create => forms![Form::new(Method::PUT, "/v1/rooms/{room}", |it| {
             decode_create_json(it.body).map(Command::Create)
         })],
@@ -127,8 +138,8 @@ fn forms(kind: CommandKind) -> &'static [Form] {
         CommandKind::Search => {
             forms![Form::post("/v1/rooms/{room}/search", |it| decode_search_json(it.body).map(Command::Search))]
         }
-        // It names no room: see `show::list`.
-        CommandKind::Rooms => &[],
+        // They name no room: see `show::list` and `badges`.
+        CommandKind::Rooms | CommandKind::Unread => &[],
         // These need a lasting connection.
         CommandKind::Hello
         | CommandKind::Heartbeat
@@ -167,8 +178,9 @@ async fn execute(
     let view = param(&mut request.parts, &edge, "view").await?;
     let mut call = HttpCall::new(&edge, request).await?;
     let limits = edge.rooms.config().limits;
-    let mut command =
-        (form.decode)(&Encoded { uri: &call.parts.uri, body: &call.body, view: &view, limits: &limits })?;
+    let encoded =
+        Encoded { uri: &call.parts.uri, body: &call.body, view: &view, limits: &limits, sender: identity.user() };
+    let mut command = (form.decode)(&encoded)?;
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
     let accepted = SingleCommand::accept(&edge.rooms, identity, command, Some(&call.room))?;
     match accepted.command() {
@@ -180,7 +192,8 @@ async fn execute(
     }
     let run = |room, attempt| accepted.run(room, attempt, call.address(), call.deadline.reply);
     let (_, reply) = call.run(accepted.command().properties().is_repeatable(), run).await?;
-    let status = if kind == CommandKind::Create { StatusCode::CREATED } else { StatusCode::OK };
+    let is_new = matches!(&reply, Reply::Create(created) if !created.existed);
+    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok(json_bytes(status, accepted.hold_reply(encode_reply_json(&reply))))
 }
 
@@ -221,8 +234,24 @@ fn read_watch(request: &Encoded<'_>) -> Result<Command, Error> {
     #[derive(Deserialize)]
     struct ViewQuery {
         args: Option<String>,
+        user: Option<String>,
     }
-    let ViewQuery { args } = query(request.uri)?;
-    let view = request.view.to_owned();
-    Ok(Command::Watch(Watch { room: RoomRef::default(), view, args: args.map(Bytes::from) }))
+    let ViewQuery { args, user } = query(request.uri)?;
+    let args = args.map(Bytes::from);
+    // Without a token, the parameter names the sender.
+    let args = match user.filter(|user| request.view == SUMMARY_VIEW && user != request.sender.as_str()) {
+        Some(user) => Some(args_for_user(args.as_ref(), &user)?),
+        None => args,
+    };
+    Ok(Command::Watch(Watch { room: RoomRef::default(), view: request.view.to_owned(), args }))
+}
+
+/// The same arguments of a summary, for this user's summary.
+fn args_for_user(args: Option<&Bytes>, user: &str) -> Result<Bytes, Error> {
+    let user: UserId = user.parse().map_err(|error| Error::bad_request(format!("user: {error}")))?;
+    let mut args = decode_summary_args_json(args)?;
+    if *args.user.get_or_insert_with(|| user.clone()) != user {
+        return Err(Error::bad_request("user: args names another user; name the user only once"));
+    }
+    Ok(serde_json::to_vec(&args).expect("the arguments have no maps").into())
 }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::request::query;
 
 pub(super) const PARAMETERS: &[&str] =
-    &["from", "to", "last", "limit", "life", "current", "id", "time", "direction", "ref", "only"];
+    &["from", "to", "last", "limit", "life", "current", "id", "time", "direction", "ref", "only", "threads"];
 
 #[derive(Deserialize)]
 struct Query {
@@ -24,6 +24,8 @@ struct Query {
     #[serde(rename = "ref")]
     thread: Option<MessageId>,
     only: Option<Only>,
+    #[serde(default)]
+    threads: bool,
 }
 
 pub(super) fn read(uri: &Uri) -> Result<Command, Error> {
@@ -32,13 +34,15 @@ pub(super) fn read(uri: &Uri) -> Result<Command, Error> {
         read_page(query).map(Command::Page)
     } else if query.direction.is_some() || query.only.is_some() {
         Err(Error::bad_request("current: expected true, as there is a direction or an only"))
+    } else if query.threads {
+        Err(Error::bad_request("current: expected true, because only a page counts the replies of threads"))
     } else {
         read_history(query).map(Command::History)
     }
 }
 
 fn read_page(
-    Query { from, to, last, limit, id, time, direction, thread, only, .. }: Query,
+    Query { from, to, last, limit, id, time, direction, thread, only, threads, .. }: Query,
 ) -> Result<Page, Error> {
     if to.is_some() {
         return Err(Error::bad_request("to: a page of current messages ends by its limit"));
@@ -55,7 +59,7 @@ fn read_page(
         _ => return Err(Error::bad_request("from: expected only one of from, last, id and time")),
     };
     let limit = last.map(|count| Page::limit_of_last(count, limit)).or(limit);
-    Ok(Page { room: RoomRef::default(), from, direction, limit, thread, only })
+    Ok(Page { room: RoomRef::default(), from, direction, limit, thread, only, threads })
 }
 
 fn read_history(Query { from, to, last, limit, .. }: Query) -> Result<History, Error> {

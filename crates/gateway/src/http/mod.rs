@@ -1,5 +1,6 @@
 //! Plain HTTP: the REST forms of commands, and what all requests need: credentials, responses, redirects.
 
+pub(crate) mod badges;
 pub(crate) mod commands;
 pub(crate) mod credentials;
 pub(crate) mod forward;

@@ -20,6 +20,7 @@ use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::{Cursor, LocalRoom};
 use roomkeeper_types::{Access, ClusterId, ConsumerId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use super::credentials::{self, Caller};
@@ -171,6 +172,10 @@ struct RoomBody {
     /// Of the payloads of the messages.
     bytes: u64,
     options: OptionsBody,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    meta: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    receipts: bool,
     /// Absent where the room has no presence, or they are not known yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     members: Option<u64>,
@@ -236,8 +241,8 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         _ => return Err(Error::bad_request("replica: expected local").into()),
     }
     let call = HttpCall::new(&edge, request).await?;
-    let (room, visible) =
-        call.run(true, |room, _| async move { room.visible(reader, SEEING, life).await }).await?;
+    let (room, (visible, meta)) =
+        call.run(true, |room, _| async move { room.visible_with_meta(reader, SEEING, life).await }).await?;
     let members = room.member_count(&visible);
     let info = visible.info;
     let body = RoomBody {
@@ -252,6 +257,8 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         messages: info.messages,
         bytes: info.bytes,
         options: info.options.into(),
+        meta,
+        receipts: info.receipts,
         members,
         replicas: replicas(&edge, &room),
     };

@@ -55,18 +55,28 @@ fn transports() -> impl Iterator<Item = Transport> {
 /// A valid use of a command.
 struct Example {
     fields: Value,
-    /// Its method and path below the room's, if HTTP has the command.
+    names_room: bool,
+    /// Its method and path, if HTTP has the command. The path is below the room's if it names the room.
     http: Option<(Method, &'static str)>,
     /// A field of the reply, and its value.
     shows: Option<(&'static str, Value)>,
     is_message: bool,
     refuses_stranger: bool,
+    /// Whether a cluster of format 3 refuses it, as `grants/reading.rs` and `conversations.rs` show.
+    needs_upgrade: bool,
 }
 
-/// `None`: the command is about no room.
+/// `None`: another file runs the command.
 fn example(kind: CommandKind) -> Option<Example> {
-    let plain =
-        Example { fields: json!({}), http: None, shows: None, is_message: false, refuses_stranger: true };
+    let plain = Example {
+        fields: json!({}),
+        names_room: true,
+        http: None,
+        shows: None,
+        is_message: false,
+        refuses_stranger: true,
+        needs_upgrade: false,
+    };
     let post = |path| Some((Method::POST, path));
     let get = |path| Some((Method::GET, path));
     Some(match kind {
@@ -90,9 +100,12 @@ fn example(kind: CommandKind) -> Option<Example> {
         CommandKind::Signal => {
             Example { fields: json!({ "data": 1 }), http: post("/signal"), is_message: true, ..plain }
         }
-        CommandKind::Page => {
-            Example { http: get("/messages?current=true"), shows: Some(("/head", json!(2))), ..plain }
-        }
+        CommandKind::Page => Example {
+            http: get("/messages?current=true"),
+            shows: Some(("/head", json!(2))),
+            needs_upgrade: true,
+            ..plain
+        },
         CommandKind::History => Example {
             fields: json!({ "from": "beginning" }),
             http: get("/messages"),
@@ -132,6 +145,43 @@ fn example(kind: CommandKind) -> Option<Example> {
         CommandKind::Grants => {
             Example { http: get("/grants"), shows: Some(("/grants/0/user", json!("ann"))), ..plain }
         }
+        CommandKind::Describe => Example {
+            fields: json!({ "meta": { "title": "A" } }),
+            http: post("/describe"),
+            is_message: true,
+            needs_upgrade: true,
+            ..plain
+        },
+        CommandKind::Notify => Example {
+            fields: json!({ "level": "mentions" }),
+            http: post("/notify"),
+            shows: Some(("/level", json!("mentions"))),
+            is_message: true,
+            needs_upgrade: true,
+            ..plain
+        },
+        CommandKind::Restrict => Example {
+            fields: json!({ "user": "cat", "until": 4_102_444_800_000_u64 }),
+            http: post("/restrict"),
+            is_message: true,
+            needs_upgrade: true,
+            ..plain
+        },
+        CommandKind::Unread => Example {
+            names_room: false,
+            http: post("/v1/unread"),
+            shows: Some(("/users", json!({ "ann": { "rooms": 0, "messages": 0, "mentions": 0 } }))),
+            refuses_stranger: false,
+            needs_upgrade: true,
+            ..plain
+        },
+        CommandKind::Search => Example {
+            fields: json!({ "q": "lunch" }),
+            http: post("/search"),
+            shows: Some(("/hits", json!([]))),
+            needs_upgrade: true,
+            ..plain
+        },
     })
 }
 
@@ -148,7 +198,9 @@ impl Caller {
     /// The reply, or the code of the error.
     async fn call(&mut self, kind: CommandKind, example: &Example) -> Result<Value, String> {
         let mut fields = example.fields.clone();
-        fields["room"] = "a".into();
+        if example.names_room {
+            fields["room"] = "a".into();
+        }
         let code = |error: Value| error["code"].as_str().unwrap().to_owned();
         match self {
             Self::Socket(client) => client.call(kind.name(), fields).await.map_err(code),
@@ -177,7 +229,8 @@ impl Caller {
                 let (method, path) = example.http.clone().unwrap();
                 let body = if method == Method::POST { example.fields.to_string() } else { String::new() };
                 let and = if path.contains('?') { '&' } else { '?' };
-                let answer = rest.send(method, &format!("/v1/rooms/a{path}{and}route=proxy"), &body).await;
+                let room = if example.names_room { "/v1/rooms/a" } else { "" };
+                let answer = rest.send(method, &format!("{room}{path}{and}route=proxy"), &body).await;
                 if answer.status.is_success() { Ok(answer.body) } else { Err(answer.code().to_owned()) }
             }
         }
@@ -195,8 +248,7 @@ async fn each(
             if !transport.kind.has(kind, &example) {
                 continue;
             }
-            // `grants/reading.rs` shows the refusal.
-            if kind == CommandKind::Page && transport.is_mixed {
+            if example.needs_upgrade && transport.is_mixed {
                 continue;
             }
             let cluster = Cluster::new(4);

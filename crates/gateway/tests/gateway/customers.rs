@@ -165,6 +165,20 @@ async fn new_rooms_and_grants_count_against_a_rate_but_revocations_pass() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn first_members_and_settings_count_against_a_rate() {
+    let nodes = Limited::start("user:ann", json!({ "messages_per_second": 3 })).await;
+    let mut ann = nodes.client("ann").await;
+    ann.ok("create", json!({ "room": "team", "members": [{ "user": "bob" }, { "user": "kim" }] })).await;
+    for (command, fields) in [
+        ("describe", json!({ "room": "team", "receipts": true })),
+        ("notify", json!({ "room": "team" })),
+        ("restrict", json!({ "room": "team", "user": "bob", "until": 0 })),
+    ] {
+        assert_eq!(ann.code(command, fields).await, "rate_limited", "{command}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn empty_rooms_fill_a_limit_of_bytes() {
     let nodes = Limited::start("user:ann", json!({ "bytes": 150 })).await;
     let mut ann = nodes.client("ann").await;

@@ -21,6 +21,7 @@ mod closing;
 mod common;
 mod conformance;
 mod connections;
+mod conversations;
 mod costs;
 mod crowd;
 mod cursors;

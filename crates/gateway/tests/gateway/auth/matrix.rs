@@ -21,9 +21,14 @@ enum Deed {
     Signal,
     ResetCursor,
     ReadOthersCursor,
+    Describe,
+    Restrict,
+    Notify,
+    NotifyOther,
+    Search,
 }
 
-const DEEDS: [Deed; 10] = [
+const DEEDS: [Deed; 15] = [
     Deed::Publish,
     Deed::Join,
     Deed::History,
@@ -34,6 +39,11 @@ const DEEDS: [Deed; 10] = [
     Deed::Signal,
     Deed::ResetCursor,
     Deed::ReadOthersCursor,
+    Deed::Describe,
+    Deed::Restrict,
+    Deed::Notify,
+    Deed::NotifyOther,
+    Deed::Search,
 ];
 
 /// By whom.
@@ -84,13 +94,15 @@ impl Deed {
     fn actions(self) -> &'static [&'static str] {
         match self {
             Self::Publish | Self::Signal => &["publish"],
-            Self::Join => &["subscribe"],
-            Self::History => &["history"],
+            Self::Join | Self::Notify => &["subscribe"],
+            Self::History | Self::Search => &["history"],
             Self::Presence => &["presence"],
             Self::Create => &["create"],
             Self::Delete => &["delete"],
             Self::Rooms => &["subscribe", "history"],
-            Self::ResetCursor | Self::ReadOthersCursor => &["manage"],
+            Self::ResetCursor | Self::ReadOthersCursor | Self::Describe | Self::Restrict | Self::NotifyOther => {
+                &["manage"]
+            }
         }
     }
 
@@ -110,6 +122,11 @@ impl Deed {
             Self::ReadOthersCursor => {
                 ("commit", json!({ "room": room, "consumer": "c", "offset": 0, "user": "eve" }))
             }
+            Self::Describe => ("describe", json!({ "room": room, "meta": { "title": "Chat" } })),
+            Self::Restrict => ("restrict", json!({ "room": room, "user": "eve", "until": 0 })),
+            Self::Notify => ("notify", json!({ "room": room, "level": "all" })),
+            Self::NotifyOther => ("notify", json!({ "room": room, "level": "all", "user": "eve" })),
+            Self::Search => ("search", json!({ "room": room, "q": "hello" })),
         }
     }
 
@@ -184,6 +201,10 @@ async fn by_rest(node: &Served, deed: Deed, room: &str, token: Option<&str>) -> 
             rest.post(&format!("{path}/cursors"), body).await
         }
         Deed::ReadOthersCursor => rest.get(&format!("{path}/cursors/c?user=eve")).await,
+        Deed::Describe | Deed::Restrict | Deed::Notify | Deed::NotifyOther | Deed::Search => {
+            let (command, fields) = deed.command(room);
+            rest.post(&format!("{path}/{command}"), fields).await
+        }
         Deed::Join | Deed::Signal => return None,
     };
     let status = answer.status.as_u16();

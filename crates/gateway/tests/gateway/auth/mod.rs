@@ -4,6 +4,7 @@ mod apps;
 mod audit;
 mod centrifuge;
 mod centrifuge_api;
+mod conversations;
 mod grants;
 mod life;
 mod limits;

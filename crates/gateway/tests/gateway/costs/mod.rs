@@ -91,6 +91,7 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
             ("page", json!({ "room": "a" })),
             ("watch", json!({ "room": "a", "view": "~cluster:summary" })),
             ("rooms", json!({})),
+            ("unread", json!({})),
         ]
     };
     for node in [&owner, &other] {

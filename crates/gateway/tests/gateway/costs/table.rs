@@ -63,6 +63,16 @@ fn summary() -> Value {
     json!({ "room": "a", "view": "~cluster:summary" })
 }
 
+/// So many users with the longest names.
+fn users(count: usize) -> Vec<String> {
+    (0..count).map(|n| format!("{n:0128}")).collect()
+}
+
+/// The fields of a `create` with these members.
+fn with_members(room: &str, users: &[String]) -> Value {
+    json!({ "room": room, "members": users.iter().map(|user| json!({ "user": user })).collect::<Vec<_>>() })
+}
+
 pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
     match kind {
         CommandKind::Publish => publishes(),
@@ -73,7 +83,19 @@ pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
         CommandKind::Presence => vec![in_full_room("presence", json!({}))],
         CommandKind::Unwatch => vec![in_full_room("unwatch", summary())],
         CommandKind::Delete => vec![in_full_room("delete", json!({}))],
-        CommandKind::Create => vec![in_full_room("create", json!({})).refused("already_exists")],
+        CommandKind::Create => vec![
+            in_full_room("create", json!({})).refused("already_exists"),
+            case("create", "with the most members", async |_| with_members("a", &users(100))).at_most(800, 8),
+        ],
+        CommandKind::Describe => {
+            vec![in_full_room("describe", json!({ "meta": { "title": "x".repeat(4_080) } })).at_most(40, 8)]
+        }
+        CommandKind::Notify => vec![in_full_room("notify", json!({ "level": "none" }))],
+        CommandKind::Restrict => {
+            vec![in_full_room("restrict", json!({ "user": "bob", "until": 4_102_444_800_000_u64 }))]
+        }
+        CommandKind::Unread => badges(),
+        CommandKind::Search => searches(),
         CommandKind::Commit => vec![in_full_room("commit", json!({ "consumer": "c", "offset": 1_000 }))],
         CommandKind::Credit => vec![in_full_room("credit", json!({ "more": 1_000_000 }))],
         CommandKind::Grant => vec![in_full_room("grant", json!({ "user": "ann" }))],
@@ -207,6 +229,39 @@ fn publishes() -> Vec<Case> {
             eve.client.ok("redact", redact()).await;
             redact()
         }),
+    ]
+}
+
+/// With Eve, 99 members are the most for whom every message counts.
+fn badges() -> Vec<Case> {
+    vec![
+        case("unread", "of many users with many unread messages", async |eve| {
+            eve.client.ok("create", with_members("a", &users(99))).await;
+            eve.fill(11_000, 1, json!({})).await;
+            json!({ "users": users(99) })
+        })
+        .at_most(11_000, 128),
+        case("unread", "of more grants than one command examines", async |eve| {
+            let create = |n| with_members(&format!("r{n}"), &users(99));
+            eve.pipeline("create", (0..150).map(create).collect()).await;
+            json!({ "users": users(99) })
+        })
+        .at_most(60_000, 128),
+    ]
+}
+
+fn searches() -> Vec<Case> {
+    vec![
+        case("search", "that finds nothing among many messages", async |eve| {
+            eve.fill(11_000, 1, json!({})).await;
+            json!({ "room": "a", "q": "lunch" })
+        })
+        .at_most(26_000, 128),
+        case("search", "that finds only large messages", async |eve| {
+            eve.fill(20, LARGE, json!({})).await;
+            json!({ "room": "a", "q": "xxxx", "limit": 100 })
+        })
+        .at_most(300, 1_600),
     ]
 }
 
