@@ -119,7 +119,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - A room's offsets are dense, from 1 or from where its import began. A life is never used again: entries are
     ///   applied once each, in the order of their index.
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
-    ///   per message and per cursor, one per message trimmed and per author of those, one per publish that an app handled and per row that it writes, one per user who has
+    ///   per message and per cursor, one per message trimmed and per author of those, one per publish that a check refused, per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
     ///   import two per record, up to three per grant that is checked or changed, four per notification setting, one per restriction, and a few per reply, reaction or part, and per item that is redacted.
     ///
@@ -204,6 +204,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Describe(describe) => self.set_description(&describe, effects),
             Command::Notify(notify) => self.notify(stamp.time, &notify, effects),
             Command::Restrict(restrict) => self.restrict(stamp.time, &restrict, effects),
+            Command::Refuse(refuse) => self.overlay.run().refuse(&refuse, stamp).map_err(Stop::Failed),
             Command::Forward(forward) => self.forward(stamp, &forward),
             Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
         }

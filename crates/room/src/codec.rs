@@ -31,6 +31,7 @@
 //!           26 │ room │ see `conversation_codec.rs`                                         describe
 //!           27 │ room │ see `conversation_codec.rs`                                         notify
 //!           28 │ room │ see `conversation_codec.rs`                                         restrict
+//!           29 │ room │ count u32 │ (publish id (16) │ index u32) …                          refuse
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -54,8 +55,8 @@ use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind, Erase,
-    Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran, Restrict,
-    RoomOptions, Rules, SetOptions, TellId, Trim,
+    Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran, Refuse,
+    Restrict, RoomOptions, Rules, SetOptions, TellId, Trim,
 };
 
 const V1: u8 = 1;
@@ -89,6 +90,7 @@ const CREATE_CONVERSATION: u8 = 25;
 const DESCRIBE: u8 = 26;
 const NOTIFY: u8 = 27;
 const RESTRICT: u8 = 28;
+const REFUSE: u8 = 29;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -108,6 +110,8 @@ const DUE_RESTRICTION: u8 = 14;
 /// count can be larger than the bytes left divided by these.
 pub(crate) const COMMAND_MIN: usize = 4;
 const DUE_MIN: usize = 25;
+/// Bytes of each publish in a [`Refuse`].
+const REFUSED_LEN: usize = 20;
 
 /// An entry's bytes could not be read. The replica must stop: going on would lose what the entry says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -208,6 +212,7 @@ impl Command {
                 let names = 2 + consumer.as_str().len() + user.as_str().len();
                 life(commit.life) + names + 8 + 1
             }
+            Self::Refuse(refuse) => 4 + REFUSED_LEN * refuse.publishes.len(),
             Self::Forward(_) => 4,
             Self::Index(_) => LifeId::LEN,
             Self::Sweep(dues) => 4 + dues.iter().map(due_len).sum::<usize>(),
@@ -298,6 +303,10 @@ impl Command {
                 out.put_u64(commit.offset.get());
                 out.put_flag(commit.reset);
             }
+            Self::Refuse(refuse) => out.put_list(&refuse.publishes, |out, (id, index)| {
+                out.put_slice(&id.0);
+                out.put_u32(*index);
+            }),
             Self::Forward(forward) => out.put_u32(forward.to.0),
             Self::Index(life) => out.put_life(*life),
             Self::Sweep(dues) => {
@@ -336,6 +345,7 @@ impl Command {
             Self::Describe(_) => DESCRIBE,
             Self::Notify(_) => NOTIFY,
             Self::Restrict(_) => RESTRICT,
+            Self::Refuse(_) => REFUSE,
         }
     }
 }
@@ -475,6 +485,10 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         DESCRIBE => Ok(Command::Describe(Describe::read(entry, bytes)?)),
         NOTIFY => Ok(Command::Notify(Notify::read(entry)?)),
         RESTRICT => Ok(Command::Restrict(Restrict::read(entry)?)),
+        REFUSE => Ok(Command::Refuse(Refuse {
+            room: entry.room()?,
+            publishes: entry.list(REFUSED_LEN, |entry| Ok((PublishId(entry.array()?), entry.u32()?)))?,
+        })),
         _ => Err("unknown command number"),
     }
 }

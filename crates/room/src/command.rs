@@ -6,6 +6,7 @@ use roomkeeper_types::{
     Timestamp, UserId, Via,
 };
 
+use crate::PublishId;
 use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 use crate::due::{Due, HoldId};
 use crate::quotas::Quotas;
@@ -77,6 +78,8 @@ pub enum Command {
     Notify(Notify),
     /// Set or lift a user's restriction. Needs format 5.
     Restrict(Restrict),
+    /// Remember the publishes that a room's checks have refused. Needs format 5.
+    Refuse(Refuse),
 }
 
 impl Command {
@@ -100,6 +103,7 @@ impl Command {
             Self::Describe(describe) => Some(&describe.room),
             Self::Notify(notify) => Some(&notify.room),
             Self::Restrict(restrict) => Some(&restrict.room),
+            Self::Refuse(refuse) => Some(&refuse.room),
             Self::Sweep(_) | Self::Index(_) => None,
         }
     }
@@ -339,6 +343,15 @@ pub struct Forward {
     pub room: RoomName,
     /// The shard that is to hold its room: another one than this.
     pub to: ShardId,
+}
+
+/// Remember the publishes that a room's checks have refused. The room need not exist.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refuse {
+    /// The room, whose earlier commands are applied first.
+    pub room: RoomName,
+    /// Each publish, with the index of its first refused message. May be empty.
+    pub publishes: Vec<(PublishId, u32)>,
 }
 
 /// One message to append.

@@ -81,7 +81,7 @@ pub enum DueKind {
     /// Index and announce the grants in the slots below this one, of a room that was imported or deleted. Unlike the others it is not
     /// void when its life is over.
     Grants(u32),
-    /// Forget that an app refused a publish. Its life names the command that refused, and no room.
+    /// Forget that an app or a check refused a publish. Its life names the command that refused, and no room.
     Refusal(PublishId),
     /// Delete a tombstone, whether or not its life is over.
     Tombstone(TombstoneId),

@@ -24,7 +24,7 @@
 //! granted   11 │ user, 00 │ room name                                                    nothing but a version
 //! edits     12 │ life (16)                 │ message id (16)                             see `edits.rs`
 //! uncounted 13 │ life (16)                 │ offset u64                                  see `edits.rs`
-//! refusal   14 │ publish id (16)                                                         nothing but a version
+//! refusal   14 │ publish id (16)                                                         see `refusals.rs`
 //! sender    18 │ life (16)                 │ offset u64                                  see `trimmed.rs`
 //! author    19 │ life (16)                 │ nothing, or user                            see `trimmed.rs`
 //! tombstone 1a │ tombstone id (16)                                                       see `tombstones.rs`

@@ -73,7 +73,7 @@ pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, Rules, SetOptions, Trim,
+    Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
 };
 pub use conversation_commands::{Authority, CreateConversation, Describe, Notify, Restrict};
 pub use cursors::CURSOR_IDLE_MS;

@@ -65,7 +65,7 @@ tables! {
     Edits = 0x12,
     /// Life and offset, for each item that does not count as unread.
     Uncounted = 0x13,
-    /// The publishes that apps have refused lately.
+    /// The publishes that apps and checks have refused lately.
     Refusal = 0x14,
     /// Life and offset → the sender of a trimmed message.
     Sender = 0x18,

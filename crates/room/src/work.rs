@@ -122,6 +122,7 @@ impl Payer {
             | Command::Trim(_)
             | Command::Import(_)
             | Command::Erase(_)
+            | Command::Refuse(_)
             | Command::Forward(_)
             | Command::Sweep(_)
             | Command::Index(_) => (None, &[][..]),

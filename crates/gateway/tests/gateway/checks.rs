@@ -71,9 +71,9 @@ async fn pipelined_publishes_share_a_request_and_keep_their_order_around_a_refus
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusal_names_its_messages_stores_none_of_the_publish_and_holds_for_a_copy() {
-    let (_cluster, node) = one_node().await;
-    let mut moderator = Moderator::of(&[&node], "a");
+async fn refusal_names_its_messages_stores_none_of_the_publish_and_holds_for_a_copy_at_any_owner() {
+    let (cluster, node, next) = two_nodes().await;
+    let mut moderator = Moderator::of(&[&node, &next], "a");
     let mut socket = node.client("/v1/ws?user=ann").await;
     let messages = ["fine", "rude", "ruder"].map(|data| json!({ "id": uuid(), "data": data }));
     let batch = json!({ "room": "a", "messages": messages });
@@ -81,10 +81,14 @@ async fn refusal_names_its_messages_stores_none_of_the_publish_and_holds_for_a_c
     let items = [1_usize, 2].map(|index| json!({ "index": index, "id": messages[index]["id"], "reason": "be kind" }));
     assert_eq!((&error["code"], &error["items"]), (&json!("invalid"), &json!(items)));
 
-    let again = node.client("/v1/ws?user=ann").await.call("publish", batch).await.unwrap_err();
-    assert_eq!(again["items"][0], items[0]);
+    let earlier = json!([{ "index": 1, "id": messages[1]["id"], "reason": "an earlier attempt was refused" }]);
+    for owner in [&node, &next] {
+        cluster.set_owner_of_all(owner.id());
+        let again = owner.client("/v1/ws?user=ann").await.call("publish", batch.clone()).await.unwrap_err();
+        assert_eq!((&again["code"], &again["items"]), (&json!("invalid"), &earlier));
+    }
     assert!(!moderator.has_request());
-    assert_eq!(node.rest().get("/v1/rooms/a").await.code(), "not_found");
+    assert_eq!(next.rest().get("/v1/rooms/a").await.code(), "not_found");
 }
 
 #[tokio::test(start_paused = true)]

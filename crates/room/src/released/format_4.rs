@@ -7,11 +7,15 @@ use crate::{Command, NewMessage};
 pub const CONVERSATIONS_NEED_FORMAT_5: &str = "mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
 
 impl Command {
-    /// Whether it uses a feature of conversations. Applying checks the records of an import itself.
+    /// Whether it uses a feature of conversations, or belongs to a check. Applying checks the records of an import itself.
     #[must_use]
     pub fn needs_format_5(&self) -> bool {
         match self {
-            Self::CreateConversation(_) | Self::Describe(_) | Self::Notify(_) | Self::Restrict(_) => true,
+            Self::CreateConversation(_)
+            | Self::Describe(_)
+            | Self::Notify(_)
+            | Self::Restrict(_)
+            | Self::Refuse(_) => true,
             Self::Publish(publish) => any_needs_format_5(&publish.messages),
             Self::Hold(hold) => any_needs_format_5(&hold.messages),
             Self::Create(_)

@@ -3,11 +3,9 @@
 //! - `job`: a publish that waits for its checks, and the ways in which it ends.
 //! - `queue`: one sender's publishes to one room, in order.
 //! - `round`: decides about the first publishes of a queue. `screen`: which of them no check gets to see.
-//! - `refusals`: recent refusals, which also hold for copies.
 
 mod job;
 mod queue;
-mod refusals;
 mod round;
 mod screen;
 
@@ -24,7 +22,6 @@ use tokio::sync::{Semaphore, watch};
 
 use job::QueueKey;
 use queue::Queue;
-use refusals::Refusals;
 
 pub(crate) use job::{Job, Reply};
 
@@ -62,7 +59,6 @@ pub struct Checks {
     /// The number of queues, plus one unless there is known to be no check.
     uses: AtomicUsize,
     queues: Mutex<HashMap<QueueKey, Weak<Queue>>>,
-    refusals: Refusals,
     reads: Reads,
 }
 
@@ -72,7 +68,6 @@ impl Checks {
             defined: watch::Sender::new(Some(Arc::from(Vec::new()))),
             uses: AtomicUsize::new(0),
             queues: Mutex::default(),
-            refusals: Refusals::new(),
             reads,
         })
     }

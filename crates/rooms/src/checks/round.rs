@@ -1,14 +1,16 @@
 //! One round of a queue: ask the checks about its first publishes, then store or answer these in order.
 //!
-//! A refusal is definite, so no earlier attempt may be stored, now or later. Before it refuses, a round therefore passes an empty command
-//! through the log, and reads the rows again. That proves that this node still owned the room, and that the log has decided every earlier
-//! attempt. A round ends when the log has answered all that it proposed, so none of those waits in an app's queue either.
+//! A refusal is definite, so no earlier attempt may be stored, now or later. Before it refuses, a round therefore stores its refusals
+//! in the log, and reads the rows again. That proves that this node still owned the room, and that the log has decided every earlier
+//! attempt. Later rounds, also those of another owner, find the refusals in the rows.
+//!
+//! A round ends when the log has answered all that it proposed, so none of those waits in an app's queue either.
 
 use std::sync::Arc;
 
 use futures::future::join_all;
 use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
-use roomkeeper_room::{Command, NewMessage};
+use roomkeeper_room::{Command, NewMessage, Outcome, Refuse};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
@@ -67,7 +69,7 @@ impl Round<'_> {
         if checks.is_empty() {
             return Ok(vec![Decision::Bypass; self.subjects.len()]);
         }
-        let mut by_checks: Vec<Option<Decision>> = self.subjects.iter().map(|it| self.without_asking(it)).collect();
+        let mut by_checks: Vec<Option<Decision>> = self.subjects.iter().map(|it| it.is_redaction().then_some(Decision::Accept)).collect();
         let mut by_rows = self.read_rows().await?;
         loop {
             let is_open = |place: &usize| by_rows[*place].is_none() && by_checks[*place].is_none();
@@ -76,9 +78,9 @@ impl Round<'_> {
             for (place, decision) in open.into_iter().zip(answered) {
                 by_checks[place] = Some(decision);
             }
-            let has_refusal = merge(&by_rows, &by_checks).iter().flatten().any(is_refusal);
-            if has_refusal {
-                self.pass_log().await?;
+            let merged = merge(&by_rows, &by_checks);
+            if merged.iter().flatten().any(is_refusal) {
+                self.store_refusals(&merged).await?;
                 by_rows = self.read_rows().await?;
             }
             // A publish is open again if its sender has just been allowed to publish.
@@ -87,13 +89,6 @@ impl Round<'_> {
                 return Ok(decisions);
             }
         }
-    }
-
-    fn without_asking(&self, subject: &Subject) -> Option<Decision> {
-        if subject.is_redaction() {
-            return Some(Decision::Accept);
-        }
-        self.checks.refusals.find(self.key, &subject.messages).map(|item| Decision::Refuse(vec![item]))
     }
 
     async fn read_rows(&self) -> Result<Vec<Option<Decision>>, Error> {
@@ -125,14 +120,23 @@ impl Round<'_> {
         decisions
     }
 
-    /// Returns when the log has decided all that was submitted before.
-    async fn pass_log(&self) -> Result<(), Error> {
+    /// Stores the checks' refusals among the decisions. Returns when the log has also decided all earlier commands of the room.
+    async fn store_refusals(&self, decisions: &[Option<Decision>]) -> Result<(), Error> {
+        let mut publishes = Vec::new();
+        for (subject, decision) in self.subjects.iter().zip(decisions) {
+            if let Some(Decision::Refuse(items)) = decision {
+                publishes.push((subject.id(self.key), items[0].index));
+            }
+        }
         let (done, outcome) = oneshot::channel();
         // The round may have ended meanwhile.
         let done = Completion::new(move |outcome| drop(done.send(outcome)));
-        self.owned.submit(Command::Sweep(Vec::new()), done).await;
+        self.owned.submit(Command::Refuse(Refuse { room: self.key.room.clone(), publishes }), done).await;
         let outcome = outcome.await.map_err(|_| errors::no_owner())?;
-        outcome.map(drop).map_err(|error| errors::unsubmitted(&error))
+        if let Outcome::Refused(refusal) = outcome.map_err(|error| errors::unsubmitted(&error))? {
+            return Err(errors::refused(&refusal));
+        }
+        Ok(())
     }
 
     async fn carry_out(&self, jobs: Vec<Job>, decisions: Vec<Decision>) {
@@ -156,19 +160,18 @@ impl Round<'_> {
                     job.fail(errors::no_owner());
                 }
                 Decision::Forbid(error) => job.refuse(error),
-                Decision::Refuse(items) => self.refuse(job, items),
+                Decision::Refuse(items) => job.refuse(invalid(items)),
                 Decision::Fail(error) => job.fail(error),
             }
         }
         undecided.wait().await;
     }
+}
 
-    fn refuse(&self, job: Job, items: Vec<RefusedItem>) {
-        let first = &items[0];
-        self.checks.refusals.add(self.key, job.messages(), first);
-        let text = format!("the room's check refused message {}: {}", first.index, first.reason);
-        job.refuse(Error { items, ..Error::new(ErrorCode::Invalid, text) });
-    }
+fn invalid(items: Vec<RefusedItem>) -> Error {
+    let first = &items[0];
+    let text = format!("the room's check refused message {}: {}", first.index, first.reason);
+    Error { items, ..Error::new(ErrorCode::Invalid, text) }
 }
 
 fn is_refusal(decision: &Decision) -> bool {
@@ -177,7 +180,12 @@ fn is_refusal(decision: &Decision) -> bool {
 
 /// The rows decide first: a stored publish is a duplicate, whatever a check says now.
 fn merge(by_rows: &[Option<Decision>], by_checks: &[Option<Decision>]) -> Vec<Option<Decision>> {
-    by_rows.iter().zip(by_checks).map(|(rows, checks)| rows.as_ref().or(checks.as_ref()).cloned()).collect()
+    let choose = |(rows, checks): (&Option<Decision>, &Option<Decision>)| {
+        // The rows have this round's own refusal, without its reasons.
+        let is_own = matches!((rows, checks), (Some(Decision::Refuse(_)), Some(Decision::Refuse(_))));
+        rows.as_ref().filter(|_| !is_own).or(checks.as_ref()).cloned()
+    };
+    by_rows.iter().zip(by_checks).map(choose).collect()
 }
 
 /// Decides about a publish whose messages begin at `start` in the request. A refusal stands even if another check is unavailable.

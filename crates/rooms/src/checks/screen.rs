@@ -1,11 +1,11 @@
-//! Decides from the rows which publishes no check gets to see: retries, and those of senders who may not publish.
+//! Decides from the rows which publishes no check gets to see: retries of stored or refused ones, and those of senders who may not publish.
 //!
 //! The log would refuse such senders too, but by then they may have a grant, and their unchecked messages would be stored.
 
 use roomkeeper_protocol::{Error, RefusedItem};
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{Command, NewMessage, Refusal, RowsError};
-use roomkeeper_types::{Access, Action, ItemKind, LifeId, Timestamp, UserId};
+use roomkeeper_room::{Command, NewMessage, PublishId, Refusal, RowsError};
+use roomkeeper_types::{Access, Action, ItemKind, LifeId, RefusalCause, Timestamp, UserId, Via};
 
 use super::job::{Job, QueueKey};
 use crate::errors;
@@ -27,6 +27,10 @@ impl Subject {
             is_hold: matches!(job.command, Command::Hold(_)),
             is_exempt: matches!(&job.command, Command::Publish(publish) if publish.is_exempt),
         }
+    }
+
+    pub(super) fn id(&self, key: &QueueKey) -> PublishId {
+        PublishId::new(&key.room, &key.from, Via::Client, &self.messages)
     }
 
     /// All messages of a publish have the same kind.
@@ -63,8 +67,14 @@ pub(super) fn screen(
     let Some(room) = read::room(rows, &key.room)? else {
         // Another shard may have stored it, so it must not be refused here.
         let is_elsewhere = read::forward(rows, &key.room)?.is_some();
-        let decide = |it: &Subject| (is_elsewhere || it.life.is_some()).then_some(Decision::Probe(None));
-        return Ok(subjects.iter().map(decide).collect());
+        let decide = |it: &Subject| {
+            if is_elsewhere || it.life.is_some() {
+                Ok(Some(Decision::Probe(None)))
+            } else {
+                earlier_refusal(rows, key, it)
+            }
+        };
+        return subjects.iter().map(decide).collect();
     };
     let prohibition = prohibition(rows, &room, &key.from, now)?;
     let mut decisions = Vec::with_capacity(subjects.len());
@@ -73,11 +83,21 @@ pub(super) fn screen(
             None
         } else if stores_nothing(rows, &room, subject)? {
             Some(Decision::Probe(Some(room.life)))
+        } else if let Some(error) = prohibition.as_ref().filter(|_| !subject.is_exempt) {
+            Some(Decision::Forbid(error.clone()))
         } else {
-            prohibition.clone().filter(|_| !subject.is_exempt).map(Decision::Forbid)
+            earlier_refusal(rows, key, subject)?
         });
     }
     Ok(decisions)
+}
+
+/// Refuses the copy of a publish that a check has refused lately.
+fn earlier_refusal(rows: &View, key: &QueueKey, subject: &Subject) -> Result<Option<Decision>, RowsError> {
+    let Some(index) = subject.id(key).refused_index(rows)? else { return Ok(None) };
+    let id = subject.messages[index as usize].id;
+    let reason = RefusalCause::REFUSED_EARLIER_REASON.to_owned();
+    Ok(Some(Decision::Refuse(vec![RefusedItem { id, index, reason }])))
 }
 
 /// Whether the log would answer it as a duplicate, or refuse it for a reason that lasts.

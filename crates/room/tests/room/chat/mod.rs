@@ -8,6 +8,7 @@ mod mentions;
 mod pages;
 mod random;
 mod reactions;
+mod refusals;
 mod removals;
 mod settings;
 mod streams;

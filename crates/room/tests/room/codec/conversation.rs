@@ -3,7 +3,7 @@
 use proptest::option;
 use proptest::sample::select;
 use roomkeeper_room::row::{Conversation, SettingCounts};
-use roomkeeper_room::{Authority, CreateConversation, Describe, Notify, Restrict, leaf};
+use roomkeeper_room::{Authority, CreateConversation, Describe, Notify, PublishId, Refuse, Restrict, leaf};
 use roomkeeper_types::{
     Actions, Attributes, ItemKind, MENTIONS_MAX, Member, Mentions, NotifyLevel, NotifySetting, StreamStep,
 };
@@ -49,7 +49,10 @@ pub(super) fn any_command() -> impl Strategy<Value = Command> {
     let restrict = (sender(), any_user(), any_time()).prop_map(|((room, life, from, authority), user, until)| {
         Command::Restrict(Restrict { room, life, from, authority, user, until })
     });
-    prop_oneof![create, describe, notify, restrict]
+    let refused = any::<([u8; 16], u32)>().prop_map(|(id, index)| (PublishId(id), index));
+    let refuse =
+        (any_room(), vec(refused, 0..3)).prop_map(|(room, publishes)| Command::Refuse(Refuse { room, publishes }));
+    prop_oneof![create, describe, notify, restrict, refuse]
 }
 
 fn mentions(users: &[&str], all: bool) -> Option<Mentions> {
@@ -139,6 +142,7 @@ fn commands_have_the_bytes_they_always_had() {
         user: user.clone(),
         setting: NotifySetting { level: NotifyLevel::None, muted_until: Some(Timestamp(9)) },
     };
+    let refuse = Refuse { room: room.clone(), publishes: vec![(PublishId([7; 16]), 2)] };
     let restrict = Restrict { room, life: None, from, authority: Authority::Exempt, user, until: Timestamp(9) };
     for (command, expected) in [
         (
@@ -148,6 +152,7 @@ fn commands_have_the_bytes_they_always_had() {
         (Command::Describe(describe), "1a 0161 00 0162 00 01 0000000000000002 7b7d 01 00"),
         (Command::Notify(notify), "1b 0161 00 0162 01 0163 03 01 0000000000000009"),
         (Command::Restrict(restrict), "1c 0161 00 0162 02 0163 0000000000000009"),
+        (Command::Refuse(refuse), "1d 0161 00000001 07070707070707070707070707070707 00000002"),
     ] {
         assert!(command.needs_format_5());
         assert_eq!(hex(&encoded(command)), expected.replace(' ', ""));

@@ -392,6 +392,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::Describe(_)
         | Command::Notify(_)
         | Command::Restrict(_)
+        | Command::Refuse(_)
         | Command::Import(_)
         | Command::Grant(_)
         | Command::Erase(_)

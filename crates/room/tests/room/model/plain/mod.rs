@@ -103,6 +103,7 @@ impl Model {
             Command::CreateConversation(_) | Command::Describe(_) | Command::Notify(_) | Command::Restrict(_) => {
                 unreachable!("`chat/conversations.rs` and `chat/settings.rs` test them")
             }
+            Command::Refuse(_) => unreachable!("`chat/refusals.rs` tests it"),
             Command::Trim(_) => unreachable!("the gateway's tests of `history_remove` cover it"),
             Command::SetOptions(set) => {
                 self.existing(&set.room, set.life)?;
