@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! lineage    version u8 = 1 │ original life │ count u32 │ (life │ next u64) …
+//!            version u8 = 2 │ the same │ import end u64                  imported in format 5
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId};
+use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId, Offset};
 
-use crate::row::{V1, read_v1};
+use crate::row::{self, V1, V2};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Rows, RowsError, keys};
 
@@ -18,18 +19,29 @@ pub(crate) struct LineageRow {
     /// See [`original_life`].
     pub(crate) original: LifeId,
     pub(crate) ancestors: Vec<Ancestor>,
+    /// The room's next offset when its import finished. A generated file has no ancestor that tells this.
+    pub(crate) import_end: Option<Offset>,
 }
 
 impl LineageRow {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = vec![V1];
+        let mut out = vec![if self.import_end.is_some() { V2 } else { V1 }];
         out.put_life(self.original);
         put_ancestors(&mut out, &self.ancestors);
+        if let Some(end) = self.import_end {
+            out.put_u64(end.get());
+        }
         out.into()
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        read_v1(key, value, |row| Ok(Self { original: row.life()?, ancestors: read_ancestors(row)? }))
+        row::read(key, value, V2, |version, row| {
+            Ok(Self {
+                original: row.life()?,
+                ancestors: read_ancestors(row)?,
+                import_end: (version == V2).then(|| row.offset()).transpose()?,
+            })
+        })
     }
 
     pub(crate) fn read<R: Rows>(rows: &R, life: LifeId) -> Result<Option<Self>, RowsError> {
@@ -62,4 +74,14 @@ pub(crate) fn untagged(life: LifeId) -> LifeId {
 /// The rows could not be read.
 pub fn original_life<R: Rows>(rows: &R, life: LifeId) -> Result<LifeId, RowsError> {
     Ok(LineageRow::read(rows, life)?.map_or(untagged(life), |row| row.original))
+}
+
+/// The offset behind the items that a restore or an import has copied into a room. Reads one row.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn copied_end<R: Rows>(rows: &R, life: LifeId) -> Result<Offset, RowsError> {
+    let Some(row) = LineageRow::read(rows, life)? else { return Ok(Offset::FIRST) };
+    let ends = row.ancestors.iter().map(|ancestor| ancestor.next);
+    Ok(row.import_end.or(ends.max()).unwrap_or(Offset::FIRST))
 }

@@ -22,8 +22,18 @@ impl OpenRoom {
 
     /// Sets the lineage of a staged room.
     pub(crate) fn set_lineage<R: Rows>(&self, run: &mut Run<'_, R>, ancestors: Vec<Ancestor>) {
-        let row = LineageRow { original: self.life, ancestors };
+        let row = LineageRow { original: self.life, ancestors, import_end: None };
         run.put(keys::lineage(self.life), row.encode());
+    }
+
+    /// Records where the items of a staged room end, from format 5 on.
+    pub(crate) fn record_import_end<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<(), RowsError> {
+        if run.rules >= Rules::Format5
+            && let Some(row) = self.lineage(run)?
+        {
+            run.put(keys::lineage(self.life), LineageRow { import_end: Some(self.row.next), ..row }.encode());
+        }
+        Ok(())
     }
 
     /// Adds the room that a staged room replaces to its lineage, if they are related. Clients that know only that life's id need this.

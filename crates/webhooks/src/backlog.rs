@@ -77,8 +77,6 @@ struct Room {
     due: Option<Instant>,
     /// Where its present round continues.
     rest: Option<Box<Rest>>,
-    /// See [`Notice::skips_import`].
-    skips_import: bool,
 }
 
 impl Room {
@@ -132,7 +130,7 @@ impl Backlog {
     pub(crate) fn note(
         &mut self,
         life: LifeId,
-        Notice { shard, room: name, appended, skips_import }: Notice,
+        Notice { shard, room: name, appended }: Notice,
         time: Timestamp,
     ) {
         let first_seen = appended.as_ref().map(|appended| appended.start);
@@ -144,10 +142,6 @@ impl Backlog {
             }
             if room.phase == Phase::Unloaded(None) {
                 (room.phase, room.next) = (Phase::Unloaded(first_seen), next);
-            }
-            // The position may have been read after this append, and taken it for a part of the import.
-            if room.skips_import && first_seen.is_some() {
-                room.next = room.next.min(next);
             }
             room.end = room.end.max(end);
             if room.phase == Phase::Idle {
@@ -174,7 +168,6 @@ impl Backlog {
             blocker: None,
             due: None,
             rest: None,
-            skips_import,
         };
         self.rooms.insert(life, room);
         self.unloaded.push_back(ticket);
@@ -198,14 +191,8 @@ impl Backlog {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         match read {
             Ok(Some(Position { pending, is_stored, oldest })) => {
-                // The rows do not say where the import of a generated file ends.
-                let start = match room.phase {
-                    _ if !room.skips_import => pending.start,
-                    Phase::Unloaded(Some(first_seen)) => first_seen,
-                    Phase::Unloaded(None) | Phase::Active | Phase::Idle => pending.end,
-                };
                 (room.phase, room.failures) = (Phase::Active, 0);
-                (room.next, room.end) = (start, room.end.max(pending.end));
+                (room.next, room.end) = (pending.start, room.end.max(pending.end));
                 room.oldest = oldest.unwrap_or(room.oldest);
                 room.due = self.round_delay.map(|delay| due_after(delay, room.oldest, time));
                 // Otherwise the start is saved even if nothing is delivered, so that a new owner can tell what retention removed.

@@ -347,7 +347,7 @@ impl Dispatcher {
                         break;
                     }
                     last = Some(room.clone());
-                    self.admit(life, Notice { shard, room, appended: None, skips_import: false });
+                    self.admit(life, Notice { shard, room, appended: None });
                 }
                 self.scans.extend(next.map(|next| (shard, Some(next))));
             }

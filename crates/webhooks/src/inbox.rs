@@ -18,8 +18,6 @@ pub(crate) struct Notice {
     pub(crate) room: RoomName,
     /// The offsets that were just appended. `None`: the room was imported, or a scan found it.
     pub(crate) appended: Option<Range<Offset>>,
-    /// The room was just imported, and the webhook notifies. Only items that are appended from now on count.
-    pub(crate) skips_import: bool,
 }
 
 #[derive(Debug, Default)]
@@ -77,8 +75,7 @@ impl Inbox {
                 }
             } else if webhook.matches(room) {
                 if notices.rooms.len() < self.rooms_max {
-                    let skips_import = appended.is_none() && webhook.notify.is_some();
-                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended, skips_import });
+                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });
                 } else {
                     notices.overflowed.insert(shard);
                 }

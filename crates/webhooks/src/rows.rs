@@ -7,6 +7,7 @@
 use std::num::NonZeroUsize;
 use std::ops::Range;
 
+use roomkeeper_room::lineage::copied_end;
 use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
 use roomkeeper_room::row::CursorRow;
 use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError, keys};
@@ -93,7 +94,7 @@ impl Cursors {
             Some(start) => start,
             None => self.first_since(rows, &room)?.min(first_seen.unwrap_or(room.next)),
         };
-        let start = if self.is_notifying { start.max(copied_end(rows, &room)?) } else { start };
+        let start = if self.is_notifying { start.max(copied_end(rows, life)?.min(room.next)) } else { start };
         let mut oldest = if first_seen == Some(start) { None } else { time_at(rows, &room, start)? };
         if self.is_notifying && oldest.is_some() {
             oldest = oldest.max(self.last_moved(rows, life)?);
@@ -144,12 +145,6 @@ impl Cursors {
         }
         Ok(Offset(low))
     }
-}
-
-/// The offset behind the items that a room shares with its earlier lives.
-fn copied_end<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Offset, RowsError> {
-    let ancestors = read::describe(rows, room)?.lineage.unwrap_or_default();
-    Ok(ancestors.iter().map(|ancestor| ancestor.next).max().unwrap_or(Offset::FIRST).min(room.next))
 }
 
 /// The time of the first kept item from this offset on.

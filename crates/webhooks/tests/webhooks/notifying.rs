@@ -213,10 +213,11 @@ async fn import_of_a_generated_file_wakes_nobody_and_a_deleted_room_misses_nothi
     };
     let records = vec![Record::Lineage(Vec::new()), message, grant("ann"), grant("bob")];
     run(Step::Add { life, before: 0, records });
-    run(Step::Finish { life, replace: false });
     pass(30).await;
     assert_eq!(first.progress().missed, 0);
+    // The owner fails before its webhook learns of the import.
     drop(first);
+    run(Step::Finish { life, replace: false });
 
     let _second = chat.node.run(&chat.webhook);
     pass(30).await;
