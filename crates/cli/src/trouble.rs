@@ -94,7 +94,7 @@ fn next_step(error: &Error) -> Option<&'static str> {
         Error::Refused { .. } | Error::Unreadable { .. } => Some(
             "Is this a Roomkeeper node's client port (7700 by default)? Behind a proxy, the URL may need a path.",
         ),
-        _ if error.is_missing_grant() => None,
+        _ if error.is_missing_grant() || error.restricted_until().is_some() => None,
         Error::Server(error) => match error.code {
             ErrorCode::Unauthorized => Some(
                 "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \
@@ -141,6 +141,14 @@ mod tests {
         assert_eq!(code(&anyhow::Error::new(Error::Server(no)).context("reading")), NO);
         assert_eq!(code(&anyhow::Error::new(refused())), NO_ANSWER);
         assert_eq!(code(&anyhow::anyhow!("no such file")), NO_ANSWER);
+    }
+
+    #[test]
+    fn restricted_user_is_not_sent_to_the_token() {
+        let forbidden =
+            |text: &str| Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, text));
+        assert_eq!(next_step(&forbidden("restricted until 1800000000000")), None);
+        assert!(next_step(&forbidden("the token does not allow this")).unwrap().contains("token inspect"));
     }
 
     #[test]
