@@ -1,7 +1,7 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
 import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen } from "./conversation/types.js";
-import { RoomkeeperError } from "./errors.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
+import { RoomkeeperError } from "./errors.js";
 import type { SearchOptions } from "./search/types.js";
 import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
 
@@ -93,6 +93,7 @@ export interface Summary {
   members?: string[];
   member_count?: number;
   receipts?: true;
+  default_level?: "mentions";
   notify?: Setting;
   restricted_until?: number;
   seen?: Seen;

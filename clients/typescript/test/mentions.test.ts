@@ -160,9 +160,12 @@ describe("the inbox", () => {
   });
 
   it.each<[Partial<Summary>, number[]]>([
-    [{ member_count: 100 }, [1, 7, 2]],
-    [{ member_count: 101 }, [1, 2, 2]],
-    [{ member_count: 101, notify: { level: "all" } }, [1, 7, 2]],
+    [{}, [1, 7, 2]],
+    [{ default_level: "mentions" }, [1, 2, 2]],
+    [{ default_level: "mentions", notify: { level: "default", muted_until: 1 } }, [1, 2, 2]],
+    [{ default_level: "mentions", notify: { level: "all" } }, [1, 7, 2]],
+    [{ unread: 0 }, [1, 0, 2]],
+    [{ actions: ["history"] }, [0, 0, 0]],
     [{ notify: { level: "mentions" }, mentions: 0 }, [0, 0, 0]],
     [{ notify: { level: "none" } }, [0, 0, 0]],
     [{ notify: { level: "all", muted_until: 1 } }, [1, 7, 2]],

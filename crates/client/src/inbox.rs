@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt};
 use roomkeeper_protocol::{CommandKind, ErrorCode, Reply};
-use roomkeeper_types::{NotifyLevel, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Action, NotifyLevel, RoomName, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -50,13 +50,18 @@ impl Inbox {
         rooms
     }
 
-    /// What [`Client::unread`] would count at this time. A room without `meta` does not tell its size, so its default level counts
-    /// as `all`.
+    /// What [`Client::unread`] would count at this time.
     #[must_use]
     pub fn badge(&self, now: Timestamp) -> Badge {
         let mut badge = Badge::default();
-        for summary in self.rooms.values().filter(|summary| !summary.notify.is_muted(now)) {
-            let messages = match summary.notify.level.effective(summary.member_count) {
+        for summary in self.rooms.values() {
+            let may_subscribe = summary.actions.is_some_and(|actions| actions.has(Action::Subscribe));
+            if !may_subscribe || summary.notify.is_muted(now) {
+                continue;
+            }
+            let chosen = summary.notify.level;
+            let level = if chosen == NotifyLevel::Default { summary.default_level } else { chosen };
+            let messages = match level {
                 NotifyLevel::Default | NotifyLevel::All => summary.unread,
                 NotifyLevel::Mentions => summary.mentions,
                 NotifyLevel::None => continue,
@@ -309,6 +314,39 @@ async fn watch_patiently(socket: Handle, room: RoomName) -> Summaries {
             Ok(summaries) => return summaries,
             Err(error @ Error::Deadline { .. }) => tracing::debug!(%room, %error, "no summary yet"),
             Err(error) => return stream::iter([SummarySnapshot::failed(error)]).boxed(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn badge_follows_the_level_the_mute_and_the_grant() {
+        for (fields, expected) in [
+            (json!({}), [1, 7, 2]),
+            (json!({ "default_level": "mentions" }), [1, 2, 2]),
+            (json!({ "default_level": "mentions", "notify": { "level": "all" } }), [1, 7, 2]),
+            // Only mentions in threads.
+            (json!({ "unread": 0 }), [1, 0, 2]),
+            (json!({ "notify": { "level": "mentions" }, "mentions": 0 }), [0, 0, 0]),
+            (json!({ "notify": { "level": "none" } }), [0, 0, 0]),
+            (json!({ "notify": { "muted_until": 5 } }), [1, 7, 2]),
+            (json!({ "notify": { "muted_until": 6 } }), [0, 0, 0]),
+            (json!({ "actions": ["history"] }), [0, 0, 0]),
+        ] {
+            let mut value = json!({
+                "life": "7-12c-1", "first": 1, "head": 9, "committed": 0, "unread": 7, "mentions": 2, "actions": ["subscribe"],
+            });
+            value.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+            let summary: roomkeeper_protocol::Summary = serde_json::from_str(&value.to_string()).unwrap();
+            let mut inbox = Inbox::default();
+            inbox.rooms.insert("a".parse().unwrap(), summary.into());
+            let badge = inbox.badge(Timestamp(5));
+            assert_eq!([badge.rooms, badge.messages, badge.mentions], expected, "{fields}");
         }
     }
 }

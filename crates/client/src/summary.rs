@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use roomkeeper_protocol::{self as current, CONVERSATIONS_FEATURE, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch};
 use roomkeeper_types::{
-    Actions, LifeId, MessageId, NotifySetting, Offset, RoomName, Timestamp, UserId, thread_consumer,
+    Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UserId, thread_consumer,
 };
 use serde::Deserialize;
 
@@ -44,6 +44,8 @@ pub struct Summary {
     pub member_count: u32,
     /// Whether members see how far the others have read.
     pub receipts: bool,
+    /// What [`NotifyLevel::Default`] means in this room: `All`, or `Mentions` with more than 100 grants.
+    pub default_level: NotifyLevel,
     /// The user's notification setting.
     pub notify: NotifySetting,
     /// When the user's restriction ends. It may lie in the past.
@@ -71,6 +73,7 @@ impl From<current::Summary> for Summary {
             first_members: summary.members,
             member_count: summary.member_count,
             receipts: summary.receipts,
+            default_level: summary.default_level.unwrap_or(NotifyLevel::All),
             notify: summary.notify,
             restricted_until: summary.restricted_until,
             seen: summary.seen,

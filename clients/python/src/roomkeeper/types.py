@@ -241,6 +241,7 @@ class Summary(TypedDict, total=False):
     member_count: int
     receipts: bool
     seen: dict[str, int]
+    default_level: Literal["mentions"]
     notify: NotifySetting
     restricted_until: int
 

@@ -63,6 +63,8 @@ export interface ConversationInfo {
   readonly memberCount?: number;
   /** Set if `room.seen` shows how far the members have read. */
   readonly receipts?: true;
+  /** Set if the level `default` means `mentions`, because the room has more than 100 grants. */
+  readonly defaultLevel?: "mentions";
   /** The user's own setting. `mutedUntil` disappears when that time has come. */
   readonly notify?: NotifySetting;
   /** The user cannot send or edit until then. It disappears when that time has come. */

@@ -4,16 +4,15 @@ import type { Badge, ConversationInfo } from "../conversation/types.js";
 import type { RoomInfo } from "../types.js";
 import type { Summary } from "../wire.js";
 
-/** Up to this many grants, the level `default` means `all`. */
-const SMALL_ROOM_GRANTS = 100;
-
-export function toConversation({ mentions, meta, members, member_count, receipts, notify, restricted_until }: Summary): ConversationInfo {
+export function toConversation(summary: Summary): ConversationInfo {
+  const { mentions, meta, members, member_count, receipts, default_level, notify, restricted_until } = summary;
   return {
     ...(mentions && { mentions }),
     ...(meta && { meta }),
     ...(members && { firstMembers: members }),
     ...(member_count && { memberCount: member_count }),
     ...(receipts && { receipts }),
+    ...(default_level && { defaultLevel: default_level }),
     ...(notify && { notify: toSetting(notify) }),
     ...(restricted_until && { restrictedUntil: restricted_until }),
   };
@@ -45,10 +44,10 @@ export function withoutEnded(line: RoomInfo, now: number): RoomInfo {
 /** Counts as the command `unread` does. The lines must have no mutes that have ended. */
 export function badgeOf(lines: readonly RoomInfo[]): Badge {
   const badge = { rooms: 0, messages: 0, mentions: 0 };
-  for (const { unread, mentions = 0, memberCount = 0, notify, actions } of lines) {
-    const level = notify?.level ?? "default";
+  for (const { unread, mentions = 0, defaultLevel = "all", notify, actions } of lines) {
+    const level = notify && notify.level !== "default" ? notify.level : defaultLevel;
     if (level === "none" || notify?.mutedUntil !== undefined || !actions?.includes("subscribe")) continue;
-    const messages = level === "all" || (level === "default" && memberCount <= SMALL_ROOM_GRANTS) ? unread : mentions;
+    const messages = level === "all" ? unread : mentions;
     if (messages + mentions > 0) badge.rooms++;
     badge.messages += messages;
     badge.mentions += mentions;

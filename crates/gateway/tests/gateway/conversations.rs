@@ -128,6 +128,21 @@ async fn joined_client_hears_of_the_description_and_its_settings_until_it_is_rev
 }
 
 #[tokio::test(start_paused = true)]
+async fn summary_tells_the_default_level_while_a_room_without_meta_has_more_than_100_grants() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = socket(&first, "ann").await;
+    let members: Vec<Value> = (1..100).map(|n| json!({ "user": format!("user{n}") })).collect();
+    ann.ok("create", in_team(json!({ "members": members }))).await;
+    let mut member = socket(&second, "user1").await;
+    assert_eq!(watch(&mut member, json!({ "joined": true })).await.get("default_level"), None);
+    for (command, expected) in [("grant", json!("mentions")), ("revoke", Value::Null)] {
+        ann.ok(command, in_team(json!({ "user": "bob" }))).await;
+        let value = settled(&mut member).await["value"].take();
+        assert_eq!(pick(&value, &["default_level", "member_count"]), json!([expected, null]), "{command}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn message_makes_the_owner_neither_read_nor_send_the_meta() {
     const META_BYTES: u32 = 4_000;
     let (cluster, first, second) = two_nodes().await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, NotifySetting, Offset, Timestamp, UserId};
+use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, Timestamp, UserId};
 pub use roomkeeper_types::{Direction, Only, Progress, Start};
 use serde::{Deserialize, Serialize};
 
@@ -191,6 +191,9 @@ pub struct Summary {
     /// Whether members see how far the others have read.
     #[serde(default, skip_serializing_if = "fields::is_default")]
     pub receipts: bool,
+    /// What the level `default` means in this room, unless that is `all`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default_level: Option<NotifyLevel>,
     /// The user's notification setting.
     #[serde(default, skip_serializing_if = "fields::is_default")]
     pub notify: NotifySetting,

@@ -230,7 +230,7 @@ fn summary_has_its_new_fields_only_where_they_are_set() {
     let plain = r#""life":"7-12c-1","first":1,"head":9,"committed":4,"unread":2"#;
     let added = concat!(
         r#""mentions":1,"meta":{"title":  "T"},"members":["ann","bob"],"member_count":2,"receipts":true,"#,
-        r#""notify":{"level":"default","muted_until":5},"restricted_until":6,"seen":{"bob":4}"#,
+        r#""default_level":"mentions","notify":{"level":"default","muted_until":5},"restricted_until":6,"seen":{"bob":4}"#,
     );
     for text in [format!("{{{plain}}}"), format!("{{{plain},{added}}}")] {
         let summary: Summary = serde_json::from_str(&text).unwrap();

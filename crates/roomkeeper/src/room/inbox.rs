@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use roomkeeper_client::types::{NotifySetting, RoomName};
+use roomkeeper_client::types::{NotifyLevel, NotifySetting, RoomName};
 use roomkeeper_client::{Client, Inbox, Summary, ViewStatus};
 use serde_json::json;
 use tokio::sync::watch;
@@ -130,6 +130,7 @@ fn conversation_fields(summary: &Summary) -> String {
         ("members", json!((!summary.first_members.is_empty()).then_some(&summary.first_members))),
         ("member_count", json!((summary.member_count > 0).then_some(summary.member_count))),
         ("receipts", json!(summary.receipts.then_some(true))),
+        ("default_level", json!((summary.default_level != NotifyLevel::All).then_some(summary.default_level))),
         ("notify", json!((summary.notify != NotifySetting::default()).then_some(summary.notify))),
         ("restricted_until", json!(summary.restricted_until)),
     ];

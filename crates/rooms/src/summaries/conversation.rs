@@ -6,7 +6,7 @@ use std::sync::Arc;
 use roomkeeper_protocol::SummaryArgs;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{CursorId, RowsError};
-use roomkeeper_types::{SMALL_ROOM_GRANTS, UserId};
+use roomkeeper_types::{NotifyLevel, SMALL_ROOM_GRANTS, UserId};
 use serde_json::value::RawValue;
 
 use super::compute::FollowerId;
@@ -20,7 +20,7 @@ pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawVa
 }
 
 impl Conversation {
-    /// Reads the parts that are empty in `self`, and the cursors of the `moved` users. `None`: the room has neither `meta` nor receipts.
+    /// Reads the parts that are empty in `self`, and the cursors of the `moved` users. `None`: all parts would be empty.
     pub(super) fn complete(
         self,
         rows: &View,
@@ -28,7 +28,8 @@ impl Conversation {
         wants_seen: bool,
         moved: &BTreeSet<UserId>,
     ) -> Result<Option<Self>, RowsError> {
-        if !room.has_meta && !room.receipts {
+        let default_level = Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
+        if !room.has_meta && !room.receipts && default_level.is_none() {
             return Ok(None);
         }
         let meta = match self.meta {
@@ -43,16 +44,17 @@ impl Conversation {
             None => Some(Arc::new(read::seen(rows, room)?.into_iter().collect())),
         };
         let member_count = if room.has_meta { room.grants } else { 0 };
-        Ok(Some(Self { meta, members, member_count, receipts: room.receipts, seen }))
+        Ok(Some(Self { meta, members, member_count, receipts: room.receipts, default_level, seen }))
     }
 
     /// Whether the two look the same to a line without the argument `seen`.
     pub(super) fn is_described_as(&self, other: &Self) -> bool {
-        let Self { meta, members, member_count, receipts, seen: _ } = self;
+        let Self { meta, members, member_count, receipts, default_level, seen: _ } = self;
         *meta == other.meta
             && *members == other.members
             && *member_count == other.member_count
             && *receipts == other.receipts
+            && *default_level == other.default_level
     }
 }
 

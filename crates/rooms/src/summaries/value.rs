@@ -78,6 +78,7 @@ impl Shared {
             members: conversation.members.clone(),
             member_count: conversation.member_count,
             receipts: conversation.receipts,
+            default_level: conversation.default_level,
             notify,
             restricted_until,
             seen: None,

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_protocol::Error;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId};
+use roomkeeper_types::{Actions, ConsumerId, LifeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -104,7 +104,7 @@ pub(super) struct Update {
     pub(super) preview: Option<Preview>,
     /// The sum of [`Interest::readers`] over all nodes.
     pub(super) readers: u64,
-    /// `None`: the room has neither `meta` nor receipts.
+    /// `None`: the room has nothing of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) conversation: Option<Box<ConversationUpdate>>,
 }
@@ -119,7 +119,7 @@ pub(super) struct ConversationUpdate {
     pub(super) keeps_seen: bool,
 }
 
-/// The part of a summary that a room with `meta` or receipts adds for all users.
+/// The part of a summary that a room with `meta`, receipts or many grants adds for all users.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Conversation {
     pub(super) meta: Option<Meta>,
@@ -128,6 +128,8 @@ pub(super) struct Conversation {
     /// 0 without `meta`.
     pub(super) member_count: u32,
     pub(super) receipts: bool,
+    /// `None`: the level `default` means `all`.
+    pub(super) default_level: Option<NotifyLevel>,
     /// Only if a line wants it, and the room shows it.
     pub(super) seen: Option<Arc<Seen>>,
 }
