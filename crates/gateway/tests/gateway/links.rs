@@ -72,6 +72,21 @@ async fn subscriber_has_a_channel_only_while_it_sends_commands_and_keeps_its_joi
 }
 
 #[tokio::test(start_paused = true)]
+async fn unused_channel_closes_each_time_although_its_client_sends_no_heartbeat() {
+    let (_cluster, owner, relay) = two_nodes().await;
+    let mut ann = joined(&relay, "ann").await;
+    for offset in 1..=2 {
+        assert_eq!(ann.publish(Some("a"), json!(offset)).await, offset);
+        assert_eq!(ann.offsets(1).await, [offset]);
+        // One of them probes the owner.
+        for (seconds, channels) in [(12, 2.0), (12, 1.0)] {
+            sleep(Duration::from_secs(seconds)).await;
+            assert_eq!(owner.scrape().value("connections{kind=\"channel\"}"), channels);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn join_overtakes_no_earlier_command_even_across_a_leave() {
     let (cluster, _owner, relay) = two_nodes().await;
     let shard = cluster.shard_of("a");

@@ -170,7 +170,6 @@ impl Multiplexer {
 
     /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets the next one.
     pub(crate) fn beat(&self, heartbeat: Heartbeat) {
-        self.relays.close_unused(Instant::now());
         for (room, seen) in heartbeat.rooms {
             // A room without a handle is not joined: nothing can be missing.
             let Some((room, pipeline)) = room.and_then(|room| self.rooms.get_key_value(&room)) else {

@@ -1,8 +1,8 @@
 //! A client's channels to the owners of its rooms, and the pushes that come over them.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -13,7 +13,7 @@ use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
 use roomkeeper_types::{NodeId, RoomName};
 use tokio::sync::{Notify, OnceCell, Semaphore};
-use tokio::time::Instant;
+use tokio::time::sleep;
 
 use super::remote::RemoteUpstream;
 use crate::app_runtime::ViewId;
@@ -24,19 +24,21 @@ use crate::metrics::RelayKind;
 
 /// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
 const PUSHES_MAX: usize = 64;
-/// How long a channel stays open without an upstream.
-const UNUSED_MAX: Duration = Duration::from_secs(10);
+/// How often a client's channels are checked. An unused one stays open for one to two of these periods.
+const UNUSED_CHECK: Duration = Duration::from_secs(10);
 
 /// A client's channels: one to each node it needs.
 pub(crate) struct RelayPool {
     client: Arc<Client>,
+    /// One task runs [`close_unused`] while this has entries. Nothing else removes one.
     nodes: Mutex<HashMap<NodeId, Pooled>>,
 }
 
 #[derive(Default)]
 struct Pooled {
     cell: Arc<OnceCell<Arc<Relay>>>,
-    unused_since: Option<Instant>,
+    /// Whether it was unused at the last check, and has been ever since.
+    was_unused: bool,
 }
 
 impl Pooled {
@@ -57,28 +59,38 @@ impl RelayPool {
     ///
     /// # Errors
     /// The owner cannot be reached.
-    pub(crate) async fn upstream(&self, room: &RoomName, owner: Owner) -> Relayed<RemoteUpstream> {
+    pub(crate) async fn upstream(self: &Arc<Self>, room: &RoomName, owner: Owner) -> Relayed<RemoteUpstream> {
         let cell = self.cell(owner.node);
         let relay = cell.get_or_try_init(|| Relay::open(&self.client, &owner)).await?;
         Ok(RemoteUpstream::new(self.client.clone(), relay.clone(), room.clone(), owner))
     }
 
     /// The cell of the node's channel, emptied if the channel has ended.
-    fn cell(&self, node: NodeId) -> Arc<OnceCell<Arc<Relay>>> {
+    fn cell(self: &Arc<Self>, node: NodeId) -> Arc<OnceCell<Arc<Relay>>> {
         let mut nodes = self.nodes.lock();
-        let Pooled { cell, unused_since } = nodes.entry(node).or_default();
-        *unused_since = None;
+        if nodes.is_empty() {
+            // Untracked, so that a stopping node does not wait for the next check.
+            tokio::spawn(close_unused(Arc::downgrade(self)));
+        }
+        let Pooled { cell, was_unused } = nodes.entry(node).or_default();
+        *was_unused = false;
         if cell.get().is_some_and(|relay| relay.channel.is_gone()) {
             *cell = Arc::default();
         }
         cell.clone()
     }
+}
 
-    /// Closes the channels that were unused at an earlier call, long enough ago, and have been ever since.
-    pub(super) fn close_unused(&self, now: Instant) {
-        self.nodes.lock().retain(|_, pooled| {
-            pooled.is_used() || now < *pooled.unused_since.get_or_insert(now) + UNUSED_MAX
-        });
+/// Closes the channels that were unused for a whole period, until the pool is empty or dropped.
+async fn close_unused(pool: Weak<RelayPool>) {
+    loop {
+        sleep(UNUSED_CHECK).await;
+        let Some(pool) = pool.upgrade() else { return };
+        let mut nodes = pool.nodes.lock();
+        nodes.retain(|_, pooled| pooled.is_used() || !std::mem::replace(&mut pooled.was_unused, true));
+        if nodes.is_empty() {
+            return;
+        }
     }
 }
 
