@@ -40,6 +40,8 @@ const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(10);
 const READS: Bound =
     Bound { kind: Limit::ConcurrentReads, what: "the node is busy; joins and reads in progress" };
 const LISTS: Bound = Bound { kind: Limit::ConcurrentLists, what: "the node is busy; lists in progress" };
+const MIRROR_JOINS: Bound =
+    Bound { kind: Limit::ConcurrentReads, what: "the node is busy; joins that wait for one shard's owner" };
 
 /// Which requests go first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +88,17 @@ impl Admission {
         }
         timeout(within, queue.enter(Priority::Normal)).await.map_err(|_| queue.refuse())
     }
+}
+
+/// Counts an admitted join for which its mirror has no place, and tells it when to come back.
+pub(crate) fn refuse_mirror_join(limited: &Limited, most: u32) -> Exceeded {
+    limited.of(MIRROR_JOINS.kind).inc();
+    Exceeded { bound: MIRROR_JOINS, most, wait: Some(retry_delay()) }
+}
+
+/// With jitter, because released SDKs wait for exactly the delay that they are told.
+fn retry_delay() -> Duration {
+    RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0))
 }
 
 /// Slots, and the requests that wait for them. Each connection bounds its own requests, and so the length.
@@ -179,8 +192,7 @@ impl Queue {
         let ahead = u32::try_from(state.waiting()).unwrap_or(u32::MAX).saturating_add(state.refused);
         // Half of their time: the SDKs add to a delay, and a request that returns early only waits here.
         let backlog = (state.slot_time * ahead / state.slots / 2).min(RETRY_BACKLOG_MAX);
-        // With jitter, because released SDKs wait for exactly the delay that they are told.
-        let wait = backlog + RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0));
+        let wait = backlog + retry_delay();
         Exceeded { bound: self.bound, most: state.slots, wait: Some(wait) }
     }
 

@@ -31,7 +31,7 @@ use replies::Replies;
 use shares::QueueShares;
 use starts::Starts;
 
-pub(crate) use admission::{Admission, Priority, Queue, Slot};
+pub(crate) use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;

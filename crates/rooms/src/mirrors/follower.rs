@@ -46,6 +46,14 @@ pub(crate) struct Joined {
 
 type JoinReply = Result<Joined, Refusal>;
 
+/// Why a join was not queued.
+pub(super) enum Unqueued {
+    /// The task has ended, so the join needs a new mirror.
+    Ended(Box<NewJoin>),
+    /// Too many joins wait for the owner.
+    Full,
+}
+
 /// This node's mirror of one shard.
 pub(super) struct Follower {
     node: Node,
@@ -129,11 +137,14 @@ impl Follower {
         follower
     }
 
-    /// Queues a join, or returns it if the task has ended. The reply is dropped if the stream ends first.
-    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Box<NewJoin>> {
+    /// Queues a join. The reply is dropped if the stream ends first.
+    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Unqueued> {
         let mut state = self.state.lock();
         if state.is_over {
-            return Err(Box::new(join));
+            return Err(Unqueued::Ended(Box::new(join)));
+        }
+        if state.rooms.is_full() {
+            return Err(Unqueued::Full);
         }
         let NewJoin { ask, waiter, is_bound, hold } = join;
         let (reply, receiver) = oneshot::channel();

@@ -41,9 +41,12 @@ use tokio_util::task::TaskTracker;
 
 use crate::fanout::{Hub, Waiter};
 use crate::host::{Host, Owner, Tenure};
+use crate::limits::refuse_mirror_join;
+use crate::metrics::Limited;
 use crate::router::{Router, route_after};
-use follower::Follower;
+use follower::{Follower, Unqueued};
 use lease::Probes;
+use rooms::JOINS_MAX;
 use wire::{JoinAsk, Refusal};
 
 pub(crate) use followed::Followed;
@@ -126,15 +129,17 @@ pub(crate) struct Mirrors {
     probes: Arc<Probes>,
     /// Counts the subscriptions that could not be continued under a new owner.
     failures: Counter,
+    limited: Limited,
     pub(crate) released: released::Mirrors,
 }
 
 impl Mirrors {
-    pub(crate) fn new(node: Node, failures: Counter) -> Self {
+    pub(crate) fn new(node: Node, failures: Counter, limited: Limited) -> Self {
         Self {
             shards: Mutex::default(),
             probes: Probes::new(node.clone()),
             failures,
+            limited,
             released: released::Mirrors::new(node.clone()),
             node,
         }
@@ -143,7 +148,7 @@ impl Mirrors {
     /// Joins a room of a shard at its owner. `feeder` serves the shard while this node owns it.
     ///
     /// # Errors
-    /// The owner has refused the join, or was lost.
+    /// The owner has refused the join, or was lost; `rate_limited`: too many joins wait for it.
     pub(crate) async fn join(
         &self,
         shard: ShardId,
@@ -166,7 +171,11 @@ impl Mirrors {
             loop {
                 match shards.entry(shard).or_insert_with(start).join(join) {
                     Ok(reply) => break reply,
-                    Err(refused) => join = *refused,
+                    Err(Unqueued::Ended(returned)) => join = *returned,
+                    Err(Unqueued::Full) => {
+                        let error = refuse_mirror_join(&self.limited, JOINS_MAX).into();
+                        return Err(Refusal { error, has_moved: false });
+                    }
                 }
                 shards.remove(&shard);
             }

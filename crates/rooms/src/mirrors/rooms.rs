@@ -18,6 +18,8 @@ use crate::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter
 
 /// Most members of one [`Change`], which bounds its size.
 pub(super) const CHANGED_MAX: usize = 500;
+/// Most joins that are queued or unanswered. By default, admission adds 64 a second while the owner answers none.
+pub(super) const JOINS_MAX: u32 = 10_000;
 
 /// Tells whether the present stream's owner is still the owner, as far as this node can know.
 pub(super) type IsCurrent = Arc<dyn Fn() -> bool + Send + Sync>;
@@ -137,6 +139,11 @@ impl MirroredRooms {
     /// How many lives are followed.
     pub(super) fn feeds(&self) -> usize {
         self.rooms.len()
+    }
+
+    /// Whether further joins must be refused.
+    pub(super) fn is_full(&self) -> bool {
+        self.joining.len() >= JOINS_MAX as usize
     }
 
     pub(super) fn join(&mut self, ask: JoinAsk, waiter: Arc<Waiter>) -> JoinId {

@@ -10,8 +10,8 @@ use roomkeeper_types::{
     Actions, Attributes, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, ShardId, Timestamp, Via,
 };
 
-use super::rooms::{Accepted, Answer, CHANGED_MAX, MirroredRooms, Status};
-use super::wire::{End, FeedId, JoinAsk, JoinId, Report, Request};
+use super::rooms::{Accepted, Answer, CHANGED_MAX, JOINS_MAX, MirroredRooms, Status};
+use super::wire::{End, FeedId, JoinAsk, JoinId, Refusal, Report, Request};
 use crate::fanout::{Hub, MemberId, SharedPush, Step, Waiter};
 
 const LIFE: LifeId = LifeId { shard: ShardId(1), index: 5, ordinal: 0 };
@@ -205,4 +205,21 @@ fn gap_in_a_feed_is_fatal() {
     let mut mirror = Mirror::new();
     let _ann = mirror.join("ann", 5);
     mirror.item(6, None);
+}
+
+#[test]
+fn mirror_is_full_of_joins_until_one_is_answered_or_the_stream_ends() {
+    let mut mirror = Mirror::new();
+    for _ in 0..JOINS_MAX {
+        assert!(!mirror.rooms.is_full());
+        mirror.ask("ann");
+    }
+    assert!(matches!(mirror.rooms.next_request(), Some(Request::Join(JoinId(1), _))));
+    assert!(mirror.rooms.is_full(), "a join that was sent still counts");
+    assert!(mirror.rooms.apply(Report::Refused { join: JoinId(1), refusal: Refusal::moved() }).is_some());
+    assert!(!mirror.rooms.is_full());
+    mirror.ask("bob");
+    assert!(mirror.rooms.is_full());
+    mirror.rooms.interrupt();
+    assert!(!mirror.rooms.is_full());
 }
