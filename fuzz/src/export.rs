@@ -9,9 +9,10 @@ use crate::shard::{self, Shard};
 pub const TARGET: Target = Target { name: "export", parse, seeds };
 
 pub(crate) const ROOM: &str = "quiz:1";
-pub(crate) const SAMPLES: [&str; 2] = [
+pub(crate) const SAMPLES: [&str; 3] = [
     include_str!("../../crates/export/tests/export/version-1.jsonl"),
     include_str!("../../crates/export/tests/export/with-grants.jsonl"),
+    include_str!("../../crates/export/tests/export/conversation.jsonl"),
 ];
 
 fn parse(input: &Bytes) -> bool {
@@ -25,7 +26,7 @@ fn parse(input: &Bytes) -> bool {
 }
 
 /// Shards that have imported the samples.
-pub(crate) fn imported() -> [Shard; 2] {
+pub(crate) fn imported() -> [Shard; 3] {
     SAMPLES.map(|sample| {
         let mut shard = Shard::new();
         shard.import(ROOM, sample, false).unwrap();

@@ -12,6 +12,7 @@ pub mod frame;
 pub mod join_line;
 pub mod log_entry;
 pub mod row;
+pub mod search;
 
 // Shared with the tests of their crates, so that seeds follow the formats.
 #[path = "../../crates/room/tests/room/codec/any.rs"]
@@ -39,6 +40,7 @@ mod tests {
             join_line::TARGET,
             log_entry::TARGET,
             row::TARGET,
+            search::TARGET,
         ] {
             let seeds = (target.seeds)();
             assert!(!seeds.is_empty(), "{}", target.name);

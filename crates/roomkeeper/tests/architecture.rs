@@ -61,7 +61,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
-    ("fuzz", "types protocol auth room export tls meta cluster backup centrifuge"),
+    ("fuzz", "types protocol auth room export search tls meta cluster backup centrifuge"),
 ];
 
 /// Crates from outside that only these of ours may name.

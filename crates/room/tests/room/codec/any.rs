@@ -4,19 +4,20 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use proptest::sample::select;
 use roomkeeper_room::GrantChange;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::row::{Conversation, SettingCounts, Tallies};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
-    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
-    NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, Rules, SetOptions, TellId,
-    Trim,
+    Authority, Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind,
+    Forward, Hold, HoldId, HoldRef, Item, NewMessage, Notify, Payload, PayloadKind, Publish, PublishId, Quotas,
+    Ran, Refuse, Restrict, RoomHash, RoomOptions, Rules, SetOptions, TellId, Trim,
 };
 use roomkeeper_types::{
-    Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset,
-    OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp, UserId, Via,
+    Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, Member, MessageId, NotifyLevel,
+    NotifySetting, Offset, OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp, UserId, Via,
 };
 
 pub(crate) fn any_room() -> impl Strategy<Value = RoomName> {
@@ -157,9 +158,51 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
            1 => asked().prop_map(Command::Rollback),
            1 => commit,
            1 => forward,
-           3 => super::conversation::any_command(),
+           3 => any_conversation_command(),
            2 => vec(any_due(), 0..5).prop_map(Command::Sweep),
        ]
+}
+
+fn any_conversation_command() -> impl Strategy<Value = Command> {
+    let authority = || select(vec![Authority::Member, Authority::Manager, Authority::Exempt]);
+    let sender = || (any_room(), option::of(any_life()), any_user(), authority());
+    let member = (any_user(), 0..128_u8)
+        .prop_map(|(user, bits)| Member { user, actions: Actions::from_bits(bits).unwrap() });
+    let content = (option::of(any_text()), option::of(vec(member, 0..3)), any_id());
+    let create = (any_room(), any_user(), any_options(), option::of(any_app()), any::<[bool; 4]>(), content).prop_map(
+        |(room, from, options, app, [is_exempt, if_missing, placed, receipts], (meta, members, seed))| {
+            Command::CreateConversation(Box::new(CreateConversation {
+                room,
+                from,
+                is_exempt,
+                if_missing,
+                options,
+                placed,
+                app,
+                meta,
+                receipts,
+                members,
+                seed,
+            }))
+        },
+    );
+    let describe = (sender(), option::of(any_text()), option::of(any::<bool>())).prop_map(
+        |((room, life, from, authority), meta, receipts)| {
+            Command::Describe(Describe { room, life, from, authority, meta, receipts })
+        },
+    );
+    let notify = (sender(), any_user(), select(NotifyLevel::ALL.to_vec()), option::of(any_time())).prop_map(
+        |((room, life, from, authority), user, level, muted_until)| {
+            Command::Notify(Notify { room, life, from, authority, user, setting: NotifySetting { level, muted_until } })
+        },
+    );
+    let restrict = (sender(), any_user(), any_time()).prop_map(|((room, life, from, authority), user, until)| {
+        Command::Restrict(Restrict { room, life, from, authority, user, until })
+    });
+    let refused = any::<([u8; 16], u32)>().prop_map(|(id, index)| (PublishId(id), index));
+    let refuse =
+        (any_room(), vec(refused, 0..3)).prop_map(|(room, publishes)| Command::Refuse(Refuse { room, publishes }));
+    prop_oneof![create, describe, notify, restrict, refuse]
 }
 
 pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {

@@ -1,59 +1,14 @@
 //! The bytes of mentions, thread replies, and the commands and rows of conversations.
 
-use proptest::option;
-use proptest::sample::select;
 use roomkeeper_room::row::{Conversation, SettingCounts};
 use roomkeeper_room::{Authority, CreateConversation, Describe, Notify, PublishId, Refuse, Restrict, leaf};
 use roomkeeper_types::{
     Actions, Attributes, ItemKind, MENTIONS_MAX, Member, Mentions, NotifyLevel, NotifySetting, StreamStep,
 };
 
-use super::any::{any_app, any_id, any_life, any_options, any_room, any_time, any_user};
 use super::*;
 
 const ROOT: MessageId = MessageId([7; 16]);
-
-pub(super) fn any_command() -> impl Strategy<Value = Command> {
-    let authority = || select(vec![Authority::Member, Authority::Manager, Authority::Exempt]);
-    let sender = || (any_room(), option::of(any_life()), any_user(), authority());
-    let member = (any_user(), 0..128_u8)
-        .prop_map(|(user, bits)| Member { user, actions: Actions::from_bits(bits).unwrap() });
-    let content = (option::of(any_text()), option::of(vec(member, 0..3)), any_id());
-    let create = (any_room(), any_user(), any_options(), option::of(any_app()), any::<[bool; 4]>(), content).prop_map(
-        |(room, from, options, app, [is_exempt, if_missing, placed, receipts], (meta, members, seed))| {
-            Command::CreateConversation(Box::new(CreateConversation {
-                room,
-                from,
-                is_exempt,
-                if_missing,
-                options,
-                placed,
-                app,
-                meta,
-                receipts,
-                members,
-                seed,
-            }))
-        },
-    );
-    let describe = (sender(), option::of(any_text()), option::of(any::<bool>())).prop_map(
-        |((room, life, from, authority), meta, receipts)| {
-            Command::Describe(Describe { room, life, from, authority, meta, receipts })
-        },
-    );
-    let notify = (sender(), any_user(), select(NotifyLevel::ALL.to_vec()), option::of(any_time())).prop_map(
-        |((room, life, from, authority), user, level, muted_until)| {
-            Command::Notify(Notify { room, life, from, authority, user, setting: NotifySetting { level, muted_until } })
-        },
-    );
-    let restrict = (sender(), any_user(), any_time()).prop_map(|((room, life, from, authority), user, until)| {
-        Command::Restrict(Restrict { room, life, from, authority, user, until })
-    });
-    let refused = any::<([u8; 16], u32)>().prop_map(|(id, index)| (PublishId(id), index));
-    let refuse =
-        (any_room(), vec(refused, 0..3)).prop_map(|(room, publishes)| Command::Refuse(Refuse { room, publishes }));
-    prop_oneof![create, describe, notify, restrict, refuse]
-}
 
 fn mentions(users: &[&str], all: bool) -> Option<Mentions> {
     Some(Mentions { users: users.iter().map(|user| user.parse().unwrap()).collect(), all })
