@@ -133,6 +133,10 @@ def copy_declarations(file: Path, target: Path, copied: set[Path]) -> dict[str, 
     # Later releases may add error codes, and an opaque type is equal only to itself.
     text = re.sub(r"(type ErrorCode =)", r'\1 import("@roomkeeper/client").ErrorCode |', text)
     text = re.sub(r"interface (App<[^\n]*>) \{\n.*?^\}", r'type \1 = import("@roomkeeper/app").App<On, Views>;', text, flags=re.M | re.S)
+    # Inference subtracts `Record<…>` from `On & Record<…>` only if both sides have the same one. So a released function type that fits
+    # today's becomes today's; one that does not fit stays, and fails the check.
+    today = r'import("@roomkeeper/app").\1'
+    text = re.sub(r"& Record<string, (Handler|View)>", rf"& Record<string, \1 extends {today} ? {today} : \1>", text)
     (target / file.name).write_text(text)
     copied.add(file)
     exports = {

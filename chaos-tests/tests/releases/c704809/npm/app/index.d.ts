@@ -69,11 +69,11 @@ export type Place = (event: any, nodes: readonly SessionNode[]) => number | unde
 
 export interface Definition<On = Record<string, Handler>, Views = Record<string, View>> {
   /** Events that clients may publish. What a handler returns is the answer, for the sender alone. */
-  on?: On & Record<string, Handler>;
+  on?: On & Record<string, Handler extends import("@roomkeeper/app").Handler ? import("@roomkeeper/app").Handler : Handler>;
   /** Events that rooms tell, this one included. Clients cannot publish them. `erased({ user })` hears of an erased user. */
   told?: Record<string, Handler>;
   /** What devices may watch. */
-  views?: Views & Record<string, View>;
+  views?: Views & Record<string, View extends import("@roomkeeper/app").View ? import("@roomkeeper/app").View : View>;
   /**
    * Accepts or refuses an edit, whose new content is `data`. Without this handler, edits are refused.
    *
