@@ -45,7 +45,7 @@ impl Backlog {
 
     /// Adds the next items.
     pub fn extend(&mut self, items: &[Item]) {
-        self.bytes += items.iter().map(|item| item.data.bytes().len() + OVERHEAD_BYTES).sum::<usize>();
+        self.bytes += items.iter().map(|item| item.content_size() + OVERHEAD_BYTES).sum::<usize>();
         self.items.extend_from_slice(items);
     }
 

@@ -98,7 +98,7 @@ impl Page {
             self.newest = self.newest.max(item.offset.get());
             self.has_edit |= item.kind() == ItemKind::Edit;
             if publication::is_plain(item) {
-                self.bytes += item.data.bytes().len() + OVERHEAD_BYTES;
+                self.bytes += item.content_size() + OVERHEAD_BYTES;
                 self.messages.push(item.clone());
             } else {
                 self.skipped += 1;

@@ -39,6 +39,12 @@ impl Mentions {
         self.all || self.users.contains(user)
     }
 
+    /// Approximate bytes that the names take in memory.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.users.iter().map(|user| size_of::<UserId>() + user.as_str().len()).sum()
+    }
+
     /// The same with each user once, at its first place.
     pub(crate) fn merged(mut self) -> Self {
         let mut seen = BTreeSet::new();

@@ -68,7 +68,7 @@ impl Commands {
     pub(super) fn send(&self, command: Command, waiter: Waiter) -> CommandId {
         let bytes = match &command {
             Command::Publish(publish) => {
-                publish.messages.iter().map(|message| message.data.bytes().len()).sum()
+                publish.messages.iter().map(roomkeeper_protocol::NewMessage::content_size).sum()
             }
             Command::Signal(signal) => signal.data.bytes().len(),
             _ => 0,

@@ -213,6 +213,12 @@ impl NewMessage {
         self.attributes.as_ref()?.mentions.as_ref()
     }
 
+    /// Approximate bytes of its data and its mentions.
+    #[must_use]
+    pub fn content_size(&self) -> usize {
+        self.data.bytes().len() + self.mentions().map_or(0, Mentions::size)
+    }
+
     /// Whether it says `"thread": true`.
     #[must_use]
     pub fn in_thread(&self) -> bool {

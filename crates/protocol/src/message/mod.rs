@@ -114,6 +114,13 @@ impl Item {
     pub fn content_of(&self) -> Option<MessageId> {
         self.attributes.as_ref()?.content_of()
     }
+
+    /// Approximate bytes of its data and its mentions.
+    #[must_use]
+    pub fn content_size(&self) -> usize {
+        let mentions = self.attributes.as_ref().and_then(|attributes| attributes.mentions.as_ref());
+        self.data.bytes().len() + mentions.map_or(0, roomkeeper_types::Mentions::size)
+    }
 }
 
 /// One member of a room: a user on a device.

@@ -54,6 +54,17 @@ fn many(count: usize, pattern: &str) -> String {
 }
 
 #[test]
+fn size_of_a_message_includes_its_mentions() {
+    let name = "n".repeat(100);
+    let fields = one_message(&format!(r#""mentions":{{"users":["{name}"]}}"#));
+    let Command::Publish(publish) = command_returns("publish", &fields) else { panic!("not a publish") };
+    let sent = &publish.messages[0];
+    assert!(sent.content_size() > name.len());
+    let stored = Item { attributes: sent.attributes.clone(), ..item(1, json("1")) };
+    assert_eq!(stored.content_size(), sent.content_size());
+}
+
+#[test]
 fn new_commands_and_fields_return_and_need_format_5() {
     for (command, fields) in [
         ("publish", one_message(r#""ref":#1,"mentions":{"users":["bob","ann"],"all":true},"thread":true"#).as_str()),

@@ -97,7 +97,7 @@ impl SharedPush {
         ITEM_OVERHEAD
             + match &self.push {
                 Push::Messages { items, .. } | Push::Held { items, .. } => {
-                    items.iter().map(|item| ITEM_OVERHEAD + item.data.bytes().len()).sum()
+                    items.iter().map(|item| ITEM_OVERHEAD + item.content_size()).sum()
                 }
                 Push::RolledBack { ids, .. } => ids.len() * size_of::<[u8; 16]>(),
                 Push::Signal(signal) => signal.data.bytes().len(),

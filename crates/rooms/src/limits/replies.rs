@@ -172,7 +172,7 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
 }
 
 pub(crate) fn item_size(item: &Item) -> usize {
-    ITEM_OVERHEAD + item.from.as_str().len() + item.data.bytes().len()
+    ITEM_OVERHEAD + item.from.as_str().len() + item.content_size()
 }
 
 pub(crate) fn hit_size(hit: &Hit) -> usize {

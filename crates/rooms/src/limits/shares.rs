@@ -41,7 +41,7 @@ impl QueueShares {
 impl QueueShare {
     /// Waits for a place, which is held until the log has decided. Cancel-safe.
     pub(crate) async fn enter(&self, publish: &Publish) -> OwnedSemaphorePermit {
-        let bytes: usize = publish.messages.iter().map(|message| message.data.bytes().len()).sum();
+        let bytes: usize = publish.messages.iter().map(roomkeeper_protocol::NewMessage::content_size).sum();
         self.enter_sized((publish.messages.len(), bytes)).await
     }
 

@@ -47,7 +47,7 @@ impl LocalRoom {
         if bounds.is_empty() {
             return Ok(Reservation::default());
         }
-        let size = |new: &NewMessage| new.data.bytes().len() as u64 + MESSAGE_OVERHEAD;
+        let size = |new: &NewMessage| new.content_size() as u64 + MESSAGE_OVERHEAD;
         let bytes = match publish.kind() {
             ItemKind::Redaction => 0,
             _ => publish.messages.iter().map(size).sum(),
