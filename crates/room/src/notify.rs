@@ -24,6 +24,7 @@ impl<R: Rows> Applier<'_, R> {
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(*life, room.life)?;
         room.check_takes_settings()?;
+        room.check_may_enter(user)?;
         if !room.actions_of(run, from, *authority == Authority::Exempt)?.has(Action::Subscribe) {
             return Err(Refusal::NoGrant(Action::Subscribe).into());
         }
@@ -45,6 +46,14 @@ impl OpenRoom {
     pub(crate) fn check_takes_settings(&self) -> Result<(), Refusal> {
         if self.row.name.is_audit() {
             return Err(Refusal::Malformed("the audit log has no notification settings or restrictions"));
+        }
+        Ok(())
+    }
+
+    /// Refuses other users in a private room. Every token manages its user's own rooms, and no quota counts settings.
+    pub(crate) fn check_may_enter(&self, user: &UserId) -> Result<(), Refusal> {
+        if self.row.name.user().is_some() && !self.row.name.belongs_to(user) {
+            return Err(Refusal::NotMember(user.clone()));
         }
         Ok(())
     }

@@ -30,6 +30,7 @@ impl<R: Rows> Applier<'_, R> {
         check_life(*life, room.life)?;
         room.check_takes_settings()?;
         room.check_manager(run, from, *authority)?;
+        room.check_may_enter(user)?;
         let until = (*until > now).then_some(*until);
         if !room.is_managed_by_token(*authority) {
             let restricts_manager = until.is_some() && room.actions_of(run, user, false)?.has(Action::Manage);

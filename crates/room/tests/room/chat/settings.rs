@@ -88,6 +88,29 @@ fn only_a_token_with_manage_sets_the_setting_of_another_member() {
 }
 
 #[test]
+fn private_room_stores_nothing_about_other_users() {
+    let mut shard = Shard { rules: Rules::Format5, ..Shard::default() };
+    let notes: RoomName = "~ann:notes".parse().unwrap();
+    shard.ok(Command::Create(Create {
+        room: notes.clone(),
+        from: user("ann"),
+        exclusive: true,
+        options: RoomOptions::default(),
+        placed: false,
+        app: None,
+    }));
+    let authority = Authority::Exempt;
+    let setting = at(NotifyLevel::None);
+    let own = Notify { room: notes.clone(), life: None, from: user("ann"), authority, user: user("ann"), setting };
+    let of_bob = Notify { user: user("bob"), ..own.clone() };
+    let ban = Restrict { room: notes, life: None, from: user("ann"), authority, user: user("bob"), until: LATER };
+    for command in [Command::Notify(of_bob), Command::Restrict(ban)] {
+        assert_eq!(shard.refusal(command), Refusal::NotMember(user("bob")));
+    }
+    shard.ok(Command::Notify(own));
+}
+
+#[test]
 fn revocation_removes_the_setting_and_keeps_the_restriction() {
     let mut shard = team();
     shard.run(&[
