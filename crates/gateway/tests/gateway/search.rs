@@ -8,7 +8,7 @@ use roomkeeper_rooms::SearchConfig;
 use serde_json::{Value, json};
 use tokio::time::{advance, sleep};
 
-use crate::common::{Client, Cluster, Served, one_node, two_nodes, uuid};
+use crate::common::{Client, Cluster, Served, one_node, one_node_with, two_nodes, uuid};
 use crate::grants::{assert_no_grant, create, rest, revoke};
 use crate::transfer::{export, restore};
 
@@ -304,6 +304,24 @@ async fn imported_rooms_with_equal_and_unordered_times_give_each_hit_once() {
         let offsets: Vec<u64> = of_room.map(|hit| hit["message"]["offset"].as_u64().unwrap()).collect();
         assert_eq!(offsets, (1..=150).rev().collect::<Vec<u64>>(), "{room}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn search_that_waits_does_not_hold_up_a_publish_to_its_room() {
+    let (_cluster, node) = one_node_with(|config| config.rates.work_per_user = 200).await;
+    fill(&mut socket(&node, "bob").await, "team", 639).await;
+    let mut ann = socket(&node, "ann").await;
+    // Each search reads the whole room, so one of them soon has to wait for Ann's rate of work.
+    for _ in 0..100 {
+        let search = ann.send("search", json!({ "room": "team", "q": "zz" })).await;
+        ann.send("publish", json!({ "room": "team", "messages": [{ "id": uuid(), "data": 1 }] })).await;
+        let replies = [ann.reply().await, ann.reply().await];
+        assert!(replies.iter().all(|reply| reply["error"].is_null()), "{replies:?}");
+        if replies[1]["id"] == search {
+            return;
+        }
+    }
+    panic!("every publish waited for the search before it");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,9 +1,11 @@
 //! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, or is queued in order
-//! at the relay.
+//! at the relay. A slow search continues in its own task.
+
+use std::time::Duration;
 
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Command, Effect, Error, Reply};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Pipeline;
 use super::upstream::Upstream;
@@ -11,6 +13,9 @@ use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::client::Responder;
 use crate::errors;
+
+/// How long a search may hold up the commands behind it. After that it no longer follows its room to the next owner.
+const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
 
 /// The responder of a command that the upstream could not serve, and that goes to the room's next owner.
 pub(super) type Unanswered = Option<Responder>;
@@ -97,7 +102,7 @@ impl Pipeline {
         }
     }
 
-    async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
+    async fn execute(&mut self, command: Command, mut responder: Responder, deadline: Deadline) -> Unanswered {
         let properties = command.properties();
         if properties.messages > 0
             && let Err(exceeded) = self.admit(properties.messages, Instant::now())
@@ -122,7 +127,18 @@ impl Pipeline {
             command => command,
         };
         let is_repeatable = properties.is_repeatable() && !self.client.is_relay;
-        let mut reply = upstream.execute(&self.client, command, deadline).await;
+        let mut reply = if matches!(command, Command::Search(_)) {
+            let mut search = upstream.read_detached(&self.client, command, deadline);
+            let Ok(reply) = timeout(SEARCH_HOLD_UP_MAX, &mut search).await else {
+                // Searches have their own queue, and must not keep other reads out while they wait in it.
+                responder.slot = None;
+                self.client.rooms.spawn_for_client(async move { responder.answer(search.await) });
+                return None;
+            };
+            reply
+        } else {
+            upstream.execute(&self.client, command, deadline).await
+        };
         if properties.effect == Effect::Read && reply.is_ok() && !upstream.is_current() {
             // This node may have been paused since it read.
             reply = Err(errors::no_owner());

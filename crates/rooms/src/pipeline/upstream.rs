@@ -206,6 +206,24 @@ impl LocalUpstream {
             self.room.execute((&client.identity(), client.address()), command, deadline.reply).await;
         executed.map_err(|failure| failure.error)
     }
+
+    /// The same for a read that may outlast this upstream.
+    pub(super) fn read_detached(
+        &self,
+        client: &Client,
+        command: Command,
+        deadline: Deadline,
+    ) -> BoxFuture<'static, Result<Reply, Error>> {
+        let room = self.room.clone();
+        let identity = client.identity();
+        let address = client.address();
+        Box::pin(async move {
+            let executed = room.execute((&identity, address), command, deadline.reply).await;
+            let reply = executed.map_err(|failure| failure.error)?;
+            // This node may have been paused since it read.
+            if room.owned.is_current() { Ok(reply) } else { Err(errors::no_owner()) }
+        })
+    }
 }
 
 /// Hands a publish to its room's checks.
