@@ -53,6 +53,10 @@ fn cut(original: &str, folded_matches: &[Range<usize>]) -> Vec<String> {
             Some(last) if from <= last.end => last.end = last.end.max(to),
             Some(_) | None => marks.push(from..to),
         }
+        // Otherwise each further match would fold the last cluster again, which may be as long as the text.
+        if to == end {
+            break;
+        }
     }
 
     let mut pieces: Vec<String> = Vec::new();
@@ -125,6 +129,12 @@ mod tests {
         for (typed, original, expected) in table {
             assert_eq!(snippet(typed, original), expected);
         }
+    }
+
+    #[test]
+    fn cluster_that_is_longer_than_a_snippet_is_cut() {
+        let marked = |marks: usize| format!("ก{}", "\u{e49}".repeat(marks));
+        assert_eq!(snippet("\u{e49}\u{e49}", &marked(20_000)), format!("|{}|…", marked(SNIPPET_CHARS - 1)));
     }
 
     #[test]
