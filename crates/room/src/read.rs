@@ -274,6 +274,14 @@ pub fn knows<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<bool, Row
     MessageLog::contains_id(rows, life, id)
 }
 
+/// Whether the message belongs to a hold that is neither confirmed nor dropped.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn is_held<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
+    Ok(MessageLog::new(life).id(rows, id)?.is_some_and(|known| matches!(known.state, IdState::Held(_))))
+}
+
 /// The bytes of data in the hold that has this message. 0 if the message is not held.
 ///
 /// # Errors

@@ -157,6 +157,27 @@ async fn holds_and_edits_are_checked_and_no_confirm_or_redaction_overtakes_them(
 }
 
 #[tokio::test(start_paused = true)]
+async fn log_answers_a_hold_with_a_known_id_whether_that_is_held_stored_or_dropped() {
+    let (_cluster, node) = one_node().await;
+    let mut moderator = Moderator::of(&[&node], "a");
+    let mut socket = node.client("/v1/ws?user=ann").await;
+    for end in ["confirm", "rollback"] {
+        let id = uuid();
+        let hold = |data: &str| json!({ "room": "a", "hold_ms": 60_000, "messages": [{ "id": id, "data": data }] });
+        judged(&mut moderator, socket.ok("publish", hold("kind"))).await;
+        assert_eq!(socket.ok("publish", hold("kind")).await["held"], true);
+        socket.ok(end, json!({ "room": "a", "ids": [id] })).await;
+        assert_eq!(socket.code("publish", hold("rude")).await, "conflict");
+        if end == "confirm" {
+            assert_eq!(socket.ok("publish", hold("kind")).await["duplicates"], json!([true]));
+        } else {
+            assert_eq!(socket.code("publish", hold("kind")).await, "gone");
+        }
+    }
+    assert!(!moderator.has_request());
+}
+
+#[tokio::test(start_paused = true)]
 async fn outage_is_reported_once_and_nothing_overtakes_the_publishes_in_flight() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;

@@ -2,9 +2,9 @@
 
 use futures::future::BoxFuture;
 use roomkeeper_protocol::Error;
-use roomkeeper_room::{Command, NewMessage, Outcome};
+use roomkeeper_room::{Command, Hold, NewMessage, Outcome, Publish};
 use roomkeeper_telemetry::Trace;
-use roomkeeper_types::{LifeId, Offset, RoomName, UserId};
+use roomkeeper_types::{LifeId, Offset, RoomName, UserId, Via};
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -105,6 +105,26 @@ impl Job {
         propose(command, done.in_sequence(sequence).traced(trace)).await;
     }
 
+    /// Turns a hold into a publish of its messages. Only a publish has a condition that keeps it from being stored.
+    pub(super) fn into_publish(self) -> Self {
+        let command = match self.command {
+            Command::Hold(Hold { room, life, from, messages, placed, .. }) => Command::Publish(Publish {
+                room,
+                life,
+                from,
+                messages,
+                expect: None,
+                create: None,
+                placed,
+                via: Via::Client,
+                is_exempt: false,
+                ran: None,
+            }),
+            other => other,
+        };
+        Self { command, ..self }
+    }
+
     /// Lets the log answer an unchecked publish. It bypasses the app, and stores nothing even if the room with this `life` has changed
     /// since it was read.
     pub(super) async fn probe(mut self, life: Option<LifeId>, undecided: TaskTrackerToken) {
@@ -113,7 +133,10 @@ impl Job {
                 publish.life = publish.life.or(life);
                 publish.expect = Some(NO_OFFSET);
             }
-            Command::Hold(hold) => hold.life = hold.life.or(life),
+            Command::Hold(hold) => {
+                hold.life = hold.life.or(life);
+                hold.create = None;
+            }
             _ => {}
         }
         let owned = self.owned.clone();

@@ -156,6 +156,7 @@ impl Round<'_> {
                 Decision::Bypass => job.store(None).await,
                 Decision::Accept => job.store(Some(undecided.token())).await,
                 Decision::Probe(life) => job.probe(life, undecided.token()).await,
+                Decision::ProbeAsPublish(life) => job.into_publish().probe(Some(life), undecided.token()).await,
                 Decision::Forbid(_) | Decision::Refuse(_) if !self.owned.is_current() => {
                     job.fail(errors::no_owner());
                 }

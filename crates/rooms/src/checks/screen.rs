@@ -49,6 +49,8 @@ pub(super) enum Decision {
     Accept,
     /// The log answers it and stores nothing, as long as the room has this life.
     Probe(Option<LifeId>),
+    /// The same for a hold with ids that the room may forget at any moment. The log answers it as a publish.
+    ProbeAsPublish(LifeId),
     /// Its sender may not publish.
     Forbid(Error),
     /// A check refuses these messages, of which there is at least one.
@@ -81,8 +83,8 @@ pub(super) fn screen(
     for subject in subjects {
         decisions.push(if subject.is_redaction() {
             None
-        } else if stores_nothing(rows, &room, subject)? {
-            Some(Decision::Probe(Some(room.life)))
+        } else if let Some(probe) = probe(rows, &room, subject)? {
+            Some(probe)
         } else if let Some(error) = prohibition.as_ref().filter(|_| !subject.is_exempt) {
             Some(Decision::Forbid(error.clone()))
         } else {
@@ -100,18 +102,20 @@ fn earlier_refusal(rows: &View, key: &QueueKey, subject: &Subject) -> Result<Opt
     Ok(Some(Decision::Refuse(vec![RefusedItem { id, index, reason }])))
 }
 
-/// Whether the log would answer it as a duplicate, or refuse it for a reason that lasts.
-fn stores_nothing(rows: &View, room: &RoomInfo, subject: &Subject) -> Result<bool, RowsError> {
+/// Leaves it to the log, if that would answer it as a duplicate, or refuse it for a reason that lasts.
+fn probe(rows: &View, room: &RoomInfo, subject: &Subject) -> Result<Option<Decision>, RowsError> {
+    let as_sent = Decision::Probe(Some(room.life));
     let is_of_other_life = subject.life.is_some_and(|life| life != room.life);
     if is_of_other_life || (subject.is_hold && room.options.access == Access::Granted) {
-        return Ok(true);
+        return Ok(Some(as_sent));
     }
     for new in &subject.messages {
         if read::knows(rows, room.life, new.id)? {
-            return Ok(true);
+            let may_be_held_anew = subject.is_hold && !read::is_held(rows, room.life, new.id)?;
+            return Ok(Some(if may_be_held_anew { Decision::ProbeAsPublish(room.life) } else { as_sent }));
         }
     }
-    Ok(false)
+    Ok(None)
 }
 
 /// Why the user may not publish without an exempt token.
