@@ -2,9 +2,12 @@
 import assert from "node:assert/strict";
 import type { Client } from "@roomkeeper/client";
 import { assertSame, assertSubset } from "./assertions.js";
+import { checkConversation } from "./conversation.js";
+import { checkSearches } from "./hits.js";
 import { type Entry, type Model, texts, USERS, type User } from "./model.js";
+import { checkPushes, observeNotifications } from "./pushes.js";
 import { checkFollowers, checkFreshReaders } from "./readers.js";
-import { checkInbox, checkPages, checkWindows } from "./reading.js";
+import { checkInbox, checkPages, checkWindows, mentionedIn } from "./reading.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
 
@@ -15,11 +18,15 @@ function appTexts({ room }: Model): Text[] {
 /** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
 export async function check(model: Model, system: System): Promise<void> {
   const online = USERS.filter((user) => model.devices[user].isOnline);
-  model.synchronise(() => allowVisibleTexts(model, system, online));
+  model.synchronise(() => {
+    allowVisibleTexts(model, system, online);
+    observeNotifications(model, system);
+  });
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
   await checkFreshReaders(model, system);
-  await Promise.all(USERS.flatMap((user) => [checkReplies(model, system, user), checkPages(model, system, user)]));
+  const reads = USERS.flatMap((user) => [checkReplies(model, system, user), checkPages(model, system, user)]);
+  await Promise.all([...reads, checkSearches(model, system)]);
   for (const user of online) {
     for (const checkPart of [checkDevice, checkWindows, checkInbox]) await system.until(() => checkPart(model, system, user));
     const { received, allowed } = system.devices[user];
@@ -28,6 +35,9 @@ export async function check(model: Model, system: System): Promise<void> {
   await checkFollowers(model, system);
   await system.until(() => checkWebhook(model, system));
   await system.until(() => checkConsumer(model, system));
+  if (!system.isConversation) return;
+  await system.until(() => checkConversation(model, system));
+  await checkPushes(model, system);
 }
 
 function checkOnline(client: Client, name: string): void {
@@ -47,7 +57,11 @@ function checkOutbox(system: System, user: User): void {
 async function checkRoom(model: Model, system: System): Promise<void> {
   const status = await system.locate();
   if (!model.room) return assertSame(status, 404, "a recovery created the room: its status is");
-  assertSame(model.withoutLingering(textsIn(await system.history())), texts(model.retained()), "the log is wrong: it has");
+  const log = await system.history();
+  assertSame(model.withoutLingering(textsIn(log)), texts(model.retained()), "the log is wrong: it has");
+  const found = log.flatMap((item) => (item.mentions ? [[textsIn(item)[0], mentionedIn(item)]] : []));
+  const expected = model.retained().flatMap(({ text, mentions }) => (mentions ? [[text, mentions]] : []));
+  assertSame(found, expected, "the log's mentions are wrong: it has");
   if (!system.hasApp) return;
   const rows = await system.read("operator", `/v1/rooms/${system.room}/rows`);
   assertSame(rows.texts.sort(), appTexts(model).sort(), "the app's rows and timers are wrong: they have");

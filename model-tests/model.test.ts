@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { freePorts } from "../clients/typescript/test/support/cluster.js";
-import { drawSequence, drawWorld, shrink } from "./search.js";
+import { drawConversation, drawSequence, type Sequence, shrink } from "./search.js";
 import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 
 const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s" } = process.env;
@@ -28,22 +28,27 @@ async function replay(sequence: string): Promise<void> {
   if (outcome.error) throw new Error(report(outcome, options), { cause: outcome.error });
 }
 
+async function tryOut(seed: number, { world, steps }: Sequence): Promise<void> {
+  const options = { ...world, isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+  const wanted = steps.filter((step) => !MODEL_WITHOUT.split(",").includes(step.split(" ")[0]!));
+  const outcome = await runSequence(wanted, options);
+  if (outcome.error) {
+    console.log(`seed ${seed} failed, and is being shrunk: ${report(outcome, options)}`);
+    throw new Error(report(await shrink(outcome, options), options));
+  }
+  if (MODEL_DURATION) console.log(`seed ${seed} passed ${outcome.executed.length} steps of ${formatReplay(world, [])}`);
+}
+
 async function search(): Promise<void> {
   const first = Number(TEST_SEED);
   const deadline = Date.now() + parseMs(MODEL_DURATION ?? "0s");
   for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
-    const options = { ...drawWorld(seed, isThorough), isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
-    const steps = drawSequence(seed, isThorough).filter((step) => !MODEL_WITHOUT.split(",").includes(step.split(" ")[0]!));
-    const outcome = await runSequence(steps, options);
-    if (outcome.error) {
-      console.log(`seed ${seed} failed, and is being shrunk: ${report(outcome, options)}`);
-      throw new Error(report(await shrink(outcome, options), options));
-    }
-    if (MODEL_DURATION) console.log(`seed ${seed} passed ${outcome.executed.length} steps`);
+    await tryOut(seed, drawSequence(seed, isThorough));
+    if (isThorough) await tryOut(seed, drawConversation(seed));
   }
 }
 
 // The limit only ends a test that hangs.
-test("the system agrees with the model", { timeout: parseMs(MODEL_DURATION ?? "0s") + parseMs("15m") }, () =>
+test("the system agrees with the model", { timeout: parseMs(MODEL_DURATION ?? "0s") + parseMs(isThorough ? "30m" : "15m") }, () =>
   MODEL_REPLAY ? replay(MODEL_REPLAY) : search(),
 );

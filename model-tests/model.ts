@@ -1,9 +1,11 @@
 /** Who may read what, and which text may still exist. The model has one room name, and knows no offsets, lives or ids. */
+import { Notifications } from "./notifications.js";
 import type { Text } from "./text.js";
 
 export const USERS = ["ann", "bob", "eve"] as const;
 export type User = (typeof USERS)[number];
 export type Access = "granted" | "token";
+export const LEVELS = ["default", "all", "mentions", "none"] as const;
 
 /** An item with a text. */
 export interface Content {
@@ -16,6 +18,11 @@ export interface Content {
   stream?: "open" | "part" | "end";
   /** In a part: the item of the stream that its writer sent before it. */
   previous?: Text;
+  mentions?: User | "all";
+  /** Whether it is a reply that stays in its thread. */
+  isInThread?: true;
+  /** Whether a check refuses it. */
+  isMarked?: true;
 }
 
 /** What a user writes. A redaction names a message, or one part. */
@@ -32,6 +39,22 @@ export interface Entry extends Content {
   isRemoved: boolean;
 }
 
+/** A reaction whose data others share. So it is no entry: its text only names it, and is not in that data. */
+export interface Vote {
+  text: Text;
+  author: User;
+  ref: Text;
+  choice: string;
+  time: number;
+  isRemoved: boolean;
+}
+
+/** A user's notification setting. */
+interface Setting {
+  level: (typeof LEVELS)[number];
+  isMuted: boolean;
+}
+
 /** What a grant shows. Both times are 0 if that is everything. */
 interface Start {
   /** When `since: "now"` set it. No restore changes this. */
@@ -45,9 +68,19 @@ const BEGINNING: Start = { origin: 0, since: 0 };
 export interface Room {
   /** Identifies the room: a restore or import keeps it, and a successor has another. */
   created: number;
+  /** When it was created, or last restored or imported. */
+  began: number;
   access: Access;
   log: Entry[];
+  votes: Vote[];
   grants: Map<User, { time: number; start: Start }>;
+  /** Whether the operator has a grant, as the creator. */
+  hasOperator: boolean;
+  title: string | undefined;
+  hasReceipts: boolean;
+  /** The default setting is not stored. */
+  settings: Map<User, Setting & { time: number }>;
+  restrictions: Map<User, { time: number }>;
   /** The times at which starts were placed in this log. */
   starts: Set<number>;
   /** The texts of the app's pending timers. */
@@ -74,6 +107,7 @@ interface Cluster {
   revocations: GrantChange[];
   /** Whether the room that was deleted last had grants. */
   wasGranted: boolean;
+  hasCheck: boolean;
 }
 
 export interface Backup {
@@ -100,7 +134,7 @@ export function texts(entries: Entry[]): Text[] {
 }
 
 function newCluster(founded: number): Cluster {
-  return { founded, removals: [], revocations: [], wasGranted: false };
+  return { founded, removals: [], revocations: [], wasGranted: false, hasCheck: false };
 }
 
 function newDevice(): Device {
@@ -116,6 +150,9 @@ export class Model {
   readonly backups: Backup[] = [];
   /** The users whose other client is subscribed: to which room, and up to which time it is known to have all texts. */
   readonly followers = new Map<User, { room: number; checked: number }>();
+  /** The texts that clients have stored while the cluster had a check. */
+  readonly checked = new Set<Text>();
+  readonly notifications = new Notifications();
   #cluster = newCluster(0);
   /** A logical clock, which no restore turns back. */
   #time = 0;
@@ -126,6 +163,14 @@ export class Model {
 
   get wasGranted(): boolean {
     return this.#cluster.wasGranted;
+  }
+
+  get hasCheck(): boolean {
+    return this.#cluster.hasCheck;
+  }
+
+  set hasCheck(hasCheck: boolean) {
+    this.#cluster.hasCheck = hasCheck;
   }
 
   get log(): Entry[] {
@@ -145,6 +190,28 @@ export class Model {
   visible(user: User, isExempt = this.devices[user].isExempt): Entry[] {
     if (this.room?.isExpired) return [];
     return this.log.filter((entry) => !entry.isRemoved && this.entry(entry.message)!.time >= this.#since(user, isExempt));
+  }
+
+  /** The messages of the user's pages. */
+  messages(user: User, isExempt?: boolean): Entry[] {
+    return this.visible(user, isExempt).filter(({ kind, author, isTrimmed }) => kind === "message" && author !== "timer" && !isTrimmed);
+  }
+
+  parts(stream: Text): Text[] {
+    return texts(this.retained().filter(({ kind, message }) => kind === "part" && message === stream));
+  }
+
+  /** The users with a grant, by name. */
+  members(): string[] {
+    return [...this.room!.grants.keys(), ...(this.room!.hasOperator ? ["operator"] : [])].sort();
+  }
+
+  isRestricted(user: User, isExempt = this.devices[user].isExempt): boolean {
+    return !isExempt && this.room?.restrictions.has(user) === true;
+  }
+
+  wasErased(user: User): boolean {
+    return this.#cluster.removals.some((removal) => removal.kind === "erasure" && removal.user === user);
   }
 
   /** What the node must serve. */
@@ -169,7 +236,31 @@ export class Model {
   }
 
   create(access: Access): void {
-    this.room = { created: ++this.#time, access, log: [], grants: new Map(), starts: new Set(), timers: [], isExpired: false };
+    const created = ++this.#time;
+    this.room = {
+      created,
+      began: created,
+      access,
+      log: [],
+      votes: [],
+      grants: new Map(),
+      hasOperator: access === "granted",
+      title: undefined,
+      hasReceipts: false,
+      settings: new Map(),
+      restrictions: new Map(),
+      starts: new Set(),
+      timers: [],
+      isExpired: false,
+    };
+  }
+
+  /** A backend that names the members gets no grant. */
+  createPair(title: string): void {
+    this.create("granted");
+    this.room = { ...this.room!, hasOperator: false, title, hasReceipts: true };
+    this.grant("ann", "beginning");
+    this.grant("bob", "beginning");
   }
 
   delete(): void {
@@ -205,6 +296,20 @@ export class Model {
 
   append(author: Entry["author"], text: Text, content: Content = { kind: "message", text, message: text }): void {
     this.room!.log.push({ ...content, author, time: ++this.#time, isTrimmed: false, isLingering: false, isRemoved: false });
+    if (this.hasCheck && author !== "timer") this.checked.add(text);
+  }
+
+  vote(vote: Omit<Vote, "time" | "isRemoved">): void {
+    this.room!.votes.push({ ...vote, time: ++this.#time, isRemoved: false });
+  }
+
+  notify(user: User, setting: Setting): void {
+    if (setting.level === "default" && !setting.isMuted) this.room!.settings.delete(user);
+    else this.room!.settings.set(user, { ...setting, time: ++this.#time });
+  }
+
+  restrict(user: User): void {
+    this.room!.restrictions.set(user, { time: ++this.#time });
   }
 
   redact(message: Text): void {
@@ -212,7 +317,9 @@ export class Model {
   }
 
   revoke(user: User): void {
-    if (this.room?.grants.delete(user)) this.#recordGrant(user);
+    if (!this.room?.grants.delete(user)) return;
+    this.room.settings.delete(user);
+    this.#recordGrant(user);
   }
 
   erase(user: User): void {
@@ -228,7 +335,7 @@ export class Model {
   /** Everything after the backup is lost, except the erasures that newer backups record. */
   restoreCluster(backup: number): void {
     const saved = structuredClone(this.backups[backup]!);
-    this.room = saved.room;
+    this.room = saved.room && { ...saved.room, began: ++this.#time };
     this.#cluster = saved.cluster;
     for (const erasure of this.#erasuresInPlace(backup)) this.#remove(erasure);
   }
@@ -242,8 +349,11 @@ export class Model {
     const room = structuredClone(this.backups[backup]!.room!);
     const original = this.room?.created === room.created ? this.room : undefined;
     this.room = room;
+    room.began = ++this.#time;
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
-    for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.text });
+    for (const { text, isRemoved } of [...(original?.log ?? []), ...(original?.votes ?? [])]) {
+      if (isRemoved) this.#apply({ kind: "redaction", message: text });
+    }
     if (grants === "current") this.#keepRevocations(room, original);
     for (const user of room.grants.keys()) {
       const change = this.#lastChange(user);
@@ -309,6 +419,8 @@ export class Model {
   /** Returns whether the room accepts the write. It stores a repeated message once. */
   #store(user: User, write: Write): boolean {
     const target = this.entry(write.message);
+    const isNewContent = write.kind !== "redaction" && !this.entry(write.text);
+    if (isNewContent && (this.isRestricted(user) || (write.isMarked && this.hasCheck))) return false;
     switch (write.kind) {
       case "message":
       case "reaction":
@@ -351,13 +463,18 @@ export class Model {
 
   /** A removal spares what was written or granted after it. */
   #apply(removal: Removal): void {
+    if (!this.room) return;
+    const { log, votes, grants, settings, restrictions } = this.room;
     switch (removal.kind) {
       case "redaction":
-        for (const entry of this.log) entry.isRemoved ||= entry.message === removal.message || entry.text === removal.message;
+        for (const entry of log) entry.isRemoved ||= entry.message === removal.message || entry.text === removal.message;
+        for (const vote of votes) vote.isRemoved ||= vote.text === removal.message;
         break;
       case "erasure":
-        for (const entry of this.log) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
-        if ((this.room?.grants.get(removal.user)?.time ?? Infinity) < removal.time) this.room?.grants.delete(removal.user);
+        for (const entry of [...log, ...votes]) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
+        for (const byUser of [grants, settings, restrictions]) {
+          if ((byUser.get(removal.user)?.time ?? Infinity) < removal.time) byUser.delete(removal.user);
+        }
         break;
     }
   }

@@ -2,24 +2,24 @@
 import assert from "node:assert/strict";
 import { check, checkFiles } from "./checks.js";
 import { type Model, USERS, type User } from "./model.js";
+import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import { ITEM_OPERATIONS } from "./operations/items.js";
 import { NODE_OPERATIONS } from "./operations/nodes.js";
-import { AGES, type Age, type Context, canWrite, type Operation, operation, pick, publish } from "./operations/operation.js";
+import {
+  AGES,
+  type Age,
+  type Context,
+  canWrite,
+  type Operation,
+  operation,
+  pickMessage,
+  pickTarget,
+  publish,
+} from "./operations/operation.js";
 import { RIGHTS_OPERATIONS } from "./operations/rights.js";
-import { reversed, type Text, textsIn } from "./text.js";
+import { reversed, textsIn } from "./text.js";
 
 const MONTH_MS = 30 * 86_400_000;
-
-function pickMessage(model: Model, age: Age, author?: User): Text | undefined {
-  const entries = author ? model.visible(author).filter((entry) => entry.author === author) : model.log.filter((entry) => !entry.isRemoved);
-  return pick(entries, age)?.message;
-}
-
-/** A message that the user can reply or react to. */
-function pickTarget(model: Model, age: Age, user: User): Text | undefined {
-  const messages = model.visible(user).filter(({ kind, author }) => kind === "message" && author !== "timer");
-  return pick(messages, age)?.text;
-}
 
 function pickBackup(model: Model, age: Age): number {
   return age === "oldest" ? 0 : model.backups.length - 1;
@@ -46,6 +46,7 @@ export const OPERATIONS: Record<string, Operation> = {
   ...ITEM_OPERATIONS,
   ...RIGHTS_OPERATIONS,
   ...NODE_OPERATIONS,
+  ...CONVERSATION_OPERATIONS,
 
   publish: operation({ weight: 12, args: [USERS], when: canWrite, run: publish }),
 
@@ -53,7 +54,7 @@ export const OPERATIONS: Record<string, Operation> = {
   loseAck: operation({
     weight: 2,
     args: [USERS],
-    when: (context, user) => canWrite(context, user) && context.model.devices[user].isOnline,
+    when: (context, user) => canWrite(context, user) && context.model.devices[user].isOnline && !context.model.isRestricted(user),
     async run(context, user) {
       context.system.devices[user].isLosingFrames = true;
       publish(context, user);

@@ -23,6 +23,7 @@ export function refusalOf(model: Model, system: System, credential: UserCredenti
   if (isRevoked || seconds < 0) return "unauthorized";
   if (rooms !== system.room || !actions.includes(action)) return "forbidden";
   if (!model.room) return "not_found";
+  if (action === "publish" && model.isRestricted(user, false)) return "forbidden";
   return model.hasAccess(user, false) ? undefined : "forbidden";
 }
 

@@ -1,61 +1,104 @@
 /** Compares pages, threads, windows and the inbox with the model. docs/reading.md has the rules. */
 import assert from "node:assert/strict";
-import type { RoomWindow, WindowMessage } from "@roomkeeper/client";
+import type { Mentions, RoomInfo, RoomWindow, WindowMessage } from "@roomkeeper/client";
 import type { Current, Item, Page, Summary } from "../clients/typescript/src/wire.js";
 import { assertSame } from "./assertions.js";
 import type { Entry, Model, User } from "./model.js";
+import { badgeOf, countsAfter, type Description, descriptionIn, descriptionOf, messagesIn } from "./summaries.js";
 import type { System } from "./system/system.js";
 import { type Text, textsIn } from "./text.js";
+
+/** The users who have reacted with one kind of data, and the ids of the reader's own reactions. */
+interface Total {
+  kind: string;
+  users: number;
+  own: string[];
+}
 
 /** A message as people see it. */
 interface Shown {
   text: Text | undefined;
+  mentions: string | undefined;
+  isInThread: boolean;
   replies: number;
   reactions: number;
   latestReactions: Text[];
+  totals: Total[];
   parts: Text[];
   progress: string | undefined;
 }
 
-function messagesOf(model: Model, user: User): Entry[] {
-  return model.visible(user).filter(({ kind, author, isTrimmed }) => kind === "message" && author !== "timer" && !isTrimmed);
+export function mentionedIn({ mentions }: { mentions?: Mentions }): string | undefined {
+  return mentions && [...(mentions.users ?? []), ...(mentions.all ? ["all"] : [])].join();
 }
 
-function expected(model: Model, entries: Entry[]): Shown[] {
-  return entries.map(({ text, stream }) => {
+/** The docs do not say how equal totals and own ids are ordered. */
+function sorted(totals: Total[]): Total[] {
+  return totals.map((total) => ({ ...total, own: total.own.toSorted() })).sort((one, other) => (one.kind < other.kind ? -1 : 1));
+}
+
+function expected(model: Model, system: System, user: User, entries: Entry[]): Shown[] {
+  return entries.map(({ text, stream, mentions, isInThread = false }) => {
     const related = model.retained().filter((entry) => entry.ref === text);
-    const reactions = related.filter(({ kind }) => kind === "reaction");
-    const parts = model.retained().filter(({ kind, message }) => kind === "part" && message === text);
+    const reactions = related.filter(({ kind }) => kind === "reaction").map((entry) => ({ ...entry, choice: model.latest(entry.text) }));
+    const all = [...reactions, ...model.room!.votes.filter(({ ref, isRemoved }) => ref === text && !isRemoved)];
+    const totals = [...new Set(all.map(({ choice }) => choice))].map((kind) => {
+      const alike = all.filter(({ choice }) => choice === kind);
+      const own = alike.filter(({ author }) => author === user).map((reaction) => system.ids.get(reaction.text)!);
+      return { kind, users: new Set(alike.map(({ author }) => author)).size, own };
+    });
     return {
       text: model.latest(text),
+      mentions,
+      isInThread,
       replies: related.length - reactions.length,
-      reactions: reactions.length,
-      latestReactions: reactions.map((reaction) => model.latest(reaction.text)),
-      parts: parts.map((part) => part.text),
+      reactions: all.length,
+      latestReactions: reactions.map(({ choice }) => choice),
+      totals: sorted(totals),
+      parts: model.parts(text),
       progress: stream && (model.hasEnded(text) ? "ended" : "streaming"),
     };
   });
+}
+
+function foundTotals(message: Current | WindowMessage): Total[] {
+  const totals = ("reactionTotals" in message ? message.reactionTotals : message.reaction_totals) ?? [];
+  const counts = totals.map(({ users }) => users);
+  const mostUsedFirst = counts.toSorted((one, other) => other - one);
+  assertSame(counts, mostUsedFirst, "reaction totals are out of order: they are");
+  return sorted(
+    totals.map(({ data, users, own = [] }) => ({ kind: textsIn(data)[0] ?? (data as { choice: string }).choice, users, own: [...own] })),
+  );
 }
 
 /** Leaves out messages without a text, which are redacted or the app's events, and unsent ones. */
 function found(messages: readonly (Current | WindowMessage)[]): Shown[] {
   const stored = messages.filter(({ data, offset }) => offset !== undefined && textsIn(data).length > 0);
   return stored.map((message) => {
-    const { data, replies = 0, reactions = 0, parts, progress } = message;
+    const { data, thread = false, replies = 0, reactions = 0, parts, progress } = message;
     const latest = "latestReactions" in message ? message.latestReactions : message.latest_reactions;
-    const latestReactions = textsIn(latest?.map((reaction) => reaction.data));
-    return { text: textsIn(data)[0], replies, reactions, latestReactions, parts: textsIn(parts), progress };
+    return {
+      text: textsIn(data)[0],
+      mentions: mentionedIn(message),
+      isInThread: thread,
+      replies,
+      reactions,
+      latestReactions: textsIn(latest?.map((reaction) => reaction.data)),
+      totals: foundTotals(message),
+      parts: textsIn(parts),
+      progress,
+    };
   });
 }
 
 /** The message of the newest reply. Its thread is the one that is checked. */
-function threadRoot(model: Model): Text | undefined {
+export function threadRoot(model: Model): Text | undefined {
   return model.log.findLast(({ kind, ref }) => kind === "message" && ref)?.ref;
 }
 
-function threadOf(model: Model, user: User, root: Text): Shown[] {
-  const replies = messagesOf(model, user).filter(({ ref }) => ref === root);
-  return expected(model, replies);
+function threadOf(model: Model, system: System, user: User, root: Text): Shown[] {
+  const replies = model.messages(user).filter(({ ref }) => ref === root);
+  return expected(model, system, user, replies);
 }
 
 export async function checkPages(model: Model, system: System, user: User): Promise<void> {
@@ -64,15 +107,15 @@ export async function checkPages(model: Model, system: System, user: User): Prom
   const page = await read("limit=1000");
   assertSame(page.status, model.hasAccess(user) ? 200 : 403, `access to pages is wrong: ${user} gets`);
   if (!model.hasAccess(user)) return;
-  assertSame(found(page.body.items), expected(model, messagesOf(model, user)), `a page is wrong: ${user} reads`);
+  assertSame(found(page.body.items), expected(model, system, user, model.messages(user)), `a page is wrong: ${user} reads`);
 
   const root = threadRoot(model);
   if (!root) return;
   const thread = await read(`ref=${system.ids.get(root)}`);
-  assertSame(found(thread.body.items), threadOf(model, user, root), `a thread is wrong: ${user} reads`);
+  assertSame(found(thread.body.items), threadOf(model, system, user, root), `a thread is wrong: ${user} reads`);
   if (model.entry(root)?.isRemoved) return;
   const jump = await read(`id=${system.ids.get(root)}&limit=1`);
-  const isReadable = messagesOf(model, user).some(({ text }) => text === root);
+  const isReadable = model.messages(user).some(({ text }) => text === root);
   assertSame(jump.status, isReadable ? 200 : 404, `a jump is wrong: ${user} gets`);
 }
 
@@ -89,20 +132,26 @@ export async function checkWindows(model: Model, system: System, user: User): Pr
   if (device.room.getSnapshot().status !== "live")
     return assertSame(found(device.window.getSnapshot().messages), [], `a window outlives its room: ${user} sees`);
 
-  const messages = messagesOf(model, user);
+  const messages = model.messages(user);
   const roots = messages.filter(({ ref }) => !ref);
-  assertSame(await loadAll(device.window, user), expected(model, roots), `a window is wrong: ${user} sees`);
+  assertSame(await loadAll(device.window, user), expected(model, system, user, roots), `a window is wrong: ${user} sees`);
   const root = threadRoot(model);
   if (!root) return;
   const thread = device.openThread(system.ids.get(root)!);
-  assertSame(await loadAll(thread, user), threadOf(model, user, root), `a thread's window is wrong: ${user} sees`);
+  assertSame(await loadAll(thread, user), threadOf(model, system, user, root), `a thread's window is wrong: ${user} sees`);
   const shown = thread.getSnapshot().root;
   const readable = messages.filter(({ text }) => text === root);
   const shownRoots = found(shown?.kind === "message" ? [shown] : []);
-  assertSame(shownRoots, expected(model, readable), `a thread's root is wrong: ${user} sees`);
+  assertSame(shownRoots, expected(model, system, user, readable), `a thread's root is wrong: ${user} sees`);
 }
 
-/** The model knows no offsets and not the app's own events, so the log supplies both, and the node the cursor. */
+function descriptionOfLine({ meta, firstMembers, memberCount, receipts, notify, restrictedUntil }: RoomInfo): Description {
+  const setting = notify && { level: notify.level, ...(notify.mutedUntil && { muted_until: notify.mutedUntil }) };
+  const members = firstMembers && [...firstMembers];
+  return descriptionIn({ meta, members, member_count: memberCount, receipts, notify: setting, restricted_until: restrictedUntil });
+}
+
+/** The node supplies the cursor. */
 export async function checkInbox(model: Model, system: System, user: User): Promise<void> {
   const { client, room } = system.devices[user];
   const names = client.grantedRooms.getSnapshot().rooms.map(({ name }) => name);
@@ -111,23 +160,28 @@ export async function checkInbox(model: Model, system: System, user: User): Prom
 
   const log = await system.log<Item>(user);
   const { body: summary } = await system.read<{ value: Summary }>(user, `/v1/rooms/${system.room}/views/~cluster:summary`);
-  const { committed, unread } = summary.value;
-  const isMessage = (item: Item) => {
-    const [text] = textsIn(item);
-    return text ? messagesOf(model, user).some((entry) => entry.text === text) : item.data && item.via !== "timer" && item.unread !== false;
-  };
-  const messages = log.items.filter(isMessage);
-  const unreadAfter = (read: number) => messages.filter(({ offset, from }) => offset > read && from !== user).length;
-  assertSame(unread, unreadAfter(committed), `a summary miscounts: ${user} has`);
+  const { committed, unread, mentions = 0 } = summary.value;
+  const messages = messagesIn(log.items, model.messages(user));
+  const newest = messages.findLast(({ isInThread }) => !isInThread)?.text;
+  const last = newest ? [model.latest(newest)] : [];
+  assertSame({ unread, mentions }, countsAfter(messages, user, committed), `a summary miscounts: ${user} has`);
+  assertSame(textsIn(summary.value.last?.data), last, `a summary's last message is wrong: ${user} has`);
+  // The docs leave open whether a token with `manage` is shown the restriction that it ignores.
+  const comparable = (description: Description) => (model.devices[user].isExempt ? { ...description, restricted_until: 0 } : description);
+  const description = comparable(descriptionOf(model, user));
+  assertSame(comparable(descriptionIn(summary.value)), description, `a summary is wrong: ${user} has`);
 
   const snapshot = room.getSnapshot();
   const isLive = snapshot.status === "live";
   // An erasure removes the cursor, and the device keeps its own position.
   const read = isLive ? Math.max(snapshot.read ?? 0, committed) : committed;
-  if (isLive) assertSame([snapshot.read, snapshot.unread], [read, unreadAfter(read)], `a room miscounts: ${user} has`);
-  const last = textsIn(messages.at(-1)).map((text) => model.latest(text));
-  for (const line of client.grantedRooms.getSnapshot().rooms) {
+  const counts = countsAfter(messages, user, read);
+  if (isLive) assertSame([snapshot.read, snapshot.unread], [read, counts.unread], `a room miscounts: ${user} has`);
+  const { rooms, badge } = client.grantedRooms.getSnapshot();
+  for (const line of rooms) {
     const shown = textsIn(line.last?.kind === "message" && line.last.data);
-    assertSame([line.unread, shown], [unreadAfter(read), last], `an inbox is wrong: ${user} sees`);
+    assertSame([line.unread, line.mentions ?? 0, shown], [counts.unread, counts.mentions, last], `an inbox is wrong: ${user} sees`);
+    assertSame(comparable(descriptionOfLine(line)), description, `an inbox describes its room wrongly: ${user} sees`);
   }
+  assertSame(badge, badgeOf(model, user, counts), `an inbox's badge is wrong: ${user} sees`);
 }

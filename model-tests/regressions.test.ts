@@ -21,6 +21,7 @@ test.each(Object.entries(SEQUENCES))("%s", async (_, sequence) => {
     hasApp: false,
     nodes: 1,
     start: "private",
+    isConversation: false,
     isThorough: false,
     port: await freePorts(),
     timeoutMs: 60_000,

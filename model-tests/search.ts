@@ -1,6 +1,7 @@
 /** Draws a sequence from a seed, and shrinks it if it fails. */
 import fc from "fast-check";
 import { USERS } from "./model.js";
+import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import { OPERATIONS } from "./operations.js";
 import { LAST_STEPS, type Outcome, type RunOptions, runSequence, type Step, type World } from "./sequence.js";
 
@@ -17,6 +18,16 @@ const FOCUSES = [
   ["offline", "online", "publish", "revoke", "grant", "retry"],
   ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete"],
 ];
+const CONVERSATION_ESSENTIAL = [...ESSENTIAL, "createPair", "mention", "addCheck", "stopOwner", "awaitPushes"];
+const CONVERSATION_FOCUSES = [
+  ["mention", "answer", "read", "readThread", "notify", "refusePushes"],
+  ["vote", "unvote", "refer", "edit", "erase", "reload"],
+  ["describe", "notify", "restrict", "revoke", "backUp", "restoreRoom", "import"],
+  ["addCheck", "offend", "restrict", "offline", "online", "retry", "failCheck"],
+  ["pad", "stream", "edit", "redact", "redactPart", "trim", "grant"],
+  ["publish", "answer", "stopOwner", "move", "revoke", "refusePushes", "awaitPushes"],
+  [],
+];
 const FOCUS_FACTOR = 8;
 /** Ann takes most steps, so that one user's steps build on each other. */
 const ACTORS = [...USERS, "ann", "ann"];
@@ -24,19 +35,22 @@ const ACTORS = [...USERS, "ann", "ann"];
 const SHRINK_TIMEOUT_MS = 4_000;
 const SHRINK_MS_MAX = 300_000;
 
+export interface Sequence {
+  world: World;
+  steps: Step[];
+}
+
 /** The periods have no common factor, so consecutive seeds cover every combination. Only a thorough run has three nodes. */
-export function drawWorld(seed: number, isThorough: boolean): World {
-  const starts = ["open", "private", "private", "open", "empty"] as const;
+function drawWorld(seed: number, isThorough: boolean, starts: World["start"][]): Omit<World, "isConversation"> {
   return { hasApp: seed % 4 === 2, nodes: isThorough && seed % 3 === 0 ? 3 : 1, start: starts[seed % starts.length]! };
 }
 
 /** Each sequence omits some operations, so that the others meet more often (swarm testing). */
-export function drawSequence(seed: number, isThorough: boolean): Step[] {
-  const available = Object.keys(OPERATIONS).filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
-  const focus = FOCUSES[seed % FOCUSES.length]!.filter((name) => available.includes(name));
-  const optional = available.filter((name) => !ESSENTIAL.includes(name));
+function drawSteps(seed: number, available: string[], essential: string[], focuses: string[][]): Step[] {
+  const focus = focuses[seed % focuses.length]!.filter((name) => available.includes(name));
+  const optional = available.filter((name) => !essential.includes(name));
   const sequences = fc.subarray(optional, { minLength: 8 }).chain((chosen) => {
-    const steps = [...new Set([...ESSENTIAL, ...focus, ...chosen])].map((name) => {
+    const steps = [...new Set([...essential, ...focus, ...chosen])].map((name) => {
       const { weight, args } = OPERATIONS[name]!;
       const words = fc.tuple(fc.constant(name), ...args.map((values) => fc.constantFrom(...(values === USERS ? ACTORS : values))));
       return { weight: focus.includes(name) ? FOCUS_FACTOR * weight : weight, arbitrary: words.map((step) => step.join(" ")) };
@@ -44,6 +58,24 @@ export function drawSequence(seed: number, isThorough: boolean): Step[] {
     return fc.array(fc.oneof(...steps), { minLength: STEPS, maxLength: STEPS });
   });
   return [...fc.sample(sequences, { seed, numRuns: 1, unbiased: true })[0]!, ...LAST_STEPS];
+}
+
+export function drawSequence(seed: number, isThorough: boolean): Sequence {
+  const general = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS));
+  const available = general.filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
+  return {
+    world: { ...drawWorld(seed, isThorough, ["open", "private", "private", "open", "empty"]), isConversation: false },
+    steps: drawSteps(seed, available, ESSENTIAL, FOCUSES),
+  };
+}
+
+/** A seed's second sequence, which also has the operations of conversations. */
+export function drawConversation(seed: number): Sequence {
+  const available = Object.keys(OPERATIONS).filter((name) => !OPERATIONS[name]!.isCostly);
+  return {
+    world: { ...drawWorld(seed, true, ["open", "pair", "private", "pair", "empty"]), isConversation: true },
+    steps: [...drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES), "awaitPushes"],
+  };
 }
 
 function brokenRule({ error }: Outcome): string | undefined {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { check } from "./checks.js";
 import { Model, USERS } from "./model.js";
+import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import type { Operation } from "./operations/operation.js";
 import { OPERATIONS } from "./operations.js";
 import { System, type SystemOptions } from "./system/system.js";
@@ -15,10 +16,11 @@ export const STARTS = {
   private: ["create granted", "grant ann beginning", "grant bob beginning"],
   empty: ["create granted", "backUp"],
   open: ["create token"],
+  pair: ["createPair"],
 } satisfies Record<string, Step[]>;
 
 /** What a sequence runs on. */
-export interface World extends Pick<SystemOptions, "hasApp" | "nodes"> {
+export interface World extends Pick<SystemOptions, "hasApp" | "nodes" | "isConversation"> {
   start: keyof typeof STARTS;
 }
 
@@ -33,16 +35,21 @@ export interface Outcome {
 /** Brings every device back, so that a fault cannot hide in one that stays offline. */
 export const LAST_STEPS: Step[] = [...USERS.flatMap((user) => [`online ${user}`, `rejoin ${user}`]), "scrub"];
 
-/** Reads a sequence such as `plain, publish ann` or `app open three-nodes, publish ann`. */
+/** Reads a sequence such as `plain, publish ann` or `app open three-nodes conversation, publish ann`. */
 export function parseReplay(replay: string): { world: World; steps: Step[] } {
   const [first = "", ...steps] = replay.trim().split(/\s*,\s*/);
-  const [, room, start = "private", three] = /^(plain|app)(?: (private|empty|open))?( three-nodes)?$/.exec(first) ?? [];
+  const [, room, start = "private", three, conversation] =
+    /^(plain|app)(?: (private|empty|open|pair))?( three-nodes)?( conversation)?$/.exec(first) ?? [];
   assert(room, `REPLAY: "${first}" is not a start, for example "plain" or "app open three-nodes"`);
-  return { world: { hasApp: room === "app", start: start as World["start"], nodes: three ? 3 : 1 }, steps };
+  const isConversation = conversation !== undefined;
+  const misplaced = steps.find((step) => !isConversation && step.split(" ")[0]! in CONVERSATION_OPERATIONS);
+  assert(!misplaced, `REPLAY: "${misplaced}" needs the word "conversation" at the end of the start`);
+  return { world: { hasApp: room === "app", start: start as World["start"], nodes: three ? 3 : 1, isConversation }, steps };
 }
 
-export function formatReplay({ hasApp, start, nodes }: World, steps: Step[]): string {
-  return [`${hasApp ? "app" : "plain"} ${start}${nodes === 3 ? " three-nodes" : ""}`, ...steps].join(", ");
+export function formatReplay({ hasApp, start, nodes, isConversation }: World, steps: Step[]): string {
+  const words = [hasApp ? "app" : "plain", start, nodes === 3 && "three-nodes", isConversation && "conversation"];
+  return [words.filter(Boolean).join(" "), ...steps].join(", ");
 }
 
 function parse(step: Step): { operation: Operation; args: string[] } {
@@ -55,7 +62,7 @@ function parse(step: Step): { operation: Operation; args: string[] } {
 
 /** Every user tries to open the room. */
 async function setUp(model: Model, system: System, steps: Step[]): Promise<void> {
-  await system.receiver.start();
+  await system.startBackends();
   await system.startCluster();
   for (const { operation, args } of steps.map(parse)) {
     await operation.run({ model, system, text: textOf(0), written: [] }, ...args);

@@ -24,6 +24,24 @@ const STORIES = {
   "a user with the backend's name changes none of its messages": "plain open, announce, changeForeign backend edit",
   "followers continue while the owner changes":
     "plain three-nodes, follow ann events, follow bob centrifuge, stopOwner SIGKILL ann, move bob, stopOwner SIGTERM bob, scrub",
+  // Users are notified in the order of their names. So Eve's notification shows that a wrong one for Bob would have arrived.
+  "a user who has read, is muted or is revoked is not notified": `plain pair conversation, grant eve now,
+    refusePushes 2, mention ann all message, read bob here, refusePushes 2, mention ann all message, notify bob all muted,
+    awaitPushes, notify bob all audible, refusePushes 2, publish ann, revoke bob, awaitPushes`,
+  "a thread notifies its participants until they have read it": `plain pair conversation, grant eve beginning, publish eve,
+    answer bob oldest nobody, refusePushes 2, answer ann oldest nobody, readThread bob, awaitPushes, answer ann oldest nobody, awaitPushes`,
+  "a notification has the latest text, and none that was redacted": `plain pair conversation, refusePushes 4, publish ann,
+    mention ann bob message, redact ann newest, edit ann newest, awaitPushes`,
+  "nobody is missed when the owner changes": `plain pair three-nodes conversation, addCheck, stopOwner SIGKILL ann, awaitPushes, move bob,
+    awaitPushes, refusePushes 2, mention ann bob message, stopOwner SIGTERM ann, awaitPushes`,
+  "a restore brings back settings, and notifies only about later messages": `plain pair conversation, publish ann, vote bob newest up,
+    notify bob mentions audible, restrict eve on, backUp, unvote bob, notify bob none muted, restrict eve off, describe title off,
+    restoreRoom newest, mention ann bob message, awaitPushes, erase eve, import newest, restoreCluster newest, publish bob, awaitPushes`,
+  "an outbox continues after a check's refusal and a restriction": `app pair conversation, addCheck, offline ann, publish ann,
+    offend ann message, publish ann, online ann, offend ann edit, failCheck bob, loseAck ann, restrict ann on, publish ann, online ann,
+    redact ann oldest, restrict ann off, retry ann, scrub`,
+  "a search does not rely on outdated filters": `plain pair conversation, publish ann, stream ann part, stream ann part, pad, grant eve now,
+    stream ann part, edit ann oldest, redactPart ann oldest, pad, restart, redact ann oldest, grant eve beginning, stream ann end`,
 };
 
 // The limit only ends a test that hangs.

@@ -16,7 +16,7 @@ const FILLER_BATCH = 500;
 const LINGER_MS = 60_000;
 
 /** A reaction to no message: an item without a text, which only the log shows. */
-function filler(): object {
+export function filler(): object {
   return { ref: crypto.randomUUID(), unread: false, data: { type: "say" } };
 }
 

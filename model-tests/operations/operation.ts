@@ -38,6 +38,17 @@ export function pick<T>(values: T[], age: Age): T | undefined {
   return values.at(age === "oldest" ? 0 : -1);
 }
 
+export function pickMessage(model: Model, age: Age, author?: User): Text | undefined {
+  const entries = author ? model.visible(author).filter((entry) => entry.author === author) : model.log.filter((entry) => !entry.isRemoved);
+  return pick(entries, age)?.message;
+}
+
+/** A message that the user can reply or react to. */
+export function pickTarget(model: Model, age: Age, user: User): Text | undefined {
+  const messages = model.visible(user).filter(({ kind, author }) => kind === "message" && author !== "timer");
+  return pick(messages, age)?.text;
+}
+
 export function canWrite({ model }: Context, user: User): boolean {
   return model.devices[user].status === "live";
 }

@@ -10,6 +10,7 @@ interface DeviceOptions {
   url: string[];
   room: string;
   hasApp: boolean;
+  isConversation: boolean;
   token: () => string;
 }
 
@@ -51,6 +52,7 @@ export class Device {
     this.room.subscribe(() => {});
     this.window.subscribe(() => {});
     if (this.#options.hasApp) this.room.watch("pinned").subscribe(() => {});
+    if (this.#options.isConversation) this.room.seen.subscribe(() => {});
   }
 
   /** Shows this thread until another one is opened. */

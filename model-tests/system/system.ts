@@ -1,4 +1,4 @@
-/** The real counterpart of the model: a cluster, the users' devices, two backends, and an operator who uses HTTP and the command line. */
+/** The real counterpart of the model: a cluster, the users' devices, some backends, and an operator who uses HTTP and the command line. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,6 +9,8 @@ import { type Text, textsIn } from "../text.js";
 import { Cluster } from "./cluster.js";
 import { Device } from "./device.js";
 import { Follower } from "./follower.js";
+import { Moderator } from "./moderator.js";
+import { Notifier } from "./notifier.js";
 import { type Item, Receiver } from "./receiver.js";
 import { API_KEY, type Credential, READER_ACTIONS, tokenOf } from "./tokens.js";
 import type { TransportName } from "./transports.js";
@@ -34,6 +36,7 @@ export default app({
 const USER_ACTIONS = ["create", "publish", "subscribe", "history", "presence"];
 const OPERATOR: Credential = { user: "operator", rooms: "*", actions: [...USER_ACTIONS, "manage", "delete"], role: "admin" };
 const PLACE = "place";
+const WEBHOOK_SECRET = `whsec_${"A".repeat(32)}`;
 const PAGE_MAX = 1_000;
 /** Longer than the nodes' `command_timeout`. */
 const REQUEST_MS_MAX = 60_000;
@@ -41,6 +44,8 @@ const REQUEST_MS_MAX = 60_000;
 export interface SystemOptions {
   hasApp: boolean;
   nodes: 1 | 3;
+  /** Whether the cluster has a notifying webhook, and devices show receipts. */
+  isConversation: boolean;
   /** Whether each step is followed by a fresh reader on every transport, or only on some. */
   isThorough: boolean;
   /** The first of thirty free ports. */
@@ -62,10 +67,13 @@ interface Reply<Body> {
 
 export class System {
   readonly hasApp: boolean;
+  readonly isConversation: boolean;
   readonly isThorough: boolean;
   readonly room: string;
   readonly cluster: Cluster;
   readonly receiver = new Receiver();
+  readonly notifier: Notifier = new Notifier(() => this.step);
+  readonly moderator = new Moderator();
   readonly devices: Record<User, Device>;
   /** Each user's latest follower, which may have ended. */
   readonly followers = new Map<User, Follower>();
@@ -89,8 +97,9 @@ export class System {
   readonly #backupIds: string[] = [];
   readonly #timeoutMs: number;
 
-  constructor({ hasApp, nodes, isThorough, port, timeoutMs }: SystemOptions) {
+  constructor({ hasApp, nodes, isConversation, isThorough, port, timeoutMs }: SystemOptions) {
     this.hasApp = hasApp;
+    this.isConversation = isConversation;
     this.isThorough = isThorough;
     this.room = hasApp ? "pad:team" : "team";
     this.cluster = new Cluster(this.#folder, port, nodes);
@@ -105,17 +114,25 @@ export class System {
         url: this.cluster.urlsFrom(USERS.indexOf(user)),
         room: this.room,
         hasApp,
+        isConversation,
         token,
       });
     };
     this.devices = { ann: device("ann"), bob: device("bob"), eve: device("eve") };
   }
 
-  /** Starts an empty cluster, with the app and the webhook. */
+  async startBackends(): Promise<void> {
+    for (const backend of [this.receiver, this.notifier, this.moderator]) await backend.start();
+  }
+
+  /** Starts an empty cluster, with the app and the webhooks. */
   async startCluster(): Promise<void> {
     await this.cluster.start();
     if (this.hasApp) await this.admin("PUT", "/v1/apps/pad", { entry: "pad.ts", files: { "pad.ts": APP } });
-    await this.admin("PUT", "/v1/webhooks/model", { rooms: [this.room], url: this.receiver.url, secret: `whsec_${"A".repeat(32)}` });
+    await this.admin("PUT", "/v1/webhooks/model", { rooms: [this.room], url: this.receiver.url, secret: WEBHOOK_SECRET });
+    if (!this.isConversation) return;
+    const notifying = { rooms: [this.room], url: this.notifier.url, secret: WEBHOOK_SECRET, notify: { delay_ms: 1_000 } };
+    await this.admin("PUT", "/v1/webhooks/push", notifying);
   }
 
   async startWorker(): Promise<void> {
@@ -138,7 +155,7 @@ export class System {
     for (const { reader } of this.followers.values()) reader.close();
     await this.worker?.client.close();
     for (const device of Object.values(this.devices)) await device.client.close();
-    this.receiver.stop();
+    for (const backend of [this.receiver, this.notifier, this.moderator]) backend.stop();
     rmSync(this.#folder, { recursive: true });
   }
 
@@ -173,6 +190,11 @@ export class System {
     return this.#fetch(reader, "GET", this.cluster.next().url + path);
   }
 
+  /** Posts to a path of the client port. The reply may be an error. */
+  post<Body>(sender: Sender, path: string, body: object): Promise<Reply<Body>> {
+    return this.#fetch(sender, "POST", this.cluster.next().url + path, body);
+  }
+
   /** A request to a path below the room. The reply may be an error. */
   send<Body>(sender: Sender, method: string, path: string, body?: object): Promise<Reply<Body>> {
     return this.#fetch(sender, method, `${this.cluster.next().url}/v1/rooms/${this.room}${path}`, body);
@@ -201,6 +223,15 @@ export class System {
   /** Moves a user's read position, as another device would. */
   async markRead(user: User, offset: number): Promise<void> {
     await this.request("POST", "/cursors", { user, consumer: "read", offset });
+  }
+
+  /** The user must have access. Returns 0 if there is no such cursor. */
+  async cursor(user: User, consumer: string): Promise<number> {
+    return accepted(await this.send<{ committed: number }>(user, "GET", `/cursors/${consumer}`), `reading a cursor of ${user}`).committed;
+  }
+
+  threadCursor(user: User, root: Text): Promise<number> {
+    return this.cursor(user, `thread:${this.ids.get(root)}`);
   }
 
   /** The operator's request to a path below the room. */
