@@ -59,6 +59,11 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
       const exists = model.room !== undefined;
       if (!exists) model.createPair(title);
       const body = { meta: { title }, receipts: true, members: [{ user: "ann" }, { user: "bob" }], if_missing: true };
+      if (model.room?.access === "token") {
+        const { error } = await system.send("operator", "PUT", "", body);
+        assertSame(error, "already_exists", "an open room passes for a private one: the reply to create is");
+        return;
+      }
       const { existed = false } = await system.request<{ existed?: true }>("PUT", "", body);
       assertSame(existed, exists, "a create misreports its room: existed is");
     },

@@ -26,6 +26,7 @@ pub struct CreateConversation {
     /// Whether the creator needs no grant.
     pub is_exempt: bool,
     /// Whether an existing room is returned unchanged instead of refused. If it has grants, the creator must have one or be exempt.
+    /// If it has none, `options` must not ask for them. The name of a deleted room with grants is protected as from a join.
     pub if_missing: bool,
     /// Its options. `members` and `receipts` need the access `granted`.
     pub options: RoomOptions,

@@ -28,10 +28,16 @@ impl<R: Rows> Applier<'_, R> {
         let slot = self.enter(name, create.placed)?;
         if let Some((room, run)) = self.overlay.open(slot) {
             let is_stranger = room.actions_of(run, from, create.is_exempt)?.is_empty();
-            if !create.if_missing || is_stranger {
+            let lacks_privacy = options.access == Access::Granted && !room.is_granted();
+            if !create.if_missing || is_stranger || lacks_privacy {
                 return Err(Refusal::AlreadyExists.into());
             }
             return Ok(Outcome::Created { life: room.life, existed: true });
+        }
+        // Clients repeat `if_missing` as they repeat a join. A backend may replace a private room with another private one.
+        let is_private_by_backend = create.is_exempt && options.access == Access::Granted;
+        if create.if_missing && !is_private_by_backend {
+            self.overlay.run().check_implicit_creation(name, from, *options)?;
         }
         self.overlay.admit_room(from)?;
 

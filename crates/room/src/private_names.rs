@@ -24,7 +24,7 @@ impl<R: Rows> Run<'_, R> {
         Ok(())
     }
 
-    /// Checks that a join, a publish or an app's event may create a room with these options.
+    /// Checks that a join, a publish, an app's event or a create with `if_missing` may create a room with these options.
     pub(crate) fn check_implicit_creation(
         &mut self,
         name: &RoomName,

@@ -76,6 +76,37 @@ fn create_if_missing_changes_nothing_in_an_existing_room() {
     }
 }
 
+/// A create with `if_missing` of a room without grants.
+fn open_if_missing(from: &str) -> Command {
+    let options = RoomOptions::default();
+    command(CreateConversation { if_missing: true, options, receipts: false, members: None, ..conversation(from, &[]) })
+}
+
+fn private_if_missing(from: &str) -> Command {
+    command(CreateConversation { if_missing: true, ..conversation(from, &["bob"]) })
+}
+
+#[test]
+fn create_if_missing_does_not_take_an_open_room_for_a_private_one() {
+    let mut shard = Shard::with(RoomOptions::default());
+    for from in ["ann", "backend"] {
+        assert_eq!(shard.refusal(private_if_missing(from)), Refusal::AlreadyExists);
+        shard.ok(open_if_missing(from));
+    }
+}
+
+#[test]
+fn create_if_missing_brings_a_deleted_private_room_back_only_for_its_creator_or_a_backend() {
+    let mut shard = created(conversation("ann", &["bob"]));
+    shard.ok(delete());
+    for refused in [open_if_missing("ann"), open_if_missing("backend"), private_if_missing("bob")] {
+        assert_eq!(shard.refusal(refused), Refusal::WasPrivate);
+    }
+    for allowed in [private_if_missing("ann"), private_if_missing("backend"), command(conversation("bob", &[]))] {
+        assert!(matches!(shard.clone().ok(allowed), Outcome::Created { existed: false, .. }));
+    }
+}
+
 #[test]
 fn malformed_create_leaves_no_room() {
     let names: Vec<_> = (0..101).map(|n| format!("u{n}")).collect();
