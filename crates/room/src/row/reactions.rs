@@ -16,14 +16,36 @@ const KIND_BYTES_MAX: usize = 128;
 pub(crate) struct ReactionKind(pub(crate) [u8; 16]);
 
 impl ReactionKind {
-    /// `None` unless the content is short JSON.
+    /// `None` unless the content is short JSON. Nor may it repeat a key: a total keeps its first reaction's text, so the
+    /// overridden value would outlast that reaction's redaction.
     pub(crate) fn of(content: &Payload) -> Option<Self> {
-        (content.kind == PayloadKind::Json && content.bytes.len() <= KIND_BYTES_MAX).then(|| {
+        if content.kind != PayloadKind::Json || content.bytes.len() > KIND_BYTES_MAX {
+            return None;
+        }
+        let canonical = canonical_form(&content.bytes);
+        (count_keys(&canonical) == count_keys(&content.bytes)).then(|| {
             let mut kind = [0; 16];
-            kind.copy_from_slice(&blake3::hash(&canonical_form(&content.bytes)).as_bytes()[..16]);
+            kind.copy_from_slice(&blake3::hash(&canonical).as_bytes()[..16]);
             Self(kind)
         })
     }
+}
+
+/// The keys of all objects in a JSON text, which are as many as the colons outside its strings.
+fn count_keys(json: &[u8]) -> usize {
+    let mut keys = 0;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    for byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => is_in_string = !is_in_string,
+            b':' if !is_in_string => keys += 1,
+            _ => {}
+        }
+    }
+    keys
 }
 
 /// How the totals count one reaction. Its id finds the row, so that an edit need not read its target.

@@ -71,6 +71,19 @@ fn totals_count_each_user_once_whether_all_reactions_accompany_the_message_or_no
 }
 
 #[test]
+fn value_of_a_repeated_key_does_not_outlast_its_redaction() {
+    let raw = |text: &'static str| Payload { kind: PayloadKind::Json, bytes: text.into() };
+    let plain = raw(r#"{"a":"\"\u003a"}"#);
+    let mut shard = with_message(Rules::Format5);
+    shard.ok(react_with("bob", 2, raw(r#"{"a":"secret","\u0061":"\":"}"#)));
+    shard.ok(react_with("eve", 3, plain.clone()));
+    let expected = [ReactionTotal { data: plain.bytes, users: 1, own: Vec::new() }];
+    assert_eq!(shard.first_for("bob", 1).reaction_totals, expected);
+    shard.ok(redact("bob", 4, 2));
+    assert!(!shard.stores("secret"));
+}
+
+#[test]
 fn reactions_of_format_4_get_rows_only_when_a_page_needs_them() {
     let mut shard = with_message(Rules::Format4);
     shard.run(&crowd(2..102, |_| "old".to_owned()));
