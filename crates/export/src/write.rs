@@ -37,10 +37,12 @@ impl Writer {
         Ok(Some(Self { header: Some(header), records: Some(records), count: 0 }))
     }
 
-    /// Whether retention has trimmed all items, so that none shows when the export was made.
+    /// Whether an import needs the export's time to compare it with erasures: retention has trimmed all items, or the room has
+    /// notification settings or restrictions, which may be newer than every item.
     #[must_use]
-    pub fn is_emptied(&self) -> bool {
-        self.header.as_ref().is_some_and(|header| header.first > Offset::FIRST && header.first == header.next)
+    pub fn needs_date(&self) -> bool {
+        let is_emptied = |header: &HeaderLine| header.first > Offset::FIRST && header.first == header.next;
+        self.header.as_ref().is_some_and(is_emptied) || self.records.as_ref().is_some_and(Records::have_settings)
     }
 
     /// Dates the export, unless it has version 1. Call it before the first page.

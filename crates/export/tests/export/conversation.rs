@@ -1,10 +1,10 @@
 //! Descriptions, mentions, notification settings and restrictions in an export.
 
-use roomkeeper_export::Part;
-use roomkeeper_export::removals::{Erased, Filter};
+use roomkeeper_export::removals::{AsOf, Erased, Filter};
+use roomkeeper_export::{Part, Writer};
 use roomkeeper_room::transfer::Record;
 use roomkeeper_room::{Rules, read};
-use roomkeeper_types::MessageId;
+use roomkeeper_types::{MessageId, Timestamp};
 
 use crate::shard::{Shard, parse};
 
@@ -79,4 +79,27 @@ fn erased_user_loses_settings_and_mentions() {
         }
     }
     assert_eq!(users, ["bob"]);
+}
+
+#[test]
+fn export_with_settings_is_dated_so_that_those_made_after_an_erasure_stay() {
+    let room = "team".parse().unwrap();
+    let mut shard = Shard::new();
+    shard.import("team", SAMPLE, false).unwrap();
+    assert!(Writer::open(&shard.rows, &room, true).unwrap().unwrap().needs_date());
+
+    // The erasure is newer than every item.
+    let erased = Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: Some(Timestamp(700)) };
+    let settings_kept = |time| {
+        let mut parts = parse(SAMPLE).unwrap().into_iter().map(|(_, part)| part);
+        let Some(Part::Header(header)) = parts.next() else { panic!("no header") };
+        let as_of = AsOf { time: Timestamp(time), erasures: Vec::new() };
+        let mut filter = Filter::new(&room, header, Some(&as_of), vec![erased.clone()]).unwrap();
+        let kept = parts.filter_map(|part| {
+            let Part::Record(record) = part else { panic!("no record") };
+            filter.pass(record).unwrap()
+        });
+        kept.filter(|record| matches!(record, Record::Notify(..) | Record::Restriction(..))).count()
+    };
+    assert_eq!([650, 750].map(settings_kept), [1, 3]);
 }

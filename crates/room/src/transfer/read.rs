@@ -68,6 +68,12 @@ impl Records {
         Header { created, creator, first, options, app: app.map(|app| (app.name, app.version)) }
     }
 
+    /// Whether some records are notification settings or restrictions.
+    #[must_use]
+    pub fn have_settings(&self) -> bool {
+        self.room.conversation.has_user_rows()
+    }
+
     /// Whether some records need format 4.
     ///
     /// # Errors

@@ -47,7 +47,7 @@ impl LocalRoom {
         let writer = self.read(&view, move |view| Writer::open(view, &name, has_lineage)).await?;
         let mut writer = writer.ok_or_else(|| errors::not_found(&self.name))?;
         // Only then, so that other rooms give the same export until they change.
-        if writer.is_emptied() {
+        if writer.needs_date() {
             writer.set_as_of(AsOf { time, erasures: Vec::new() });
         }
         let room = self.clone();
