@@ -83,6 +83,9 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         }
         Command::Create(create) => {
             any(required, room)?;
+            if has_members(create) {
+                any(required_actions(CommandKind::Grant), room)?;
+            }
             if let Some(room) = room.or(bound) {
                 check_options(identity, create, room)?;
             }
@@ -118,6 +121,7 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Restrict
         | CommandKind::Grant
         | CommandKind::Revoke => identity.is_visitor(),
+        CommandKind::Create => identity.is_visitor() && matches!(command, Command::Create(it) if has_members(it)),
         CommandKind::Hello
         | CommandKind::Heartbeat
         | CommandKind::Join
@@ -131,7 +135,6 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Page
         | CommandKind::Presence
         | CommandKind::Rooms
-        | CommandKind::Create
         | CommandKind::Delete
         | CommandKind::Grants
         | CommandKind::Unread
@@ -144,6 +147,10 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         return Err(Error::new(ErrorCode::Forbidden, text));
     }
     Ok(())
+}
+
+fn has_members(create: &Create) -> bool {
+    create.conversation.members.as_ref().is_some_and(|members| !members.is_empty())
 }
 
 /// The first reader of a channel must not decide who else reads it, or for how long.
@@ -185,7 +192,7 @@ mod tests {
         Create, Credit, Describe, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join, Presence,
         Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
     };
-    use roomkeeper_types::{Offset, Timestamp};
+    use roomkeeper_types::{Actions, Member, Offset, Timestamp};
 
     use super::*;
 
@@ -269,6 +276,17 @@ mod tests {
         assert!(!is_allowed(&[Action::Subscribe], &summary("bob")));
         assert!(!is_allowed(&[Action::Manage], &summary("bob")));
         assert!(is_allowed(&[Action::Subscribe, Action::Manage], &summary("bob")));
+    }
+
+    #[test]
+    fn first_members_need_what_a_grant_needs() {
+        let mut create = Create::default();
+        create.conversation.members = Some(vec![Member { user: "bob".parse().unwrap(), actions: Actions::MEMBER }]);
+        let command = Command::Create(create);
+        for action in Action::ALL {
+            let expected = matches!(action, Action::Publish | Action::Manage);
+            assert_eq!(is_allowed(&[Action::Create, action], &command), expected, "{action}");
+        }
     }
 
     #[test]
