@@ -130,6 +130,29 @@ async fn app_does_not_run_for_a_user_without_a_grant_whose_retry_is_still_a_dupl
 }
 
 #[tokio::test(start_paused = true)]
+async fn app_does_not_run_for_a_restricted_user_or_a_forbidden_mention_of_all() {
+    let (_cluster, node, mut ann) = with_club().await;
+    let mut bob = user(&node, "bob").await;
+    let secret = || publish(ROOM, &[json!({ "type": "secret" })]);
+    ask(&mut ann, invite("bob")).await;
+    ann.ok("restrict", json!({ "room": ROOM, "user": "bob", "until": 4_102_444_800_000_u64 })).await;
+    assert_eq!(bob.code("publish", secret()).await, "forbidden");
+    ann.ok("restrict", json!({ "room": ROOM, "user": "bob", "until": 0 })).await;
+
+    for number in 0..99 {
+        ann.ok("grant", json!({ "room": ROOM, "user": format!("u{number}") })).await;
+    }
+    let to_all = |mut fields: Value| {
+        fields["messages"][0]["mentions"] = json!({ "all": true });
+        fields
+    };
+    assert_eq!(bob.code("publish", to_all(secret())).await, "forbidden");
+    ann.ok("publish", to_all(publish(ROOM, &[json!({ "type": "add" })]))).await;
+    assert_eq!(ask(&mut bob, json!({ "type": "add" })).await, 4);
+    assert_eq!(node.lines(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn handler_sees_the_grant_that_the_senders_last_event_left() {
     let (cluster, _node, mut ann) = with_club().await;
     let (shard, manages) = (cluster.shard_of(ROOM), json!({ "type": "manages" }));

@@ -194,7 +194,7 @@ impl Queue {
         let queries: Vec<_> =
             self.waiting.iter().take(count).map(|job| Query::of(job, found.access)).collect();
         let facts = match found.life().filter(|_| !queries.iter().all(Query::is_empty)) {
-            Some(life) => self.read(move |rows| Facts::read(rows, life, &queries)).await?,
+            Some(life) => self.read(move |rows| Facts::read(rows, life, &queries, now)).await?,
             None => Facts::default(),
         };
         let (count, absence) = (facts.overflow.unwrap_or(count).max(1), self.apps.absence(app, now));

@@ -1,15 +1,15 @@
-//! Before the app runs: reads the senders' grants and the targets of edits and redactions, and decides which publishes the app sees.
+//! Before the app runs: reads the senders' grants and restrictions and the targets of edits and redactions, and decides which publishes the app sees.
 //!
-//! The log checks both again. This step keeps the app from running for a sender without a grant, and gives handlers their inputs.
+//! The log checks these again. This step keeps the app from running for a publish that is forbidden, and gives handlers their inputs.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender, Target as Stored, read};
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
-    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, UserId, Via,
+    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS, Timestamp, UserId, Via,
 };
 
 use super::Job;
@@ -22,7 +22,7 @@ const TARGET_BYTES: usize = 16 << 20;
 pub(super) enum Screened {
     /// The app handles it.
     Open(Events),
-    /// The log answers it: the room knows its ids, or its sender has no grant.
+    /// The log answers it: the room knows its ids, or its sender may not send it.
     Skipped,
     /// The room's own messages, such as the deltas of a call. They are stored without running a handler.
     Own,
@@ -40,6 +40,8 @@ pub(super) fn target_of(new: &NewMessage) -> Option<(ItemKind, MessageId)> {
 pub(super) struct Query {
     /// Its sender, if that needs a grant.
     user: Option<UserId>,
+    /// Its sender, if a restriction would forbid the publish.
+    restrictable: Option<UserId>,
     targets: Vec<MessageId>,
 }
 
@@ -49,12 +51,13 @@ impl Query {
         let messages = publish.messages.iter().filter(|_| !is_known);
         Self {
             user: (!is_known && needs_grant(publish, access)).then(|| publish.from.clone()),
+            restrictable: (!is_known && is_restrictable(publish)).then(|| publish.from.clone()),
             targets: messages.filter_map(target_of).map(|(_, id)| id).collect(),
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.user.is_none() && self.targets.is_empty()
+        self.user.is_none() && self.restrictable.is_none() && self.targets.is_empty()
     }
 }
 
@@ -62,18 +65,59 @@ fn needs_grant(publish: &Publish, access: Access) -> bool {
     access == Access::Granted && publish.via == Via::Client && !publish.is_exempt
 }
 
+/// All messages of a publish have the same kind.
+fn is_restrictable(publish: &Publish) -> bool {
+    let is_redaction = matches!(publish.messages.first().and_then(target_of), Some((ItemKind::Redaction, _)));
+    publish.via == Via::Client && !publish.is_exempt && !is_redaction
+}
+
+fn mentions_all(new: &NewMessage) -> bool {
+    new.payload.attributes().and_then(|it| it.mentions).is_some_and(|it| it.all)
+}
+
+/// What forbids publishes, besides a missing grant.
+#[derive(Default)]
+struct Prohibitions {
+    restricted: HashSet<UserId>,
+    /// Whether only managers may mention `all`.
+    is_large_room: bool,
+}
+
+impl Prohibitions {
+    fn read(rows: &View, life: LifeId, queries: &[Query], now: Timestamp) -> Result<Self, RowsError> {
+        let Some(room) = read::life(rows, life)? else { return Ok(Self::default()) };
+        let senders: HashSet<_> = queries.iter().filter_map(|query| query.restrictable.as_ref()).collect();
+        let mut restricted = HashSet::new();
+        for user in senders {
+            if read::restriction(rows, &room, user)?.is_some_and(|until| until > now) {
+                restricted.insert(user.clone());
+            }
+        }
+        Ok(Self { restricted, is_large_room: room.grants > SMALL_ROOM_GRANTS })
+    }
+
+    /// `actions`: the sender's grant, if it needs one.
+    fn forbid(&self, publish: &Publish, actions: Option<Actions>) -> bool {
+        let is_limited = self.is_large_room && actions.is_some_and(|actions| !actions.has(Action::Manage));
+        (self.restricted.contains(&publish.from) && is_restrictable(publish))
+            || (is_limited && publish.messages.iter().any(mentions_all))
+    }
+}
+
 /// What the rows say about the publishes of a round.
 #[derive(Default)]
 pub(super) struct Facts {
     /// The senders' grants. `None`: there is no room yet, and its creator gets all actions.
     grants: Option<HashMap<UserId, Actions>>,
+    prohibitions: Prohibitions,
     targets: HashMap<MessageId, Stored>,
     /// The first publish whose targets exceed [`TARGET_BYTES`]. Nothing more was read.
     pub(super) overflow: Option<usize>,
 }
 
 impl Facts {
-    pub(super) fn read(rows: &View, life: LifeId, queries: &[Query]) -> Result<Self, RowsError> {
+    pub(super) fn read(rows: &View, life: LifeId, queries: &[Query], now: Timestamp) -> Result<Self, RowsError> {
+        let prohibitions = Prohibitions::read(rows, life, queries, now)?;
         let (mut grants, mut targets, mut bytes) = (HashMap::new(), HashMap::new(), 0);
         for (place, query) in queries.iter().enumerate() {
             if let Some(user) = &query.user {
@@ -91,12 +135,12 @@ impl Facts {
                     bytes += item.payload.bytes.len();
                 }
                 if bytes > TARGET_BYTES {
-                    return Ok(Self { grants: Some(grants), targets, overflow: Some(place) });
+                    return Ok(Self { grants: Some(grants), prohibitions, targets, overflow: Some(place) });
                 }
                 targets.insert(*id, stored);
             }
         }
-        Ok(Self { grants: Some(grants), targets, overflow: None })
+        Ok(Self { grants: Some(grants), prohibitions, targets, overflow: None })
     }
 
     /// Decides about one of the publishes, up to the one at `overflow`.
@@ -107,7 +151,8 @@ impl Facts {
             Some(grants) => Some(grants.get(&publish.from).copied().unwrap_or(Actions::NONE)),
             None => Some(Actions::ALL),
         };
-        if job.is_known || actions.is_some_and(|actions| !actions.has(Action::Publish)) {
+        let lacks_grant = actions.is_some_and(|actions| !actions.has(Action::Publish));
+        if job.is_known || lacks_grant || self.prohibitions.forbid(publish, actions) {
             return Screened::Skipped;
         }
         let refuse = |index, reason: &str, cause| {
