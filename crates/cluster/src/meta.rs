@@ -4,13 +4,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use roomkeeper_consensus::{Consensus, Group, ProposeError, Reply, Role};
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState};
-use roomkeeper_types::NodeId;
+use roomkeeper_types::{LogPosition, NodeId};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::backoff::Backoff;
+use crate::peer::checks::LeaderChecks;
 use crate::peer::message::{Answer, Request};
 
 /// How long the leader may take for one command, and a peer to answer for it.
@@ -65,6 +67,11 @@ impl Meta {
     /// The state as applied here.
     pub(crate) fn state(&self) -> Arc<MetaState> {
         self.states.borrow().clone()
+    }
+
+    /// How far this node has applied meta's log.
+    pub(crate) fn applied(&self) -> Option<LogPosition> {
+        self.group()?.status().applied
     }
 
     /// Follows the state.
@@ -148,11 +155,27 @@ impl Meta {
     /// # Errors
     /// What the last attempt before the deadline met.
     pub(crate) async fn fresh(&self, deadline: Instant) -> Result<Arc<MetaState>, MetaError> {
-        let understand = |answer| match answer {
-            Answer::State(state) => MetaState::decode(&state).ok().map(Arc::new),
-            _ => None,
+        self.fresh_with_checks(deadline).await.map(|(state, _)| state)
+    }
+
+    /// The same, with the checks from the same answer.
+    ///
+    /// # Errors
+    /// What the last attempt before the deadline met.
+    pub(crate) async fn fresh_with_checks(
+        &self,
+        deadline: Instant,
+    ) -> Result<(Arc<MetaState>, LeaderChecks), MetaError> {
+        let here = || self.fresh_here().map_ok(|state| (state, LeaderChecks::default()));
+        let understand = |answer| {
+            let (state, checks) = match answer {
+                Answer::State(state) => (state, LeaderChecks::default()),
+                Answer::StateAndChecks { state, checks } => (state, checks),
+                _ => return None,
+            };
+            Some((Arc::new(MetaState::decode(&state).ok()?), checks))
         };
-        self.at_leader(|| self.fresh_here(), Request::FreshState, understand, deadline).await
+        self.at_leader(here, Request::FreshState, understand, deadline).await
     }
 
     /// Does something at the leader, wherever that is.

@@ -222,6 +222,7 @@ async fn assemble(
         relays: Default::default(),
         backups: Default::default(),
         progress: Default::default(),
+        checks_at_start: Default::default(),
         tuning,
         dir,
         contacts,

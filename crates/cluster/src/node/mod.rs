@@ -50,6 +50,7 @@ use crate::node::description::{Description, Reporter};
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
 use crate::node::records::Progress;
+use crate::peer::checks::LeaderChecks;
 use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::node::streams::OpenStreams;
@@ -114,6 +115,8 @@ pub(crate) struct Shared {
     pub(crate) relays: Relays,
     pub(crate) backups: Backups,
     pub(crate) progress: Progress,
+    /// Set when meta's leader is first heard, before any shard opens.
+    pub(crate) checks_at_start: tokio::sync::watch::Sender<Option<LeaderChecks>>,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,

@@ -42,6 +42,15 @@ impl Node {
         self.shared.published.records.subscribe()
     }
 
+    /// The records of checks and their services, as meta's leader had them when this node started. `None` once [`Node::records`] is
+    /// at least as new. It sends nothing, and only waits for the answer without which no shard opens.
+    pub async fn checks_while_behind(&self) -> Option<Records> {
+        let mut changes = self.shared.checks_at_start.subscribe();
+        // `self` holds the sender, so the wait cannot fail.
+        let checks = changes.wait_for(Option::is_some).await.ok()?;
+        checks.as_ref()?.newer_than(self.shared.meta.applied()).cloned()
+    }
+
     /// Sets a record to `value` if it has the `expected` value; `None` means absent. Returns whether it has `value` now, so a
     /// repetition succeeds too. Waits up to two seconds for [`Node::records`] to show the outcome.
     ///

@@ -14,6 +14,7 @@ use roomkeeper_meta::{
 use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, LifeId, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
+use crate::peer::checks::LeaderChecks;
 use crate::peer::payload::{
     Accusation, Found, LargestRooms, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck,
     Version,
@@ -142,7 +143,7 @@ pub(crate) enum Answer {
     Facts(Vec<Fact>),
     /// To `Propose`, `ChangeApp` and `Certify`: meta's encoded reply.
     Reply(Bytes),
-    /// To `FreshState`: meta's encoded state.
+    /// To `FreshState`, before format 5: meta's encoded state.
     State(Bytes),
     /// To `Accuse`: of every group that this node has a replica of.
     VoterReports(Vec<(GroupId, VoterReport)>),
@@ -184,6 +185,8 @@ pub(crate) enum Answer {
     Backup(Bytes),
     /// To `LargestRooms`.
     LargestRooms(LargestRooms),
+    /// To `FreshState`, from format 5 on: meta's encoded state, and the checks.
+    StateAndChecks { state: Bytes, checks: LeaderChecks },
 }
 
 impl Request {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::PeerHandler;
-use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, Refusal};
+use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, RecordTable, Refusal};
 use roomkeeper_planner::Report;
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{MessageId, NodeId, ReplicaId};
@@ -16,6 +16,7 @@ use crate::membership::url_check::{URL_TIMEOUT, visit};
 use crate::meta::MetaError;
 use crate::node::Shared;
 use crate::node::backups::BackupHandler;
+use crate::peer::checks::LeaderChecks;
 use crate::peer::message::{Answer, Fact, JoinRequest, Request};
 use crate::peer::released::answer_probe;
 
@@ -202,9 +203,17 @@ impl Shared {
             }
             Request::FreshState => {
                 let state = self.meta.fresh_here().await;
-                Ok(state.map_or_else(|error| self.no_reply(error), |state| Answer::State(state.encode())))
+                Ok(state.map_or_else(|error| self.no_reply(error), |state| self.fresh_answer(&state)))
             }
         }
+    }
+
+    fn fresh_answer(&self, state: &MetaState) -> Answer {
+        if state.format() < RecordTable::Checks.since() {
+            return Answer::State(state.encode());
+        }
+        let records = self.published.records.borrow().clone();
+        Answer::StateAndChecks { state: state.encode(), checks: LeaderChecks::new(&records, self.meta.applied()) }
     }
 
     fn heard(&self) -> Answer {

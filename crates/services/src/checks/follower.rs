@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_apps::Service;
-use roomkeeper_cluster::{JobKind, Node, OperateError, RecordTable, Records};
+use roomkeeper_cluster::{JobKind, Node, RecordTable, Records};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::{Check, Checks};
 use tokio::sync::watch;
@@ -15,14 +15,14 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::admin;
-use super::definition::{KEY, TABLE, decode, record_in, record_of};
+use super::definition::{TABLE, decode, record_in};
 use super::metrics::CheckMetrics;
 use super::service_check::ServiceCheck;
 use crate::definition::Definition;
 use crate::directory::HttpService;
 
-/// Between two attempts to reach meta's leader.
-const RETRY: Duration = Duration::from_millis(100);
+/// Between two looks at whether this node's copy of meta has caught up.
+const BEHIND_PAUSE: Duration = Duration::from_millis(100);
 
 struct Follower {
     node: Node,
@@ -33,6 +33,8 @@ struct Follower {
     applied: watch::Sender<Bytes>,
     /// The names of those checks.
     names: Vec<String>,
+    /// The records that were loaded last.
+    loaded: Option<Records>,
 }
 
 /// Applies the cluster's checks on this node until `stop`, and returns their routes for the admin port. Call it before the node serves
@@ -49,41 +51,32 @@ pub fn start(
     metrics.register(registry);
     let (applied, shown) = watch::channel(Bytes::new());
     node.serve_progress(TABLE, move || shown.borrow().clone());
-    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new() };
+    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new(), loaded: None };
     tokio::spawn(stop.run_until_cancelled_owned(follower.run()));
     admin::routes(node)
 }
 
 impl Follower {
     async fn run(mut self) {
-        self.catch_up().await;
+        // A node that was away may own shards before it has applied meta's log.
+        while let Some(records) = self.node.checks_while_behind().await {
+            self.follow(records);
+            sleep(BEHIND_PAUSE).await;
+        }
         let mut changes = self.node.records();
-        let mut loaded: Option<Records> = None;
         loop {
             let records = of_checks_and_services(&changes.borrow_and_update());
-            if loaded.as_ref() != Some(&records) {
-                self.load(&records);
-                loaded = Some(records);
-            }
+            self.follow(records);
             if changes.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    /// Returns when this node's record is the cluster's. A node that was away may own shards before it has applied meta's log.
-    async fn catch_up(&self) {
-        loop {
-            let record = record_of(&self.node);
-            // Setting a record to its expected value only compares it.
-            match self.node.set_record(TABLE, KEY.to_owned(), record.clone(), record).await {
-                Ok(true) => return,
-                Ok(false) => {}
-                // The cluster's format has no checks.
-                Err(OperateError::Refused(_)) if !self.node.has_format_5() => return,
-                Err(error) => tracing::warn!(%error, "publishes wait until this node knows the cluster's checks"),
-            }
-            sleep(RETRY).await;
+    fn follow(&mut self, records: Records) {
+        if self.loaded.as_ref() != Some(&records) {
+            self.load(&records);
+            self.loaded = Some(records);
         }
     }
 
