@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_room::read::{self, PageQuery, RoomInfo, Tail};
 use roomkeeper_room::{Item, Rows, RowsError};
-use roomkeeper_types::{Direction, ItemRole, MessageId, Offset, Start, StreamStep, Timestamp, UserId, Via};
+use roomkeeper_types::{Direction, ItemRole, MessageId, Offset, Progress, Start, StreamStep, Timestamp, UserId, Via};
 use serde::Serialize;
 
 use super::audience::{Listener, Pace, Reach, read_position};
@@ -200,7 +200,7 @@ struct Reader<'a, R> {
 impl<R: Rows> Reader<'_, R> {
     fn read(mut self, items: &[Item]) -> Result<Round, RowsError> {
         items.iter().for_each(|item| self.round.note_author(item));
-        let mut previous = None;
+        let mut previous: Option<&Item> = None;
         let mut left_over = None;
         for item in items {
             if self.ends_before(item) {
@@ -208,11 +208,13 @@ impl<R: Rows> Reader<'_, R> {
                 break;
             }
             if item.attributes().stream == Some(StreamStep::End) {
-                self.add_stream(item)?;
+                let opening = self.add_stream(item)?;
+                let index = opening.and_then(|offset| items.binary_search_by_key(&offset, |it| it.offset).ok());
+                previous = previous.into_iter().chain(index.map(|index| &items[index])).max_by_key(|it| it.offset);
             } else if is_news(item) {
                 self.add(item, item.offset, previous)?;
             }
-            if item.is_unread() {
+            if item.is_unread() && is_news(item) {
                 previous = Some(item);
             }
             self.round.end = item.offset.next();
@@ -241,14 +243,15 @@ impl<R: Rows> Reader<'_, R> {
         self.query.now.millis().checked_sub(item.time.millis()).is_some_and(|age| age < self.options.delay_ms)
     }
 
-    fn add_stream(&mut self, end: &Item) -> Result<(), RowsError> {
-        let Some(opening) = self.find(end.attributes().reference)? else { return Ok(()) };
+    /// Returns the offset of the stream's message, if that counts as unread in the room.
+    fn add_stream(&mut self, end: &Item) -> Result<Option<Offset>, RowsError> {
+        let Some(opening) = self.find(end.attributes().reference)? else { return Ok(None) };
         let is_opening = opening.attributes().stream == Some(StreamStep::Open) && opening.offset < end.offset;
         if is_opening && opening.can_notify() {
             self.round.note_author(&opening);
             self.add(&opening, end.offset, None)?;
         }
-        Ok(())
+        Ok((is_opening && opening.is_unread()).then_some(opening.offset))
     }
 
     /// `previous` is the unread message before this one, if that is known.
@@ -296,17 +299,21 @@ impl<R: Rows> Reader<'_, R> {
         Ok(())
     }
 
+    /// Passes over streams without an end, because they have notified nobody.
     fn message_before(&mut self, offset: Offset) -> Result<Option<Item>, RowsError> {
         let first = self.room.first.max(Offset(offset.get().saturating_sub(LOOK_BACK as u64)));
-        let earlier = RoomInfo { first, next: offset, ..self.room.clone() };
-        let mut tail = Tail::default();
-        tail.advance(self.rows, &earlier)?;
-        let message = tail.last(self.rows, &earlier, self.query.now)?.map(|message| message.item);
-        self.work += LOOK_BACK;
-        if let Some(message) = &message {
-            self.round.note_author(message);
+        let mut earlier = RoomInfo { first, next: offset, ..self.room.clone() };
+        loop {
+            let mut tail = Tail::default();
+            tail.advance(self.rows, &earlier)?;
+            self.work += LOOK_BACK;
+            let Some(message) = tail.last(self.rows, &earlier, self.query.now)? else { return Ok(None) };
+            self.round.note_author(&message.item);
+            match message.progress {
+                None | Some(Progress::Ended) => return Ok(Some(message.item)),
+                Some(Progress::Streaming | Progress::Abandoned) => earlier.next = message.item.offset,
+            }
         }
-        Ok(message)
     }
 
     fn add_to_thread(&mut self, root: MessageId, offset: Offset) -> Result<(), RowsError> {

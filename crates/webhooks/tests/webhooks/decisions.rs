@@ -226,6 +226,27 @@ async fn stream_notifies_when_it_has_ended() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stream_without_an_end_is_not_the_first_unread_message() {
+    for is_in_same_round in [true, false] {
+        let chat = Chat::of_many(10).await;
+        let mut rounds = Rounds::new();
+        let open = Attributes::default().in_stream(Some(StreamStep::Open));
+        chat.say_with("ann", "first", &open);
+        chat.say_with("ann", "second", &open);
+        if !is_in_same_round {
+            assert_eq!(rounds.after(&chat, 10).await, NOBODY);
+        }
+        chat.say("ann", "one");
+        let named = rounds.after(&chat, 10).await;
+        assert!(named.len() == 10 && named.iter().all(|line| line.ends_with("Message one")), "{named:?}");
+
+        chat.say_with("ann", "third", &open);
+        chat.say("ann", "two");
+        assert_eq!(rounds.after(&chat, 10).await, NOBODY);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_room_reads_few_rows_for_one_mention_and_pages_through_a_mention_of_all() {
     let chat = Chat::of_many(1_200).await;
     let mut rounds = Rounds::new();
