@@ -1,17 +1,17 @@
 //! Bounds the searches that run at a node, because each keeps a core busy.
 //!
-//! Only one search of each user waits for a slot, so users take turns. Each waiting search holds a part of the budget for unread
-//! replies, which bounds their number.
+//! Only one search of each [account](Account) waits for a slot, so users take turns, and heavy visitors do not hold up the others.
+//! Each waiting search holds a part of the budget for unread replies, which bounds their number.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_types::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::work::Account;
 use super::{Bound, Exceeded};
 use crate::metrics::{Limit, Limited};
 
@@ -26,8 +26,8 @@ const OF_NODE: Bound =
 pub(crate) struct SearchQueue {
     slots: Arc<Semaphore>,
     slots_max: usize,
-    /// One permit for each user.
-    turns: Mutex<HashMap<UserId, Arc<Semaphore>>>,
+    /// One permit for each account.
+    turns: Mutex<HashMap<Account, Arc<Semaphore>>>,
     limited: Limited,
 }
 
@@ -41,9 +41,9 @@ impl SearchQueue {
         Self { slots: Arc::new(Semaphore::new(slots_max)), slots_max, turns: Mutex::default(), limited }
     }
 
-    /// Waits until the user's earlier searches have ended.
-    pub(crate) async fn take_turn(&self, user: &UserId) -> Result<OwnedSemaphorePermit, Exceeded> {
-        self.acquire(self.turns_of(user), OF_USER, 1).await
+    /// Waits until the account's earlier searches have ended.
+    pub(crate) async fn take_turn(&self, account: Account) -> Result<OwnedSemaphorePermit, Exceeded> {
+        self.acquire(self.turns_of(account), OF_USER, 1).await
     }
 
     /// Waits for a slot. The caller has its user's turn.
@@ -51,10 +51,10 @@ impl SearchQueue {
         self.acquire(self.slots.clone(), OF_NODE, self.slots_max).await
     }
 
-    fn turns_of(&self, user: &UserId) -> Arc<Semaphore> {
+    fn turns_of(&self, account: Account) -> Arc<Semaphore> {
         let mut turns = self.turns.lock();
         turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        turns.entry(user.clone()).or_insert_with(|| Arc::new(Semaphore::new(1))).clone()
+        turns.entry(account).or_insert_with(|| Arc::new(Semaphore::new(1))).clone()
     }
 
     async fn acquire(
@@ -78,13 +78,14 @@ mod tests {
 
     use super::*;
 
-    /// Starts one search for each letter, which names its user. Returns those that ran, in their order.
+    /// Starts one search for each letter, which names its user. A capital is a heavy connection. Returns those that ran, in their order.
     async fn run(users: &str, ms: u64) -> String {
         let queue = SearchQueue::with_slots(1, Limited::default());
         let order = Mutex::new(String::new());
         let search = async |name: char| {
-            let user: UserId = name.to_string().parse().unwrap();
-            let _turn = queue.take_turn(&user).await.ok()?;
+            let user = name.to_ascii_lowercase().to_string().parse().unwrap();
+            let account = Account { user, is_heavy: name.is_ascii_uppercase() };
+            let _turn = queue.take_turn(account).await.ok()?;
             let _slot = queue.take_slot().await.ok()?;
             order.lock().push(name);
             sleep(Duration::from_millis(ms)).await;
@@ -99,5 +100,10 @@ mod tests {
         assert_eq!(run("aaabbc", 100).await, "abcaba");
         assert_eq!(run("aaaaaa", 400).await, "aaa");
         assert_eq!(run("abcdef", 400).await, "abc");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn heavy_visitors_do_not_hold_up_the_others() {
+        assert_eq!(run("AAAa", 100).await, "AaAA");
     }
 }

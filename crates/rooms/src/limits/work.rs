@@ -63,10 +63,10 @@ pub(crate) fn needs_turn(publish: &Publish) -> bool {
 
 /// Whose debt a command meets.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Account {
-    user: UserId,
+pub(crate) struct Account {
+    pub(super) user: UserId,
     /// Set for the reads of heavy connections.
-    is_heavy: bool,
+    pub(super) is_heavy: bool,
 }
 
 /// The debts of a node's users.
@@ -137,7 +137,7 @@ impl WorkAccounts {
         }
     }
 
-    fn account_of(&self, payer: &Payer, now: Instant) -> Account {
+    pub(crate) fn account_of(&self, payer: &Payer, now: Instant) -> Account {
         let is_heavy = payer.visit.is_some_and(|visit| !self.visits.debt(&visit, now).is_zero());
         Account { user: payer.user.clone(), is_heavy }
     }

@@ -37,8 +37,9 @@ struct Admitted {
 
 impl Admitted {
     async fn wait(rooms: &Rooms, reader: &Identity, shards: &[Owned]) -> Result<Self, Error> {
-        let turn = rooms.searches.queue.take_turn(reader.user()).await?;
-        let bill = rooms.limiter.work.admit_read(Payer::of(reader)).await?;
+        let payer = Payer::of(reader);
+        let turn = rooms.searches.queue.take_turn(rooms.limiter.work.account_of(&payer, Instant::now())).await?;
+        let bill = rooms.limiter.work.admit_read(payer).await?;
         // No slot waits for a quorum, and no view waits for a slot: it would delay scrubs.
         try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
         let slot = rooms.searches.queue.take_slot().await?;

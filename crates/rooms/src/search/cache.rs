@@ -75,10 +75,10 @@ struct Entry {
 }
 
 impl State {
-    fn remove(&mut self, life: LifeId) {
-        if let Some(entry) = self.rooms.pop(&life) {
-            self.bytes -= ROOM_OVERHEAD + entry.spans.values().map(Span::bytes).sum::<u64>();
-        }
+    fn remove(&mut self, life: LifeId) -> Option<Entry> {
+        let entry = self.rooms.pop(&life)?;
+        self.bytes -= ROOM_OVERHEAD + entry.spans.values().map(Span::bytes).sum::<u64>();
+        Some(entry)
     }
 
     fn remove_spans(&mut self, life: LifeId, is_outdated: impl Fn(&Span) -> bool) {
@@ -135,17 +135,19 @@ impl FilterCache {
     }
 
     pub(super) fn forget(&self, life: LifeId) {
-        self.0.lock().remove(life);
+        let removed = self.0.lock().remove(life);
+        // Outside the lock.
+        drop(removed);
     }
 
-    /// Drops the rooms that no search has checked for `age_max`.
+    /// Drops the rooms that no search has checked for `age_max`. Blocks while it frees their filters, but without the lock.
     pub(super) fn sweep(&self, now: Instant, age_max: Duration) {
         let mut state = self.0.lock();
         let old = state.rooms.iter().filter(|(_, entry)| now.duration_since(entry.checked_at) >= age_max);
         let old: Vec<LifeId> = old.map(|(life, _)| *life).collect();
-        for life in old {
-            state.remove(life);
-        }
+        let removed: Vec<Entry> = old.into_iter().filter_map(|life| state.remove(life)).collect();
+        drop(state);
+        drop(removed);
     }
 }
 
@@ -183,7 +185,7 @@ impl RoomFilters<'_> {
             entry.checked_at = self.now;
         }
         match changed {
-            None => state.remove(life),
+            None => drop(state.remove(life)),
             Some(changed) if changed.is_empty() => {}
             Some(changed) => {
                 state.remove_spans(life, |span| changed.range(span.oldest..=span.newest).next().is_some());

@@ -21,6 +21,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, ShardId, Via};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::fanout::Hub;
@@ -87,7 +88,11 @@ impl Searches {
         loop {
             sleep(SWEEP_EVERY).await;
             let age_max = self.config.lock().scrub_interval.saturating_sub(SWEEP_EVERY);
-            self.cache.sweep(Instant::now(), age_max);
+            let cache = self.cache.clone();
+            let now = Instant::now();
+            if let Err(error) = spawn_blocking(move || cache.sweep(now, age_max)).await {
+                tracing::error!(%error, "old search filters were not dropped");
+            }
         }
     }
 }
