@@ -195,7 +195,7 @@ impl Room {
         self.commit(crate::outbox::timeline::read_position(), offset).await
     }
 
-    /// The same for the replies to `root`, which have their own read position. Open windows learn of it only when they load again;
+    /// The same for the replies to `root`, which have their own read position. The room's stays. Open windows learn of it only when they load again;
     /// [`Window::mark_read`](crate::Window::mark_read) updates them at once.
     ///
     /// # Errors

@@ -280,7 +280,7 @@ impl Follower {
         room.mark_thread_read(root, offset).await?;
         // It cannot fail, because this window has a receiver.
         let _ = self.source.client.thread_marks.send((self.source.room.clone(), root));
-        Ok(())
+        super::marks::pass_thread(room, root, offset).await
     }
 
     fn show(&self) {

@@ -5,6 +5,7 @@
 
 mod content;
 mod follow;
+mod marks;
 #[cfg(test)]
 mod tests;
 mod totals;
@@ -110,8 +111,9 @@ impl Window {
 
     /// Marks everything up to the end of this window as read, on all devices of the user.
     ///
-    /// A thread's window moves only the thread's read position, and this client's windows then update their
-    /// [unread replies](CurrentMessage::unread_replies). Any other window moves the room's position.
+    /// A thread's window moves the thread's read position, and this client's windows then update their
+    /// [unread replies](CurrentMessage::unread_replies). The room's position moves too, by at most 200 items, and stops before the
+    /// first unread message or mention outside the thread.
     ///
     /// # Errors
     /// As [`Room::commit`](crate::Room::commit). [`Error::Stopped`]: the window has failed.
