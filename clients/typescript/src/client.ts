@@ -316,6 +316,7 @@ class ClientState {
     else void this.#cache(name).end();
     this.#inbox.revoked(name);
     this.#searches.remove(name);
+    this.#threads.remove(name);
   }
 
   /** This client has created a room. What the device knows of that name belongs to a deleted one. */
@@ -338,6 +339,7 @@ class ClientState {
   /** Deletes the messages of all rooms from the device. Without a token, it would never learn of their removal. */
   #forgetHistory(): void {
     this.#summaries.known.clear();
+    this.#threads.reset();
     void this.#vault.rewrite((rows) => this.#account.cached(rows).map((key) => [key, undefined]), ROWS);
   }
 

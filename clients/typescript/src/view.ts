@@ -1,13 +1,13 @@
 /** A view of a room's app: its newest value, and the watch that keeps it up to date. */
-import type { Connection } from "./connection.js";
+import { type Connection, unsupported } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import type { KnownRooms } from "./known.js";
 import type { Retry } from "./retry.js";
 import { Store } from "./store.js";
 import { LEAVE_MS } from "./time.js";
 import type { ViewSnapshot } from "./types.js";
+import type { Feature, ViewPush, ViewRef } from "./wire.js";
 import { isGone, isNoGrant, isUnknown, ServerError } from "./wire.js";
-import type { ViewPush, ViewRef } from "./wire.js";
 
 /** Pauses before asking again for a view that was refused. They double from the first to the second. */
 const REFUSED_MS = [250, 4_000] as const;
@@ -30,6 +30,7 @@ export class View {
     private readonly connection: Connection,
     private readonly known: KnownRooms,
     onUse: (used: boolean) => void,
+    private readonly feature?: Feature,
   ) {
     this.store = new Store(
       () => connection.withFailure(this.#snapshot),
@@ -74,6 +75,8 @@ export class View {
   async #ask(isOver: () => boolean, refusals: number, retry = this.#retrying(isOver)): Promise<void> {
     if (isOver()) return;
     clearTimeout(this.#retryTimer);
+    // Features change only with the connection, which watches again.
+    if (this.feature && !this.connection.has(this.feature)) return this.#show({ status: "failed", error: unsupported(this.feature) });
     try {
       const { room } = this.ref;
       // Taken at once: the next push may arrive before a promise goes on.

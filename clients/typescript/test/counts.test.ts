@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { type Json, type Room, type RoomWindow, tallyReactions, type WindowOptions } from "../src/index.js";
 import type { Item, PageQuery } from "../src/wire.js";
-import { close, connect, page, pass, server } from "./support/fake-device.js";
+import { close, connect, disk, page, pass, server } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 
 let ref: string;
@@ -158,6 +158,43 @@ describe("unread replies", () => {
     connect();
     await pass();
     expect(cursor).toBe(2);
+  });
+
+  it("two offline tabs keep each other's marks", async () => {
+    const other = server.add({ data: "other root" });
+    const committed = new Set<unknown>();
+    const { respond } = server;
+    server.respond = (command, fields) => {
+      committed.add(fields.consumer);
+      return respond!(command, fields);
+    };
+    for (const root of [ref, other]) reply({ ref: root });
+    const tabs = [];
+    for (const root of [ref, other]) {
+      const { client, room } = await page();
+      tabs.push({ client, thread: await open(room, { ref: root }) });
+    }
+    for (const { client } of tabs) client.disconnect();
+    for (const { thread } of tabs) thread.markRead();
+    for (const { client } of tabs) await close(client);
+    committed.clear();
+    connect();
+    await pass();
+    expect([...committed]).toEqual(expect.arrayContaining([`thread:${ref}`, `thread:${other}`]));
+    expect(await disk()).not.toContain("/threads/");
+  });
+
+  it("a thread can be marked again after the user's erasure", async () => {
+    reply();
+    const thread = await open(connect().room("a"), { ref });
+    thread.markRead();
+    await pass();
+    cursor = 0;
+    server.add({ kind: "erasure", user: "ann", from: "operator" });
+    await pass();
+    thread.markRead();
+    await vi.advanceTimersByTimeAsync(3_000);
+    expect(cursor).toBe(3);
   });
 
   it("reading one thread leaves a mention in another unread", async () => {

@@ -218,6 +218,14 @@ it("watches who has seen what only while something subscribes", async () => {
   expect(server.commands).toContain("unwatch");
 });
 
+it("does not ask a cluster without conversations who has seen what", async () => {
+  server.features.splice(server.features.indexOf("conversations"), 1);
+  const { seen } = connect().room("a");
+  seen.subscribe(() => {});
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect([seen.getSnapshot(), server.commands.includes("watch")]).toEqual([{}, false]);
+});
+
 it("finding a room instead of creating it keeps the device's copy", async () => {
   server.say("kept");
   await close((await page()).client);

@@ -3,7 +3,6 @@ import type { Account } from "../account.js";
 import type { Connection } from "../connection.js";
 import type { RoomkeeperError } from "../errors.js";
 import type { Group } from "../group.js";
-import { SavedValue } from "../inbox/saved.js";
 import { PAUSE_MS_MIN } from "../room/marks.js";
 import { background } from "../time.js";
 import type { Vault } from "../vault.js";
@@ -23,18 +22,15 @@ export class ThreadMarks {
   readonly #marks = new Map<string, ThreadMark>();
   /** The marks that the server lacks, each with the commit that is carrying it. */
   readonly #unsent = new Map<ThreadMark, Promise<void> | undefined>();
-  readonly #saved: SavedValue<readonly ThreadMark[]>;
   #loading: Promise<void> | undefined;
   #pause: ReturnType<typeof setTimeout> | undefined;
   #pauseMs = PAUSE_MS_MIN;
 
   constructor(
     private readonly connection: Connection,
-    account: Account,
-    vault: Vault,
-  ) {
-    this.#saved = new SavedValue("threads", account, vault);
-  }
+    private readonly account: Account,
+    private readonly vault: Vault,
+  ) {}
 
   /** The marks of one life of a room. */
   of(room: string, life: string | undefined): ThreadMark[] {
@@ -45,7 +41,7 @@ export class ThreadMarks {
   mark(mark: ThreadMark, pauseMs = PAUSE_MS_MIN): void {
     if (!this.#add(mark)) return;
     this.#pauseMs = pauseMs;
-    this.#save();
+    this.#save(mark);
     if (this.#pause === undefined) this.flush({ isLazy: true });
   }
 
@@ -71,7 +67,12 @@ export class ThreadMarks {
     for (const [mark, commit] of this.#unsent) if (!commit) this.#unsent.set(mark, this.#commit(mark, isLazy));
   }
 
-  /** Forgets the marks in memory, for another user. */
+  /** Forgets a room's marks below `end`, because a revocation or an erasure has removed the user's positions. */
+  remove(room: string, end = Infinity): void {
+    for (const [key, mark] of this.#marks) if (mark.room === room && mark.offset < end) this.#forget(key);
+  }
+
+  /** Forgets the marks in memory, for another user or after the token was revoked. */
   reset(): void {
     this.#marks.clear();
     this.#unsent.clear();
@@ -91,7 +92,7 @@ export class ThreadMarks {
       this.#wait();
     } else {
       this.#unsent.delete(mark);
-      this.#save();
+      this.#save(mark);
     }
   }
 
@@ -104,7 +105,7 @@ export class ThreadMarks {
 
   /** Returns whether the mark is ahead of the known one. */
   #add(mark: ThreadMark): boolean {
-    const key = `${mark.room}/${mark.life}/${mark.root}`;
+    const key = keyOf(mark);
     if (mark.offset <= (this.#marks.get(key)?.offset ?? 0)) return false;
     this.#forget(key);
     this.#marks.set(key, mark);
@@ -114,22 +115,39 @@ export class ThreadMarks {
   }
 
   #forget(key: string): void {
-    this.#unsent.delete(this.#marks.get(key)!);
+    const mark = this.#marks.get(key);
+    if (this.#unsent.delete(mark!)) this.#save(mark!);
     this.#marks.delete(key);
   }
 
-  #save(): void {
+  /** Keeps an unsent mark on the device, and deletes any other. Each has its own entry, so tabs cannot overwrite each other's. */
+  #save(mark: ThreadMark): void {
     const loading = this.#loaded();
-    void loading.then(() => loading === this.#loading && this.#saved.write([...this.#unsent.keys()]));
+    void loading.then(() => {
+      if (loading !== this.#loading || this.account.user === undefined) return;
+      const known = this.#marks.get(keyOf(mark));
+      const isUnsent = known?.offset === mark.offset && this.#unsent.has(known);
+      this.vault.cache([[`${this.#prefix}${keyOf(mark)}/${mark.offset}`, isUnsent ? mark : undefined]]);
+    });
+  }
+
+  get #prefix(): string {
+    return `m/${this.account.keyOf("")}/threads/`;
   }
 
   #loaded(): Promise<void> {
     const loading: Promise<void> =
       this.#loading ??
-      this.#saved.read().then((marks) => {
-        if (loading === this.#loading && Array.isArray(marks)) for (const mark of marks) if (mark?.offset) this.#add(mark);
+      this.account.read().then(async (isRead) => {
+        const entries = isRead && this.account.user !== undefined && (await this.vault.list(this.#prefix));
+        if (!entries || loading !== this.#loading) return;
+        for (const [, mark] of entries as [string, ThreadMark | null][]) if (mark?.offset && !this.#add(mark)) this.#save(mark);
       });
     this.#loading = loading;
     return loading;
   }
+}
+
+function keyOf({ room, life, root }: ThreadMark): string {
+  return `${room}/${life}/${root}`;
 }

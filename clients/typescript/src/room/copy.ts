@@ -166,6 +166,8 @@ export class RoomCopy<T> {
     // A tab that lags may have replaced the meta, without which the rows would never expire.
     vault.cache([[cache.metaKey, this.meta], ...cache.entries(rows, this.log.last ?? 0, this.meta)]);
     if (rows.some(isRemoval)) this.host.redacted(this.log.redacted());
+    for (const { kind, user, offset } of rows)
+      if (kind === "erasure" && this.reader.isOwn(user!)) this.host.threads.remove(this.name, offset);
   }
 
   /** An own message or edit was stored. It moves into the log when the subscription delivers it. Returns entries to save. */

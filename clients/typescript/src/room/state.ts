@@ -13,7 +13,7 @@ import { guard, Store } from "../store.js";
 import type { Entry, Json, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, StreamOptions, Unsubscribe } from "../types.js";
 import { View } from "../view.js";
 import { Windows } from "../window/windows.js";
-import type { Presence, Summary, ViewPush } from "../wire.js";
+import type { Feature, Presence, Summary, ViewPush } from "../wire.js";
 import { commands } from "./commands.js";
 import { RoomCopy } from "./copy.js";
 import { follow } from "./follow.js";
@@ -103,7 +103,7 @@ export class RoomState<T> {
       claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!),
       claimStream: async (id, data, options) => ((await claim(id, toOpening(data, options))) ? writer(toId(id, "id"), options) : undefined),
       window: (options) => this.#windows.get(options),
-      seen: watchSeen(watch),
+      seen: watchSeen((view, args) => this.#view(view, args, "conversations").store),
       search: (q, options) =>
         host.searches.create(q, options, { target: () => ({ room: name, life: subscription.deletedLife?.life }), parse: reader.parse }),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
@@ -313,7 +313,7 @@ export class RoomState<T> {
     }
   }
 
-  #view(name: string, args: Json | undefined): View {
+  #view(name: string, args: Json | undefined, feature?: Feature): View {
     const ref = { room: this.name, view: name, ...(args !== undefined && { args }) };
     // Its `this` also keeps the room alive for a program that has only the view.
     const use = (used: boolean) => {
@@ -321,7 +321,7 @@ export class RoomState<T> {
       if (used) this.#views.used.add(view);
       else this.#views.used.delete(view);
     };
-    const view = this.#views.open(keyOf(name, args), () => new View(ref, this.host.connection, this.host.known, use));
+    const view = this.#views.open(keyOf(name, args), () => new View(ref, this.host.connection, this.host.known, use, feature));
     return view;
   }
 
