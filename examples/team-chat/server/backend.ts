@@ -14,7 +14,7 @@ import { readBody } from "./body.ts";
 import { Cluster, HttpError, MEMBER } from "./cluster.ts";
 import { Notifier } from "./notifier.ts";
 import { WebPush } from "./push.ts";
-import { admit, member, openRoom, publicChannels } from "./rooms.ts";
+import { addReceipts, admit, member, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
@@ -95,11 +95,15 @@ export async function startBackend(program: string, url: string, defaultPort: nu
   const env = { ...process.env, ROOMKEEPER_URL: url, ...(token && { ROOMKEEPER_TOKEN: token }) };
   const roomkeeper = async (...args: string[]) => (await promisify(execFile)(program, args, { env })).stdout.trim();
   try {
-    await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
-    // Earlier versions of the chat added this plain webhook.
-    if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) await roomkeeper("webhook", "remove", "team-chat");
+    // A cluster before format 5 refuses this first command, and so stays as an earlier version of the chat has left it.
     const webhook = ["--rooms", "team:*", "--url", `${origin}/webhook`, "--notify", "--delay", process.env["CHAT_NOTIFY_DELAY"] ?? "10s"];
     notifier = new Notifier(await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace"), push);
+    await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
+    // Earlier versions added this plain webhook. It is removed last, so that an interrupted upgrade is repeated.
+    if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) {
+      await addReceipts(cluster);
+      await roomkeeper("webhook", "remove", "team-chat");
+    }
     const { CHAT_BOT_URL: bot = `${origin}/v1/chat/completions`, CHAT_BOT_HEADERS: headers } = process.env;
     await roomkeeper(
       "service",

@@ -42,6 +42,12 @@ export async function admit(cluster: Cluster, room: string, fields: NewRoom): Pr
   return room;
 }
 
+/** Turns on receipts in the direct rooms, which earlier versions of the chat created without them. */
+export async function addReceipts(cluster: Cluster): Promise<void> {
+  const rooms = await cluster.list<{ room: string }>("/v1/rooms", "rooms", { prefix: "team:direct." });
+  for (const { room } of rooms) await cluster.request("POST", `/v1/rooms/${room}/describe`, { receipts: true });
+}
+
 /** The names of all public channels. */
 export async function publicChannels(cluster: Cluster): Promise<string[]> {
   const rooms = await cluster.list<{ room: string }>("/v1/rooms", "rooms", { prefix: publicRoom("") });

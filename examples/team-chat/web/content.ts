@@ -10,9 +10,11 @@ import {
   type Relations,
   type RoomkeeperError,
   tallyReactions,
+  type WindowSnapshot,
 } from "@roomkeeper/client";
 
 import { BOT, type Entry, EVERYBODY, mentions } from "../app/model.ts";
+import { proseOf } from "./markdown.ts";
 import { exactly } from "./time.ts";
 
 export interface Content {
@@ -77,15 +79,25 @@ export function reactionsOf({
   return tallyReactions({ latestReactions: standing, ...(standing.length === latestReactions.length && { reactionTotals }) }, emojiOf);
 }
 
-/** Whom a text addresses. The server does not read a message's data, so the sender names them. */
+/** Whom a text addresses outside code. The server does not read a message's data, so the sender names them. */
 export function mentionsIn(text: string, users: string[]): Mentions | undefined {
-  const named = users.filter((user) => mentions(text, user));
-  const all = mentions(text, EVERYBODY);
+  const prose = proseOf(text);
+  const named = users.filter((user) => mentions(prose, user));
+  const all = mentions(prose, EVERYBODY);
   return all || named.length > 0 ? { users: named, all } : undefined;
 }
 
 export function isMentioned(user: string, item: Item<unknown>): boolean {
   return item.kind === "message" && !item.own && Boolean(item.mentions?.all || item.mentions?.users?.includes(user));
+}
+
+/** Whether the notification of the message `id` should go, by a window around that message: it was read or deleted. */
+export function isOutdated(id: string, view: Pick<WindowSnapshot<unknown>, "status" | "error" | "messages" | "root" | "read">): boolean {
+  if (view.status !== "live") return view.error?.code === "not_found";
+  const message = view.messages.find((item) => item.kind === "message" && item.id === id);
+  if (message?.kind !== "message") return true;
+  // The room's read position passes replies that stay in their thread.
+  return message.thread ? view.root?.unreadReplies === 0 : (message.offset ?? Infinity) <= view.read;
 }
 
 export const describeMute = (until: number): string => `A manager has muted you here until ${exactly(until)}.`;

@@ -48,3 +48,11 @@ function textOf(node: Markup | string): string {
 
 /** A message without its formatting, for previews. */
 export const plainText = (text: string): string => parse(text).map(textOf).join("").trim();
+
+function stringsOf(node: Markup | string): string[] {
+  if (typeof node === "string") return [node];
+  return node.tag === "code" || node.tag === "pre" ? [] : node.children.flatMap(stringsOf);
+}
+
+/** A message's runs of text outside code, one per line. */
+export const proseOf = (text: string): string => parse(text).flatMap(stringsOf).join("\n");

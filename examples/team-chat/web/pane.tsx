@@ -48,7 +48,7 @@ export function Pane({ room, thread, label, introduction, users, isManager, mute
     () => ({ room, thread, users, isManager, canWrite, partner, focusComposer: () => field.current?.focus() }),
     [room, thread, users, isManager, canWrite, partner],
   );
-  const draftKey = thread ?? room;
+  const draftKey = thread ? `${room} ${thread}` : room;
   const isShown = view.status === "live" || view.status === "stale";
 
   useEffect(() => {

@@ -1,5 +1,5 @@
 /** Subscribes this browser to the user's notifications. */
-import { goTo, placeOf } from "./place.tsx";
+import { goTo, type Place, placeOf } from "./place.tsx";
 import { api, me } from "./session.ts";
 
 /** Each scope has a separate subscription, so the demo's users can share a browser. */
@@ -52,9 +52,17 @@ export async function resumePush(): Promise<void> {
   if (await isPushOn()) await subscribe();
 }
 
+export interface ShownNotification extends Place {
+  close: () => void;
+}
+
+/** This device's notifications, each with the place of its message. */
+export async function listNotifications(): Promise<ShownNotification[]> {
+  const shown = (await (await findWorker())?.getNotifications()) ?? [];
+  return shown.map((one) => ({ ...placeOf(new URL(one.data, location.href).hash), close: () => one.close() }));
+}
+
 /** Removes this device's notifications of one room, or of all. */
 export async function closeNotifications(room?: string): Promise<void> {
-  for (const notification of (await (await findWorker())?.getNotifications()) ?? []) {
-    if (room === undefined || placeOf(new URL(notification.data, location.href).hash).room === room) notification.close();
-  }
+  for (const shown of await listNotifications()) if (room === undefined || shown.room === room) shown.close();
 }

@@ -10,6 +10,7 @@ import { Inbox } from "./inbox.tsx";
 import { Problem } from "./parts.tsx";
 import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
 import { me, openRoom, useAction } from "./session.ts";
+import { Tidy } from "./tidy.tsx";
 
 const toGeneral = () => goTo({ room: GENERAL });
 
@@ -80,6 +81,7 @@ export function Workspace({ users }: { users: string[] }) {
       ) : (
         content
       )}
+      {granted.status === "live" && <Tidy rooms={granted.rooms} />}
       {isAdding && <AddChannel joined={rooms.map(({ name }) => name)} onOpen={open} onClose={() => setAdding(false)} />}
     </div>
   );

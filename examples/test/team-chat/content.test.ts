@@ -2,7 +2,7 @@
 import { type Json, type Message, RoomkeeperError } from "@roomkeeper/client";
 import { expect, test } from "vitest";
 
-import { contentOf, mentionsIn, reactionsOf, reasonOf } from "../../team-chat/web/content.js";
+import { contentOf, isOutdated, mentionsIn, reactionsOf, reasonOf } from "../../team-chat/web/content.js";
 
 const stored = <T>(data: T, from = "ann"): Message<T> => ({ kind: "message", id: "id", state: "stored", time: 1, own: false, from, data });
 const delta = (text: string) => ({ type: "delta", call: "1", text });
@@ -25,6 +25,18 @@ test("reactions are counted by the server's totals", () => {
 test("a text mentions the team's users and everybody, but no addresses", () => {
   expect(mentionsIn("@Bob, @all and @eve", ["ann", "bob"])).toEqual({ users: ["bob"], all: true });
   expect(mentionsIn("ann@bob.example @bot", ["ann", "bob"])).toBeUndefined();
+});
+
+test("a name in code mentions nobody", () => {
+  expect(mentionsIn("`@ann` **@bob**\n```\n@all\n```", ["ann", "bob"])).toEqual({ users: ["bob"], all: false });
+});
+
+test("a notification is outdated when its message is read or deleted", () => {
+  const outdated = (message: object, view: object) =>
+    isOutdated("id", { status: "live", read: 5, messages: [{ ...stored("Hi"), offset: 5, ...message }], ...view } as never);
+  expect([outdated({}, {}), outdated({}, { read: 4 }), outdated({}, { status: "stale" })]).toEqual([true, false, false]);
+  expect(outdated({ kind: "gap" }, { read: 4 })).toBe(true);
+  expect([0, 1].map((unreadReplies) => outdated({ thread: true }, { root: { unreadReplies } }))).toEqual([true, false]);
 });
 
 test("a refusal shows a check's own words, and a manager's mute as a time", () => {
