@@ -30,7 +30,8 @@ fn parse(input: &Bytes) -> bool {
 fn run_search(input: &str) -> bool {
     let mut lines = input.lines();
     let typed = lines.next().unwrap_or_default();
-    let fields: Vec<String> = lines.next().unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let fields: Vec<String> =
+        lines.next().unwrap_or_default().split_whitespace().map(str::to_owned).collect();
     let Ok(query) = Query::parse(typed, &fields) else { return false };
     let mut text = Text::default();
     text.add(lines.next().unwrap_or_default().as_bytes());
@@ -59,7 +60,8 @@ fn read_cursor(cursor: &str) -> bool {
 
 /// The cursor is there twice, so that the fuzzer also changes the bytes behind its base64.
 fn seeds() -> Vec<Bytes> {
-    let position = Position { time: Timestamp(7), room: "team".parse().unwrap(), life: LifeId::NONE, offset: Offset(9) };
+    let position =
+        Position { time: Timestamp(7), room: "team".parse().unwrap(), life: LifeId::NONE, offset: Offset(9) };
     let cursor = position.to_string();
     let decoded = URL_SAFE_NO_PAD.decode(&cursor).unwrap();
     SEARCHES.into_iter().map(Bytes::from).chain([Bytes::from(cursor), Bytes::from(decoded)]).collect()

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, CONVERSATIONS_FEATURE, Command, CommandKind, Limits, Reply, RoomRef, encode_command_json,
-    validate,
+    self as current, CONVERSATIONS_FEATURE, Command, CommandKind, Limits, Reply, RoomRef,
+    encode_command_json, validate,
 };
 use roomkeeper_types::{NotifySetting, RoomName, Timestamp, UserId};
 
@@ -129,7 +129,12 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::describe`].
-    pub async fn restrict(&self, room: &RoomName, user: UserId, until: Option<Timestamp>) -> Result<(), Error> {
+    pub async fn restrict(
+        &self,
+        room: &RoomName,
+        user: UserId,
+        until: Option<Timestamp>,
+    ) -> Result<(), Error> {
         let restrict = current::Restrict { room: RoomRef::default(), user, until: until.unwrap_or_default() };
         self.change_once(room, &Command::Restrict(restrict)).await.map(drop)
     }

@@ -224,7 +224,8 @@ impl Error {
     #[must_use]
     pub fn restricted_until(&self) -> Option<Timestamp> {
         let Self::Server(error) = self else { return None };
-        let rest = error.message.strip_prefix("restricted until ").filter(|_| error.code == ErrorCode::Forbidden)?;
+        let rest =
+            error.message.strip_prefix("restricted until ").filter(|_| error.code == ErrorCode::Forbidden)?;
         rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(Timestamp)
     }
 

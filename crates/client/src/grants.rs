@@ -7,9 +7,12 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Command, CommandKind, Conversation, Create, Placement, Reply, RoomRef, encode_command_json,
+    self as current, Command, CommandKind, Conversation, Create, Placement, Reply, RoomRef,
+    encode_command_json,
 };
-use roomkeeper_types::{Access, Actions, ConsumerId, Member, Offset, RoomName, Since, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Access, Actions, ConsumerId, Member, Offset, RoomName, Since, Timestamp, UserId, Via,
+};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

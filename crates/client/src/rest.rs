@@ -8,8 +8,8 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, Commit, Create, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish,
-    PublishOk, Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
+    Command, CommandKind, Commit, Create, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish, PublishOk,
+    Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
 use serde::de::DeserializeOwned;

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use roomkeeper_protocol::{self as current, CONVERSATIONS_FEATURE, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch};
+use roomkeeper_protocol::{
+    self as current, CONVERSATIONS_FEATURE, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch,
+};
 use roomkeeper_types::{
-    Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UserId, thread_consumer,
+    Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UserId,
+    thread_consumer,
 };
 use serde::Deserialize;
 

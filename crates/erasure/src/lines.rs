@@ -4,8 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use roomkeeper_room::{Item, PayloadKind, Rows, RowsError, read};
 use roomkeeper_types::{
-    Actions, ConsumerId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp,
-    UserId, Via,
+    Actions, ConsumerId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName,
+    Timestamp, UserId, Via,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -19,25 +19,42 @@ pub(crate) const VERSION: u32 = 1;
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line<'a> {
-    Export { version: u32, user: &'a UserId, time: Timestamp },
+    Export {
+        version: u32,
+        user: &'a UserId,
+        time: Timestamp,
+    },
     PrivateRoom {
         room: &'a RoomName,
         created: Timestamp,
         #[serde(skip_serializing_if = "Option::is_none")]
         meta: Option<Box<RawValue>>,
     },
-    Grant { room: &'a RoomName, actions: Actions, since: Offset },
-    Cursor { room: &'a RoomName, consumer: &'a ConsumerId, offset: Offset },
+    Grant {
+        room: &'a RoomName,
+        actions: Actions,
+        since: Offset,
+    },
+    Cursor {
+        room: &'a RoomName,
+        consumer: &'a ConsumerId,
+        offset: Offset,
+    },
     Notify {
         room: &'a RoomName,
         level: NotifyLevel,
         #[serde(skip_serializing_if = "Option::is_none")]
         muted_until: Option<Timestamp>,
     },
-    Restriction { room: &'a RoomName, until: Timestamp },
+    Restriction {
+        room: &'a RoomName,
+        until: Timestamp,
+    },
     Hold(ItemLine<'a>),
     Item(ItemLine<'a>),
-    End { lines: u64 },
+    End {
+        lines: u64,
+    },
     Error(&'a str),
 }
 

@@ -4,7 +4,8 @@ use roomkeeper_room::{
     Applier, Authority, Batch, Command, Create, MemRows, Notify, Quotas, Restrict, RoomOptions, Rules,
 };
 use roomkeeper_types::{
-    Epoch, LogIndex, LogPosition, NotifyLevel, NotifySetting, RoomName, ShardCount, ShardId, Timestamp, UserId,
+    Epoch, LogIndex, LogPosition, NotifyLevel, NotifySetting, RoomName, ShardCount, ShardId, Timestamp,
+    UserId,
 };
 
 use crate::lines::Collector;
@@ -69,7 +70,8 @@ fn exported(rows: &MemRows) -> String {
 
 #[test]
 fn export_has_settings_and_restrictions() {
-    let expected = [r#"{"notify":{"room":"a","level":"none"}}"#, r#"{"restriction":{"room":"b","until":99}}"#];
+    let expected =
+        [r#"{"notify":{"room":"a","level":"none"}}"#, r#"{"restriction":{"room":"b","until":99}}"#];
     assert_eq!(Vec::from_iter(exported(&rows()).lines()), expected);
 }
 
@@ -79,8 +81,11 @@ fn erasure_removes_them_without_an_item_and_tells_the_app_first() {
     let mut survey = Survey::new(vec![eve()], true);
     walk::page(&rows, Position::default(), PAGE_BYTES, &mut survey).unwrap();
     let work = survey.take_work();
-    let steps: Vec<_> = work.iter().flat_map(|((life, room, _), work)| work.steps(room, *life, &eve())).collect();
-    let [Step::Erase(a), Step::TellApp { is_last: true }, Step::Erase(b)] = &steps[..] else { panic!("{steps:?}") };
+    let steps: Vec<_> =
+        work.iter().flat_map(|((life, room, _), work)| work.steps(room, *life, &eve())).collect();
+    let [Step::Erase(a), Step::TellApp { is_last: true }, Step::Erase(b)] = &steps[..] else {
+        panic!("{steps:?}")
+    };
     assert!(!a.is_last && !b.is_last);
     apply(&mut rows, 2, vec![Command::Erase(a.clone()), Command::Erase(b.clone())]);
     assert_eq!(exported(&rows), "");

@@ -91,7 +91,9 @@ impl Part {
             // Items come last.
             Table::Message => None,
             // Visitors look these up by user.
-            Table::Name | Table::Room | Table::Grant | Table::Author | Table::Notify | Table::Restriction => None,
+            Table::Name | Table::Room | Table::Grant | Table::Author | Table::Notify | Table::Restriction => {
+                None
+            }
             // It belongs to the room, and not to the manager who set it.
             Table::Meta => None,
             // These follow the rows that they index or count.

@@ -9,8 +9,8 @@ use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
 use roomkeeper_types::{
-    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId, NotifyLevel,
-    NotifySetting, Offset, Origin, RoomName, Timestamp, UserId, Via,
+    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId,
+    NotifyLevel, NotifySetting, Offset, Origin, RoomName, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -296,11 +296,14 @@ impl Line {
             Record::Row { key, value } => Self::Row { key: text(&key)?.to_owned(), value: json(&value)? },
             Record::Timer { id, at, event } => Self::Timer { id, at, event: json(&event)? },
             Record::Description { meta, receipts } => {
-                let content = meta.map(|bytes| split(&Payload { kind: PayloadKind::Json, bytes })).transpose()?;
+                let content =
+                    meta.map(|bytes| split(&Payload { kind: PayloadKind::Json, bytes })).transpose()?;
                 let (meta, meta_text, _) = content.unwrap_or_default();
                 Self::Description { meta, meta_text, receipts }
             }
-            Record::Notify(user, NotifySetting { level, muted_until }) => Self::Notify { user, level, muted_until },
+            Record::Notify(user, NotifySetting { level, muted_until }) => {
+                Self::Notify { user, level, muted_until }
+            }
             Record::Restriction(user, until) => Self::Restriction { user, until },
         })
     }
@@ -377,14 +380,17 @@ impl Line {
             Self::Description { meta, meta_text, receipts } => {
                 let meta = match (meta, meta_text) {
                     (meta, None) => meta,
-                    (None, Some(text)) => {
-                        Some(RawValue::from_string(text).map_err(|error| format!("meta_text is not JSON: {error}"))?)
-                    }
+                    (None, Some(text)) => Some(
+                        RawValue::from_string(text)
+                            .map_err(|error| format!("meta_text is not JSON: {error}"))?,
+                    ),
                     (Some(_), Some(_)) => return Err("expected at most one of meta and meta_text".to_owned()),
                 };
                 Record::Description { meta: meta.map(bytes), receipts }
             }
-            Self::Notify { user, level, muted_until } => Record::Notify(user, NotifySetting { level, muted_until }),
+            Self::Notify { user, level, muted_until } => {
+                Record::Notify(user, NotifySetting { level, muted_until })
+            }
             Self::Restriction { user, until } => Record::Restriction(user, until),
         })
     }

@@ -42,7 +42,8 @@ impl Writer {
     #[must_use]
     pub fn needs_date(&self) -> bool {
         let is_emptied = |header: &HeaderLine| header.first > Offset::FIRST && header.first == header.next;
-        self.header.as_ref().is_some_and(is_emptied) || self.records.as_ref().is_some_and(Records::have_settings)
+        self.header.as_ref().is_some_and(is_emptied)
+            || self.records.as_ref().is_some_and(Records::have_settings)
     }
 
     /// Dates the export, unless it has version 1. Call it before the first page.

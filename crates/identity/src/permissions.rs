@@ -30,7 +30,9 @@ pub fn required_actions(kind: CommandKind) -> &'static [Action] {
         CommandKind::Create => &[Action::Create],
         CommandKind::Delete => &[Action::Delete],
         // The room decides by the client's grant, unless the token has `manage`.
-        CommandKind::Grant | CommandKind::Describe | CommandKind::Restrict => &[Action::Publish, Action::Manage],
+        CommandKind::Grant | CommandKind::Describe | CommandKind::Restrict => {
+            &[Action::Publish, Action::Manage]
+        }
         CommandKind::Revoke => &Action::ALL,
         CommandKind::Grants => &[Action::Subscribe, Action::History, Action::Manage],
         CommandKind::Life => &[Action::Publish, Action::Subscribe, Action::History],
@@ -69,14 +71,21 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         Command::Commit(commit) if commit.reset || is_of_another(commit, identity.user()) => {
             any(&[Action::Manage], room)
         }
-        Command::Notify(Notify { user: Some(user), .. }) if user != identity.user() => any(&[Action::Manage], room),
+        Command::Notify(Notify { user: Some(user), .. }) if user != identity.user() => {
+            any(&[Action::Manage], room)
+        }
         Command::Commit(_) | Command::Notify(_) => any(&[Action::Subscribe], room),
         Command::Watch(watch) if is_summary_of_another(watch, identity.user()) => {
             any(required, room)?;
             any(&[Action::Manage], room)
         }
-        Command::Unread(unread) if unread.names_others(identity.user()) && !identity.manages_shared_rooms() => {
-            Err(Error::new(ErrorCode::Forbidden, "users: naming other users needs a token that allows manage"))
+        Command::Unread(unread)
+            if unread.names_others(identity.user()) && !identity.manages_shared_rooms() =>
+        {
+            Err(Error::new(
+                ErrorCode::Forbidden,
+                "users: naming other users needs a token that allows manage",
+            ))
         }
         Command::Heartbeat(heartbeat) => {
             heartbeat.rooms.iter().try_for_each(|(room, _)| any(required, room.as_ref()))
@@ -121,7 +130,9 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Restrict
         | CommandKind::Grant
         | CommandKind::Revoke => identity.is_visitor(),
-        CommandKind::Create => identity.is_visitor() && matches!(command, Command::Create(it) if has_members(it)),
+        CommandKind::Create => {
+            identity.is_visitor() && matches!(command, Command::Create(it) if has_members(it))
+        }
         CommandKind::Hello
         | CommandKind::Heartbeat
         | CommandKind::Join
@@ -189,8 +200,8 @@ pub fn is_of_another(commit: &Commit, user: &UserId) -> bool {
 mod tests {
     use roomkeeper_auth::Scope;
     use roomkeeper_protocol::{
-        Create, Credit, Describe, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join, Presence,
-        Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
+        Create, Credit, Describe, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join,
+        Presence, Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
     };
     use roomkeeper_types::{Actions, Member, Offset, Timestamp};
 
@@ -281,7 +292,8 @@ mod tests {
     #[test]
     fn first_members_need_what_a_grant_needs() {
         let mut create = Create::default();
-        create.conversation.members = Some(vec![Member { user: "bob".parse().unwrap(), actions: Actions::MEMBER }]);
+        create.conversation.members =
+            Some(vec![Member { user: "bob".parse().unwrap(), actions: Actions::MEMBER }]);
         let command = Command::Create(create);
         for action in Action::ALL {
             let expected = matches!(action, Action::Publish | Action::Manage);
@@ -291,7 +303,8 @@ mod tests {
 
     #[test]
     fn badges_of_other_users_need_manage() {
-        let unread = |user: &str| Command::Unread(Unread { users: Some(vec![user.parse().unwrap()]), prefix: None });
+        let unread =
+            |user: &str| Command::Unread(Unread { users: Some(vec![user.parse().unwrap()]), prefix: None });
         assert!(is_allowed(&[], &unread("ann")));
         for action in Action::ALL {
             assert_eq!(is_allowed(&[action], &unread("bob")), action == Action::Manage, "{action}");
@@ -300,8 +313,9 @@ mod tests {
 
     #[test]
     fn describe_and_restrict_need_publish_or_manage_and_spare_the_cluster() {
-        let restrict =
-            |user: UserId| Command::Restrict(Restrict { room: RoomRef::default(), user, until: Timestamp(5) });
+        let restrict = |user: UserId| {
+            Command::Restrict(Restrict { room: RoomRef::default(), user, until: Timestamp(5) })
+        };
         for command in [Command::Describe(Describe::default()), restrict("bob".parse().unwrap())] {
             for action in Action::ALL {
                 let expected = matches!(action, Action::Publish | Action::Manage);

@@ -9,11 +9,13 @@ use roomkeeper_types::{Epoch, ItemKind, NodeId, OptionsChange, ShardId};
 use serde::{Deserialize, Serialize};
 
 use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
-use crate::validate_conversations::{check_describe, check_notify, check_restrict, check_search, check_unread};
+use crate::validate_conversations::{
+    check_describe, check_notify, check_restrict, check_search, check_unread,
+};
 use crate::{
-    Command, CommandKind, Commit, Create, CurrentMessage, Describe, Error, Grant, HoldRef, Item, Limits, Notify,
-    OwnerHint, Publish, Reply, Restrict, Revoke, RoomOptions, RoomSummary, Search, Signal, SignalPush, Summary,
-    SummaryArgs, Unread, codec,
+    Command, CommandKind, Commit, Create, CurrentMessage, Describe, Error, Grant, HoldRef, Item, Limits,
+    Notify, OwnerHint, Publish, Reply, Restrict, Revoke, RoomOptions, RoomSummary, Search, Signal,
+    SignalPush, Summary, SummaryArgs, Unread, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.

@@ -320,7 +320,9 @@ fn check_distinct(messages: &[NewMessage], kind: ItemKind) -> Result<(), Error> 
 }
 
 /// Where the first value is that was there before.
-pub(crate) fn repeated<T: Eq + Hash>(values: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Option<usize> {
+pub(crate) fn repeated<T: Eq + Hash>(
+    values: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+) -> Option<usize> {
     let mut values = values.into_iter();
     if values.len() < 2 {
         return None;

@@ -5,8 +5,8 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use roomkeeper_auth::{Behalf, Identity};
 use roomkeeper_cluster::Owner;
 use roomkeeper_protocol::{
-    Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, Unread, decode_error_json, decode_reply_json,
-    encode_command_json,
+    Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, Unread, decode_error_json,
+    decode_reply_json, encode_command_json,
 };
 use roomkeeper_types::{ItemKind, RefusalCause, RoomName, ShardId};
 use tokio::time::{Instant, timeout_at};

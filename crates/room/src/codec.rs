@@ -481,7 +481,9 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
         INDEX => Ok(Command::Index(entry.life()?)),
-        CREATE_CONVERSATION => Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?))),
+        CREATE_CONVERSATION => {
+            Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?)))
+        }
         DESCRIBE => Ok(Command::Describe(Describe::read(entry, bytes)?)),
         NOTIFY => Ok(Command::Notify(Notify::read(entry)?)),
         RESTRICT => Ok(Command::Restrict(Restrict::read(entry)?)),

@@ -28,7 +28,13 @@ impl CreateConversation {
         let flags = 4;
         let app = 1 + self.app.as_ref().map_or(0, |app| 1 + app.as_str().len());
         let members = 1 + self.members.as_deref().map_or(0, members_len);
-        user_len(&self.from) + flags + options_len(&self.options) + app + meta_len(self.meta.as_ref()) + members + 16
+        user_len(&self.from)
+            + flags
+            + options_len(&self.options)
+            + app
+            + meta_len(self.meta.as_ref())
+            + members
+            + 16
     }
 
     pub(crate) fn put(&self, out: &mut Vec<u8>) {

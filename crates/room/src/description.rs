@@ -11,7 +11,9 @@ use crate::open::OpenRoom;
 use crate::overlay::{Run, Stamp};
 use crate::ran::derived_id;
 use crate::row::{RoomApp, decode_meta, encode_meta};
-use crate::{CreateConversation, Describe, Effect, GrantChange, Outcome, Refusal, Rows, RowsError, TellId, keys};
+use crate::{
+    CreateConversation, Describe, Effect, GrantChange, Outcome, Refusal, Rows, RowsError, TellId, keys,
+};
 
 impl<R: Rows> Applier<'_, R> {
     pub(crate) fn create_conversation(
@@ -49,7 +51,9 @@ impl<R: Rows> Applier<'_, R> {
         effects.extend(room.put_description(run, meta.as_ref(), Some(create.receipts))?);
 
         let mut appended = 0;
-        for Member { user, actions } in members.iter().flatten().filter(|member| !has_creator_grant || member.user != *from) {
+        for Member { user, actions } in
+            members.iter().flatten().filter(|member| !has_creator_grant || member.user != *from)
+        {
             run.meter.count(1, 0)?;
             let id = derived_id(&create.seed.0, room.life, TellId { at: room.row.next, place: 0 });
             let by = Granter { sender: (from, Via::Client), since: GrantStart::Beginning, id };
@@ -63,7 +67,11 @@ impl<R: Rows> Applier<'_, R> {
         Ok(Outcome::Created { life: stamp.life, existed: false })
     }
 
-    pub(crate) fn set_description(&mut self, describe: &Describe, effects: &mut Vec<Effect>) -> Result<Outcome, Stop> {
+    pub(crate) fn set_description(
+        &mut self,
+        describe: &Describe,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
         let Describe { room, life, from, authority, meta, receipts } = describe;
         let slot = self.enter(room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;

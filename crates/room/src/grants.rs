@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, NotifySetting, Offset, Origin,
-    RoomName, Since, Timestamp, UserId, Via,
+    Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, NotifySetting, Offset,
+    Origin, RoomName, Since, Timestamp, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop, check_life};

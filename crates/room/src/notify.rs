@@ -15,7 +15,12 @@ use crate::{Authority, Effect, NewMessage, Notify, Outcome, Refusal, Rows, RowsE
 pub const SETTINGS_MAX: u64 = 1_000_000;
 
 impl<R: Rows> Applier<'_, R> {
-    pub(crate) fn notify(&mut self, now: Timestamp, notify: &Notify, effects: &mut Vec<Effect>) -> Result<Outcome, Stop> {
+    pub(crate) fn notify(
+        &mut self,
+        now: Timestamp,
+        notify: &Notify,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
         let Notify { room, life, from, authority, user, setting } = notify;
         if setting.muted_until.is_some_and(|until| until.millis() > Offset::MAX.get()) {
             return Err(Refusal::Malformed("muted_until: expected a time below 2^53").into());
@@ -34,7 +39,8 @@ impl<R: Rows> Applier<'_, R> {
         if user != from && room.actions_of(run, user, false)?.is_empty() {
             return Err(Refusal::NotMember(user.clone()).into());
         }
-        let setting = NotifySetting { muted_until: setting.muted_until.filter(|until| *until > now), ..*setting };
+        let setting =
+            NotifySetting { muted_until: setting.muted_until.filter(|until| *until > now), ..*setting };
         room.admit_setting(run, user, setting)?;
         effects.extend(room.put_setting(run, user, setting)?);
         Ok(Outcome::NotifySet(setting))
@@ -66,13 +72,20 @@ impl OpenRoom {
         setting: NotifySetting,
     ) -> Result<(), Stop> {
         let is_full = self.row.conversation.settings.total() >= SETTINGS_MAX;
-        if is_full && setting != NotifySetting::default() && self.setting(run, user)? == NotifySetting::default() {
+        if is_full
+            && setting != NotifySetting::default()
+            && self.setting(run, user)? == NotifySetting::default()
+        {
             return Err(Refusal::TooManySettings.into());
         }
         Ok(())
     }
 
-    pub(crate) fn setting<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<NotifySetting, RowsError> {
+    pub(crate) fn setting<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<NotifySetting, RowsError> {
         for level in self.row.conversation.settings.levels() {
             let key = keys::notify(self.life, level, user.as_str());
             if let Some(value) = run.get(&key)? {

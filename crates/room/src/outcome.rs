@@ -134,7 +134,9 @@ pub enum Refusal {
     #[error("the room does not exist")]
     NotFound,
     /// A join, publish or create with `if_missing` would create an open room, or another user's, where one with grants was deleted.
-    #[error("the room was private and has been deleted: use `create` without `if_missing` to start another one with its name")]
+    #[error(
+        "the room was private and has been deleted: use `create` without `if_missing` to start another one with its name"
+    )]
     WasPrivate,
     /// An exclusive create of a room that exists.
     #[error("the room exists already")]

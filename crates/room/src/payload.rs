@@ -117,7 +117,8 @@ impl Payload {
             return Err("the item's flags are unknown");
         }
         read.in_thread = flags & IN_THREAD != 0;
-        read.stream = usize::from((flags & STEP_BITS) / STEP).checked_sub(1).map(|step| StreamStep::ALL[step]);
+        read.stream =
+            usize::from((flags & STEP_BITS) / STEP).checked_sub(1).map(|step| StreamStep::ALL[step]);
         (read.reference, read.user) = (parts.option(Reader::message_id)?, parts.option(Reader::user)?);
         read.actions = parts.actions()?;
         read.part_index = (flags & INDEXED != 0).then(|| parts.u32()).transpose()?;

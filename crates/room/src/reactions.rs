@@ -81,7 +81,11 @@ impl OpenRoom {
         reaction: &Item,
     ) -> Result<(), RowsError> {
         let Item { offset, id, via, .. } = *reaction;
-        self.update_kind(run, id, TalliedRow { message, offset, via, from: reaction.from.clone(), kind: None })
+        self.update_kind(
+            run,
+            id,
+            TalliedRow { message, offset, via, from: reaction.from.clone(), kind: None },
+        )
     }
 
     /// Counts a reaction under the kind of its latest content.

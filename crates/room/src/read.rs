@@ -27,7 +27,9 @@ pub use tail::{Growth, Tail};
 
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, MessageLog};
-use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, SettingCounts, TellRow, data_bytes};
+use crate::row::{
+    self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, SettingCounts, TellRow, data_bytes,
+};
 use crate::scan::{Budget, Order, collect, scan_while};
 use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 

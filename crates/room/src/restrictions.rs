@@ -97,7 +97,11 @@ impl OpenRoom {
     }
 
     /// The end of a user's restriction, which may have passed.
-    pub(crate) fn restriction<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<Option<Timestamp>, RowsError> {
+    pub(crate) fn restriction<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<Option<Timestamp>, RowsError> {
         if self.row.conversation.restrictions == 0 {
             return Ok(None);
         }

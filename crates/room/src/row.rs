@@ -17,8 +17,8 @@ use roomkeeper_types::{Offset, Timestamp};
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
 pub use conversation::{Conversation, SettingCounts};
 pub(crate) use conversation::{
-    decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting, level_code,
-    read_level,
+    decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting,
+    level_code, read_level,
 };
 pub use grant::{GrantRow, SlotRow};
 pub(crate) use grant::{put_start, read_start, version_for};

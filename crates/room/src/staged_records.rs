@@ -166,11 +166,19 @@ impl Staging {
     }
 
     /// The user needs no grant, because an import may add the grants last.
-    fn add_setting<R: Rows>(&mut self, run: &mut Run<'_, R>, user: &UserId, setting: NotifySetting) -> Result<(), Stop> {
+    fn add_setting<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        setting: NotifySetting,
+    ) -> Result<(), Stop> {
         let room = &mut self.room;
         check_times(setting.muted_until)?;
         room.check_takes_settings()?;
-        require(room.setting(run, user)? == NotifySetting::default(), "the user has a notification setting already")?;
+        require(
+            room.setting(run, user)? == NotifySetting::default(),
+            "the user has a notification setting already",
+        )?;
         room.admit_setting(run, user, setting)?;
         room.put_setting(run, user, setting)?;
         Ok(())

@@ -22,8 +22,8 @@ use crate::table::{Deletion, Table};
 use crate::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use crate::wire::WriteExt;
 use crate::{
-    CONVERSATIONS_NEED_FORMAT_5, Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, Rules, TellId,
-    keys,
+    CONVERSATIONS_NEED_FORMAT_5, Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, Rules,
+    TellId, keys,
 };
 
 /// Other dues of a staged room are put off by this much.
@@ -83,7 +83,8 @@ impl<'r, R: Rows> Applier<'r, R> {
             Step::Begin { header, replace } => self.begin(stamp, import, header, replace),
             Step::Add { life, before, records } => {
                 // Replicas of format 4 cannot decode such a step. They decode holds, and refuse those one by one.
-                let is_unreadable = |record: &Record| record.needs_format_5() && !matches!(record, Record::Hold(_));
+                let is_unreadable =
+                    |record: &Record| record.needs_format_5() && !matches!(record, Record::Hold(_));
                 if self.overlay.run().rules < Rules::Format5 && records.iter().any(is_unreadable) {
                     return Err(Refusal::Malformed(CONVERSATIONS_NEED_FORMAT_5).into());
                 }

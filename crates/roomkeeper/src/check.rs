@@ -131,7 +131,13 @@ fn show(Listing { checks }: &Listing) {
     let mut table = print::table(["NAME", "ROOMS", "SERVICE", "TIMEOUT", "ON FAILURE"]);
     for Listed { name, rooms, service, timeout_ms, on_failure, .. } in checks {
         let timeout = humantime::format_duration(Duration::from_millis(*timeout_ms)).to_string();
-        table.add_row([name.as_str(), joined(rooms).as_str(), service.as_str(), timeout.as_str(), on_failure.name()]);
+        table.add_row([
+            name.as_str(),
+            joined(rooms).as_str(),
+            service.as_str(),
+            timeout.as_str(),
+            on_failure.name(),
+        ]);
     }
     print::show(&table);
     for Listed { name, error, .. } in checks {

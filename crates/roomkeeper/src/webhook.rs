@@ -258,7 +258,11 @@ fn show(Listing { webhooks, unanswered, time }: &Listing) {
     for Listed { name, notify, progress, .. } in webhooks {
         if let Some(NotifyOptions { delay_ms, repeat_ms, content }) = *notify {
             let content = if content { "with" } else { "without" };
-            println!("{name}: notifies after {}, repeats after {}, {content} content", span(delay_ms), span(repeat_ms));
+            println!(
+                "{name}: notifies after {}, repeats after {}, {content} content",
+                span(delay_ms),
+                span(repeat_ms)
+            );
         }
         for (what, incident) in [("last error", &progress.last_error), ("last missed", &progress.last_missed)]
         {

@@ -109,7 +109,10 @@ impl Outage {
     /// The outage that an error reports. As for [`is_disk_full`], only the text says so.
     pub(crate) fn of(error: &Error) -> Option<Self> {
         let is_reported = |outage: &Self| error.message.starts_with(&outage.error().message);
-        [Self::Disk, Self::Check].into_iter().find(is_reported).filter(|_| error.code == ErrorCode::Unavailable)
+        [Self::Disk, Self::Check]
+            .into_iter()
+            .find(is_reported)
+            .filter(|_| error.code == ErrorCode::Unavailable)
     }
 
     /// Relaying nodes recognise these texts, so they must not change.

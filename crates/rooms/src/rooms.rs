@@ -133,7 +133,8 @@ impl Rooms {
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        let mirrors = Mirrors::new(parts.clone(), metrics.resumptions_failed.clone(), metrics.limited.clone());
+        let mirrors =
+            Mirrors::new(parts.clone(), metrics.resumptions_failed.clone(), metrics.limited.clone());
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             summaries: Summaries::new(parts, reads.clone(), limiter.work.clone()),

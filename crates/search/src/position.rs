@@ -71,8 +71,12 @@ mod tests {
 
     #[test]
     fn cursor_is_read_back_and_other_texts_are_refused() {
-        let position =
-            Position { time: Timestamp(7), room: "a".parse().unwrap(), life: LifeId::NONE, offset: Offset(9) };
+        let position = Position {
+            time: Timestamp(7),
+            room: "a".parse().unwrap(),
+            life: LifeId::NONE,
+            offset: Offset(9),
+        };
         let cursor = position.to_string();
         assert_eq!(cursor.parse::<Position>(), Ok(position.clone()));
         let beyond = Position { offset: Offset(u64::MAX), ..position }.to_string();

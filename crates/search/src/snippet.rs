@@ -29,7 +29,8 @@ impl Query {
     fn folded_matches(&self, folded: &str) -> Vec<Range<usize>> {
         let mut matches: Vec<Range<usize>> = Vec::new();
         for term in &self.required {
-            matches.extend(successors(term.find(folded, 0), |last| term.find(folded, last.end)).take(MARKS_MAX));
+            matches
+                .extend(successors(term.find(folded, 0), |last| term.find(folded, last.end)).take(MARKS_MAX));
         }
         matches.sort_unstable_by_key(|found| found.start);
         matches
@@ -40,7 +41,8 @@ fn cut(original: &str, folded_matches: &[Range<usize>]) -> Vec<String> {
     let mut aligner = Aligner { original, at: 0, folded: String::new() };
     let first = aligner.seek(folded_matches.first().map_or(0, |found| found.start));
     let start = original[..first].char_indices().rev().take(LEAD_CHARS).last().map_or(0, |(at, _)| at);
-    let end = original[start..].char_indices().nth(SNIPPET_CHARS).map_or(original.len(), |(at, _)| start + at);
+    let end =
+        original[start..].char_indices().nth(SNIPPET_CHARS).map_or(original.len(), |(at, _)| start + at);
 
     let mut marks: Vec<Range<usize>> = Vec::new();
     for found in folded_matches {

@@ -49,7 +49,8 @@ const ADD: Route = Route::new(
     Role::Admin,
     r#"Takes `{"url", "headers"?, "apps"?}`, and adds or replaces the service."#,
 );
-const REMOVE: Route = Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service, unless a check uses it.");
+const REMOVE: Route =
+    Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service, unless a check uses it.");
 
 /// The routes for the admin port.
 pub fn routes(node: Node) -> Routes {

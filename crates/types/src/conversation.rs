@@ -59,7 +59,8 @@ impl Serialize for Mentions {
         let is_binary = !serializer.is_human_readable();
         let has_users = is_binary || !self.users.is_empty();
         let has_all = is_binary || self.all;
-        let mut fields = serializer.serialize_struct("Mentions", usize::from(has_users) + usize::from(has_all))?;
+        let mut fields =
+            serializer.serialize_struct("Mentions", usize::from(has_users) + usize::from(has_all))?;
         if has_users {
             fields.serialize_field("users", &self.users)?;
         }

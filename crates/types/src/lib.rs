@@ -29,8 +29,8 @@ pub use app::{
 };
 pub use attributes::{Attributes, ItemKind, ItemRole, StreamStep};
 pub use conversation::{
-    MEMBERS_MAX, MENTIONS_MAX, META_BYTES_MAX, Member, Mentions, NotifyLevel, NotifySetting, SMALL_ROOM_GRANTS,
-    thread_consumer,
+    MEMBERS_MAX, MENTIONS_MAX, META_BYTES_MAX, Member, Mentions, NotifyLevel, NotifySetting,
+    SMALL_ROOM_GRANTS, thread_consumer,
 };
 pub use grant_start::{GrantStart, Origin, RestoredLog};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};

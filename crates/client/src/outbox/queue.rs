@@ -80,7 +80,8 @@ impl Group {
     }
 
     fn bytes(&self) -> usize {
-        let data: usize = self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum();
+        let data: usize =
+            self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum();
         let mentioned = self.messages.iter().filter_map(NewMessage::mentions).flat_map(|it| &it.users);
         data + mentioned.map(|user| user.as_str().len() + MENTION_BYTES).sum::<usize>()
     }

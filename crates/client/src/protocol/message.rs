@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    CommandId, CommitOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef,
-    Isolation, Limits, Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef,
-    Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
+    CommandId, CommitOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef, Isolation, Limits,
+    Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef, Seen, Signal,
+    SignalPush, ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
     AppName, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, Token,

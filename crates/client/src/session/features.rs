@@ -15,7 +15,9 @@ pub(crate) const PAGES: &str = "pages";
 
 /// The error for a server that lacks a feature.
 pub(crate) fn unsupported(feature: &str) -> Error {
-    let text = format!("the server does not support the feature \"{feature}\": upgrade the cluster, and run `roomkeeper upgrade finish`");
+    let text = format!(
+        "the server does not support the feature \"{feature}\": upgrade the cluster, and run `roomkeeper upgrade finish`"
+    );
     roomkeeper_protocol::Error::bad_request(text).into()
 }
 

@@ -90,7 +90,10 @@ fn only_a_redaction_with_an_unknown_effect_needs_a_reload() {
 fn erasure_removes_earlier_content_before_the_reload() {
     let mut content = Content::new(PageQuery::newest(), page(1..2, 2));
     content.extend(Direction::Forward, page(3..4, 4));
-    content.apply(item(2, Attributes::of_user(ItemKind::Erasure, "ann".parse().unwrap(), Actions::NONE)), &ann());
+    content.apply(
+        item(2, Attributes::of_user(ItemKind::Erasure, "ann".parse().unwrap(), Actions::NONE)),
+        &ann(),
+    );
     let data: Vec<_> = shown(&content).messages.iter().map(|message| message.item.data.clone()).collect();
     assert_eq!(data, [Data::Withheld, Data::json_string("text")]);
     assert!(content.is_outdated);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use roomkeeper_protocol::Data;
-use roomkeeper_types::json::canonical_form;
 use roomkeeper_types::UserId;
+use roomkeeper_types::json::canonical_form;
 
 use crate::{CurrentMessage, LogItem, ReactionTotal};
 

@@ -23,7 +23,8 @@ async fn cluster_with_conversations() -> FakeCluster {
 /// Sends the drafts in one publish, each as its own group, and returns the code of each refusal.
 async fn refusals(outbox: &Outbox, drafts: Vec<Draft>) -> Vec<Option<ErrorCode>> {
     outbox.disconnect();
-    let receipts: Vec<_> = drafts.into_iter().map(|draft| outbox.submit(&room(), vec![draft]).unwrap()).collect();
+    let receipts: Vec<_> =
+        drafts.into_iter().map(|draft| outbox.submit(&room(), vec![draft]).unwrap()).collect();
     outbox.connect();
     let results = futures::future::join_all(receipts).await;
     results.into_iter().map(|result| result.err().map(|error| error.code().unwrap())).collect()

@@ -49,11 +49,13 @@ mod tests {
 
     #[test]
     fn checks_of_the_leader_apply_until_the_local_copy_is_as_new() {
-        let [before, at, after] = [6, 7, 8].map(|index| Some(LogPosition { epoch: Epoch(2), index: LogIndex(index) }));
+        let [before, at, after] =
+            [6, 7, 8].map(|index| Some(LogPosition { epoch: Epoch(2), index: LogIndex(index) }));
         let all = records(&[RecordTable::Webhooks, RecordTable::Services, RecordTable::Checks]);
         let checks = LeaderChecks::new(&all, at);
         let needed = records(&[RecordTable::Services, RecordTable::Checks]);
-        for (applied, expected) in [(None, Some(&needed)), (before, Some(&needed)), (at, None), (after, None)] {
+        for (applied, expected) in [(None, Some(&needed)), (before, Some(&needed)), (at, None), (after, None)]
+        {
             assert_eq!(checks.newer_than(applied), expected, "{applied:?}");
         }
 

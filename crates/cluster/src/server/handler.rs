@@ -213,7 +213,10 @@ impl Shared {
             return Answer::State(state.encode());
         }
         let records = self.published.records.borrow().clone();
-        Answer::StateAndChecks { state: state.encode(), checks: LeaderChecks::new(&records, self.meta.applied()) }
+        Answer::StateAndChecks {
+            state: state.encode(),
+            checks: LeaderChecks::new(&records, self.meta.applied()),
+        }
     }
 
     fn heard(&self) -> Answer {

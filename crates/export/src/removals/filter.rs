@@ -155,7 +155,9 @@ impl Filter {
                 let is_redacted = hold.items().iter().any(|item| self.redaction_of(item).is_some());
                 is_removed = self.meet(&hold.from, hold.time).is_some() || is_redacted;
             }
-            Record::Cursor { user: Some(user), .. } | Record::Notify(user, _) | Record::Restriction(user, _) => {
+            Record::Cursor { user: Some(user), .. }
+            | Record::Notify(user, _)
+            | Record::Restriction(user, _) => {
                 is_removed = self.meet(user, self.newest).is_some();
             }
             Record::Grant { user, .. } => is_removed = self.meet_author(user),

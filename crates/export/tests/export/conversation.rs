@@ -89,7 +89,8 @@ fn export_with_settings_is_dated_so_that_those_made_after_an_erasure_stay() {
     assert!(Writer::open(&shard.rows, &room, true).unwrap().unwrap().needs_date());
 
     // The erasure is newer than every item.
-    let erased = Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: Some(Timestamp(700)) };
+    let erased =
+        Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: Some(Timestamp(700)) };
     let settings_kept = |time| {
         let mut parts = parse(SAMPLE).unwrap().into_iter().map(|(_, part)| part);
         let Some(Part::Header(header)) = parts.next() else { panic!("no header") };

@@ -23,7 +23,10 @@ struct BadgesQuery {
     shards: Option<String>,
 }
 
-pub(crate) async fn count(State(edge): State<Arc<Edge>>, request: Request<Body>) -> Result<Response, Rejection> {
+pub(crate) async fn count(
+    State(edge): State<Arc<Edge>>,
+    request: Request<Body>,
+) -> Result<Response, Rejection> {
     let (parts, sent) = request.into_parts();
     let caller = Caller::of(&edge.rooms, &parts);
     let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
@@ -44,7 +47,9 @@ pub(crate) async fn count(State(edge): State<Arc<Edge>>, request: Request<Body>)
             edge.rooms.badges_owned(&identity, &owned, &ask).await?
         }
         // Counting in all shards instead would make the asking node count some of them twice.
-        Some(_) => return Err(Error::bad_request("shards: only the nodes of this cluster may name shards").into()),
+        Some(_) => {
+            return Err(Error::bad_request("shards: only the nodes of this cluster may name shards").into());
+        }
     };
     Ok(json_bytes(StatusCode::OK, accepted.hold_reply(encode_reply_json(&Reply::Unread(badges)))))
 }

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
 use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
-    Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch, decode_commit_json,
-    decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json, decode_hold_json, decode_notify_json, decode_publish_json,
-    decode_redact_json, decode_restrict_json, decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, encode_reply_json,
+    Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch,
+    decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json,
+    decode_hold_json, decode_notify_json, decode_publish_json, decode_redact_json, decode_restrict_json,
+    decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, RoomName, UserId};
@@ -136,7 +137,9 @@ fn forms(kind: CommandKind) -> &'static [Form] {
             forms![Form::get("/v1/rooms/{room}/views/{view}", &["args", "life"], read_watch)]
         }
         CommandKind::Search => {
-            forms![Form::post("/v1/rooms/{room}/search", |it| decode_search_json(it.body).map(Command::Search))]
+            forms![
+                Form::post("/v1/rooms/{room}/search", |it| decode_search_json(it.body).map(Command::Search))
+            ]
         }
         // They name no room: see `show::list` and `badges`.
         CommandKind::Rooms | CommandKind::Unread => &[],
@@ -178,8 +181,13 @@ async fn execute(
     let view = param(&mut request.parts, &edge, "view").await?;
     let mut call = HttpCall::new(&edge, request).await?;
     let limits = edge.rooms.config().limits;
-    let encoded =
-        Encoded { uri: &call.parts.uri, body: &call.body, view: &view, limits: &limits, sender: identity.user() };
+    let encoded = Encoded {
+        uri: &call.parts.uri,
+        body: &call.body,
+        view: &view,
+        limits: &limits,
+        sender: identity.user(),
+    };
     let mut command = (form.decode)(&encoded)?;
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
     let accepted = SingleCommand::accept(&edge.rooms, identity, command, Some(&call.room))?;

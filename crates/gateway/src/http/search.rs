@@ -37,7 +37,8 @@ pub(crate) async fn across_rooms(
     if search.room.room.is_some() {
         return Err(Error::bad_request("room: to search one room, post to /v1/rooms/{room}/search").into());
     }
-    let accepted = SingleCommand::accept(&edge.rooms, identity.clone(), Command::Search(search.clone()), None)?;
+    let accepted =
+        SingleCommand::accept(&edge.rooms, identity.clone(), Command::Search(search.clone()), None)?;
     let reply = if is_relayed {
         let mut owned = Vec::new();
         for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {

@@ -74,7 +74,20 @@ async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
         let room = "clock:ann";
         let mut client = way.open(&owner, &other, room, "ann").await;
         let features = client.ok("hello", json!({})).await["features"].take();
-        assert_eq!(features, json!(["apps", "views", "grants", "edits", "lineage", "pages", "summaries", "conversations", "search"]));
+        assert_eq!(
+            features,
+            json!([
+                "apps",
+                "views",
+                "grants",
+                "edits",
+                "lineage",
+                "pages",
+                "summaries",
+                "conversations",
+                "search"
+            ])
+        );
         client.ok("publish", publish(room, &[start("a", 1)])).await;
         let error = client.call("publish", publish(room, &[stop("b", 2)])).await.unwrap_err();
         assert_eq!((&error["code"], &error["retry"]), (&json!("invalid"), &json!(false)), "{way:?}");

@@ -5,7 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::common::{Centrifuge, Client, Fallback, Log, Moderator, Posted, Served, Way, now, one_node, two_nodes, uuid};
+use crate::common::{
+    Centrifuge, Client, Fallback, Log, Moderator, Posted, Served, Way, now, one_node, two_nodes, uuid,
+};
 use crate::grants::{assert_no_grant, create, grant, rest};
 
 /// Long enough for all that was sent to arrive.
@@ -78,10 +80,12 @@ async fn refusal_names_its_messages_stores_none_of_the_publish_and_holds_for_a_c
     let messages = ["fine", "rude", "ruder"].map(|data| json!({ "id": uuid(), "data": data }));
     let batch = json!({ "room": "a", "messages": messages });
     let error = judged(&mut moderator, socket.call("publish", batch.clone())).await.unwrap_err();
-    let items = [1_usize, 2].map(|index| json!({ "index": index, "id": messages[index]["id"], "reason": "be kind" }));
+    let items =
+        [1_usize, 2].map(|index| json!({ "index": index, "id": messages[index]["id"], "reason": "be kind" }));
     assert_eq!((&error["code"], &error["items"]), (&json!("invalid"), &json!(items)));
 
-    let earlier = json!([{ "index": 1, "id": messages[1]["id"], "reason": "an earlier attempt was refused" }]);
+    let earlier =
+        json!([{ "index": 1, "id": messages[1]["id"], "reason": "an earlier attempt was refused" }]);
     for owner in [&node, &next] {
         cluster.set_owner_of_all(owner.id());
         let again = owner.client("/v1/ws?user=ann").await.call("publish", batch.clone()).await.unwrap_err();
@@ -163,7 +167,8 @@ async fn log_answers_a_hold_with_a_known_id_whether_that_is_held_stored_or_dropp
     let mut socket = node.client("/v1/ws?user=ann").await;
     for end in ["confirm", "rollback"] {
         let id = uuid();
-        let hold = |data: &str| json!({ "room": "a", "hold_ms": 60_000, "messages": [{ "id": id, "data": data }] });
+        let hold =
+            |data: &str| json!({ "room": "a", "hold_ms": 60_000, "messages": [{ "id": id, "data": data }] });
         judged(&mut moderator, socket.ok("publish", hold("kind"))).await;
         assert_eq!(socket.ok("publish", hold("kind")).await["held"], true);
         socket.ok(end, json!({ "room": "a", "ids": [id] })).await;
@@ -224,7 +229,8 @@ async fn every_failure_means_what_the_check_says_and_is_reported() {
         ("retry", Some((200, r#"{"results": []}"#)), "unavailable", "0 results"),
         ("accept", None, "", "within 100 ms"),
     ] {
-        let definition = json!({ "rooms": ["a"], "service": "fake", "timeout_ms": 100, "on_failure": policy });
+        let definition =
+            json!({ "rooms": ["a"], "service": "fake", "timeout_ms": 100, "on_failure": policy });
         owner.rooms.checks.replace(vec![moderator.check(definition)]);
         let serving = async {
             let request = moderator.request().await;

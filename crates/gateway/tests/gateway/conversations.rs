@@ -24,7 +24,8 @@ fn in_team(mut fields: Value) -> Value {
 async fn create_team(node: &Served) -> Client {
     let mut ann = socket(node, "ann").await;
     let members = json!([{ "user": "bob" }, { "user": "kim" }]);
-    ann.ok("create", in_team(json!({ "meta": { "title": "Lunch" }, "receipts": true, "members": members }))).await;
+    ann.ok("create", in_team(json!({ "meta": { "title": "Lunch" }, "receipts": true, "members": members })))
+        .await;
     ann
 }
 
@@ -75,7 +76,10 @@ async fn create_if_missing_changes_nothing_and_meta_keeps_its_bytes() {
     let again = rest(&second, "bob").send(Method::PUT, "/v1/rooms/team", other).await;
     assert_eq!(again.status, 200);
     assert_eq!(pick(&again.body, &["existed", "life"]), json!([true, created.body["life"]]));
-    assert_eq!(rest(&second, "eve").send(Method::PUT, "/v1/rooms/team", other).await.code(), "already_exists");
+    assert_eq!(
+        rest(&second, "eve").send(Method::PUT, "/v1/rooms/team", other).await.code(),
+        "already_exists"
+    );
 
     for path in ["/v1/rooms/team", "/v1/rooms/team/views/~cluster:summary"] {
         let bytes = ann.begin(Method::GET, path, "").await.into_body().collect().await.unwrap().to_bytes();
@@ -242,7 +246,10 @@ async fn badge_adds_the_rooms_of_all_nodes_at_the_users_level() {
     }
     let ask = json!({ "users": ["bob", "eve", "bob"], "prefix": "te" });
     let users = rest(&second, "ann").post("/v1/unread", ask).await.body["users"].take();
-    assert_eq!((pick(&users["bob"], COUNTS), pick(&users["eve"], COUNTS)), (json!([1, 2, 1]), json!([0, 0, 0])));
+    assert_eq!(
+        (pick(&users["bob"], COUNTS), pick(&users["eve"], COUNTS)),
+        (json!([1, 2, 1]), json!([0, 0, 0]))
+    );
 
     cluster.set_owner(cluster.shard_of(far), None);
     let partial = bob.ok("unread", json!({})).await;

@@ -28,7 +28,8 @@ async fn send(client: &mut Client, room: &str, mut message: Value) -> String {
 }
 
 async fn send_all(client: &mut Client, room: &str, texts: Vec<String>) {
-    let messages: Vec<Value> = texts.iter().map(|text| json!({ "id": uuid(), "data": { "text": text } })).collect();
+    let messages: Vec<Value> =
+        texts.iter().map(|text| json!({ "id": uuid(), "data": { "text": text } })).collect();
     client.ok("publish", json!({ "room": room, "messages": messages })).await;
 }
 
@@ -69,7 +70,8 @@ async fn hits(node: &Served, user: &str, path: &str, search: Value) -> Vec<Value
 
 /// The snippets of the hits in `team`, with a bar between their strings.
 async fn snippets(node: &Served, user: &str, search: Value) -> Vec<String> {
-    let joined = |hit: &Value| serde_json::from_value::<Vec<String>>(hit["snippet"].clone()).unwrap().join("|");
+    let joined =
+        |hit: &Value| serde_json::from_value::<Vec<String>>(hit["snippet"].clone()).unwrap().join("|");
     hits(node, user, TEAM, search).await.iter().map(joined).collect()
 }
 
@@ -104,7 +106,8 @@ async fn every_transport_and_node_returns_the_same_hit() {
     let q = "deploy \"on friday\" -test";
     assert_eq!(owner.room("team").await.ok("search", json!({ "q": q })).await, expected);
     for node in [&owner, &other] {
-        for mut client in [socket(node, "bob").await, Client::open_proto(&node.url, "/v1/ws?user=bob").await] {
+        for mut client in [socket(node, "bob").await, Client::open_proto(&node.url, "/v1/ws?user=bob").await]
+        {
             assert_eq!(client.ok("search", json!({ "room": "team", "q": q })).await, expected);
             assert_eq!(client.ok("search", json!({ "q": q })).await, expected);
         }
@@ -153,7 +156,10 @@ async fn only_the_latest_content_matches_and_an_edit_moves_its_message_up() {
     edit(&mut ann, "team", &edited, "soup final").await;
     edit(&mut ann, "team", &redacted, "soup secret too").await;
     redact(&mut ann, "team", &redacted).await;
-    assert_eq!(snippets(&node, "ann", json!({ "q": "soup" })).await, ["|soup| final", "|soup| last", "|soup| eve"]);
+    assert_eq!(
+        snippets(&node, "ann", json!({ "q": "soup" })).await,
+        ["|soup| final", "|soup| last", "|soup| eve"]
+    );
     cluster.erase("team", "eve");
     assert_eq!(snippets(&node, "ann", json!({ "q": "soup" })).await, ["|soup| final", "|soup| last"]);
     let message = hits(&node, "ann", TEAM, json!({ "q": "final" })).await[0]["message"].clone();
@@ -261,7 +267,8 @@ async fn hits_of_several_nodes_merge_by_time_and_a_cursor_outlasts_a_failover() 
         send(&mut ann, room, json!({ "data": { "text": "soup", "n": number } })).await;
         sleep(Duration::from_millis(10)).await;
     }
-    let numbers = |hits: Vec<Value>| hits.iter().map(|hit| hit["message"]["data"]["n"].clone()).collect::<Value>();
+    let numbers =
+        |hits: Vec<Value>| hits.iter().map(|hit| hit["message"]["data"]["n"].clone()).collect::<Value>();
     for node in [&owner, &other] {
         let found = hits(node, "bob", ACROSS, json!({ "q": "soup", "limit": 2 })).await;
         assert_eq!(numbers(found), json!([4, 3, 2, 1, 0]));
@@ -286,14 +293,15 @@ async fn imported_rooms_with_equal_and_unordered_times_give_each_hit_once() {
     let (_cluster, node) = one_node().await;
     fill(&mut socket(&node, "ann").await, "equal", 150).await;
     let exported = export(&node, "equal").await;
-    let retime = |(index, line): (usize, &str)| {
-        match serde_json::from_str::<Value>(line).unwrap()["message"]["time"].as_u64() {
-            Some(time) => {
-                let other = time + 40 - index as u64 * 7_919 % 101;
-                line.replace(&format!("\"time\":{time}"), &format!("\"time\":{other}")) + "\n"
-            }
-            None => format!("{line}\n"),
+    let retime = |(index, line): (usize, &str)| match serde_json::from_str::<Value>(line).unwrap()["message"]
+        ["time"]
+        .as_u64()
+    {
+        Some(time) => {
+            let other = time + 40 - index as u64 * 7_919 % 101;
+            line.replace(&format!("\"time\":{time}"), &format!("\"time\":{other}")) + "\n"
         }
+        None => format!("{line}\n"),
     };
     let unordered: String = exported.lines().enumerate().map(retime).collect();
     restore(&node, "equal-too", &exported).await;
@@ -438,9 +446,11 @@ async fn cold_and_warm_searches_equal_a_naive_search_through_pages() {
             }
             for q in &queries {
                 let matching = visible.iter().filter(|(_, message)| naively_matches(message, q));
-                let mut expected: Vec<Summary> = matching.map(|(room, message)| summary(room, message)).collect();
+                let mut expected: Vec<Summary> =
+                    matching.map(|(room, message)| summary(room, message)).collect();
                 let hits = hits(&owner, user, ACROSS, json!({ "q": q, "limit": 15 })).await;
-                let time = |hit: &Value| hit["message"]["edited"].as_u64().or(hit["message"]["time"].as_u64());
+                let time =
+                    |hit: &Value| hit["message"]["edited"].as_u64().or(hit["message"]["time"].as_u64());
                 assert!(hits.iter().rev().map(time).is_sorted(), "round {round}, {user}, {q}");
                 let mut found: Vec<Summary> =
                     hits.iter().map(|hit| summary(hit["room"].as_str().unwrap(), &hit["message"])).collect();

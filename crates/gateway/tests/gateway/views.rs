@@ -97,7 +97,20 @@ async fn watcher_is_shown_each_change_whichever_way_it_comes() {
         let room = "board:a";
         let mut client = way.open(&owner, &other, room, "ann").await;
         let features = client.ok("hello", json!({})).await["features"].take();
-        assert_eq!(features, json!(["apps", "views", "grants", "edits", "lineage", "pages", "summaries", "conversations", "search"]));
+        assert_eq!(
+            features,
+            json!([
+                "apps",
+                "views",
+                "grants",
+                "edits",
+                "lineage",
+                "pages",
+                "summaries",
+                "conversations",
+                "search"
+            ])
+        );
         let ok = client.ok("watch", one(room, "a")).await;
         assert_eq!(ok, json!({ "value": null }), "{way:?}: a room without rows");
         let mut writer = owner.client("/v1/ws").await;

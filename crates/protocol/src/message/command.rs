@@ -469,7 +469,8 @@ impl TryFrom<CreateFields> for Create {
     type Error = &'static str;
 
     fn try_from(sent: CreateFields) -> Result<Self, Self::Error> {
-        let CreateFields { room, options, placement, app, access, meta, receipts, members, if_missing } = sent;
+        let CreateFields { room, options, placement, app, access, meta, receipts, members, if_missing } =
+            sent;
         let conversation = Box::new(Conversation { meta, receipts: receipts.unwrap_or_default(), members });
         let if_missing = if_missing.unwrap_or_default();
         let create = Self { room, options, placement, app, conversation, if_missing };

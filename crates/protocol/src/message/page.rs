@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, Timestamp, UserId};
+use roomkeeper_types::{
+    Actions, ConsumerId, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, Timestamp, UserId,
+};
 pub use roomkeeper_types::{Direction, Only, Progress, Start};
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use roomkeeper_protocol::{
     Badge, Codec, Command, CommandKind, Conversation, Create, CreateOk, Effect, Frame, GrantEntry, GrantsOk,
     Item, Limits, Reply, Request, ServerFrame, Summary, UnreadOk, decode_create_json, decode_describe_json,
-    decode_notify_json, decode_restrict_json, decode_summary_args_json, decode_unread_json,
-    encode_item_json, encode_reply_json, encode_summary_json,
+    decode_notify_json, decode_restrict_json, decode_summary_args_json, decode_unread_json, encode_item_json,
+    encode_reply_json, encode_summary_json,
 };
 use roomkeeper_types::{
     Access, Actions, Attributes, Member, Mentions, NotifyLevel, NotifySetting, Offset, Timestamp,
@@ -67,7 +67,10 @@ fn size_of_a_message_includes_its_mentions() {
 #[test]
 fn new_commands_and_fields_return_and_need_format_5() {
     for (command, fields) in [
-        ("publish", one_message(r#""ref":#1,"mentions":{"users":["bob","ann"],"all":true},"thread":true"#).as_str()),
+        (
+            "publish",
+            one_message(r#""ref":#1,"mentions":{"users":["bob","ann"],"all":true},"thread":true"#).as_str(),
+        ),
         ("publish", one_message(r#""stream":"open","mentions":{"all":true}"#).as_str()),
         ("publish", one_message(r#""ref":#1,"thread":true"#).as_str()),
         ("create", r#"{"room":"a","meta":{"title":  1.0},"receipts":true,"if_missing":true}"#),

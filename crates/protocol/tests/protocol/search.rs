@@ -1,6 +1,8 @@
 //! The command `search` and its reply.
 
-use roomkeeper_protocol::{CurrentMessage, Hit, Relations, Reply, SearchOk, decode_search_json, encode_reply_json};
+use roomkeeper_protocol::{
+    CurrentMessage, Hit, Relations, Reply, SearchOk, decode_search_json, encode_reply_json,
+};
 use roomkeeper_types::Timestamp;
 
 use crate::common::refusal::{BAD, refused};
@@ -26,7 +28,8 @@ fn search_returns_with_and_without_a_room() {
         r#""fields":["","/title"],"limit":100,"after":"n"}"#,
     );
     assert_eq!(command_returns("search", in_room).room(), Some(&room("a")));
-    let everywhere = command_returns("search", r#"{"q":"上海","prefix":"team:","granted":true,"partial":true}"#);
+    let everywhere =
+        command_returns("search", r#"{"q":"上海","prefix":"team:","granted":true,"partial":true}"#);
     assert_eq!(everywhere.room(), None);
     assert!(everywhere.properties().needs_format_5);
 }

@@ -75,7 +75,11 @@ pub fn users_at_level<R: Rows>(
 ///
 /// # Errors
 /// The rows could not be read.
-pub fn restriction<R: Rows>(rows: &R, room: &RoomInfo, user: &UserId) -> Result<Option<Timestamp>, RowsError> {
+pub fn restriction<R: Rows>(
+    rows: &R,
+    room: &RoomInfo,
+    user: &UserId,
+) -> Result<Option<Timestamp>, RowsError> {
     if room.restrictions == 0 {
         return Ok(None);
     }

@@ -59,7 +59,8 @@ impl MentionIndex {
 
     /// How many messages of others mention the user, from this offset on.
     pub(super) fn count(&self, user: &UserId, from: Offset) -> u64 {
-        let count = |mark: Mark| self.by_mark.range((mark.clone(), from)..=(mark, Offset(u64::MAX))).count() as u64;
+        let count =
+            |mark: Mark| self.by_mark.range((mark.clone(), from)..=(mark, Offset(u64::MAX))).count() as u64;
         count(Mark::Named(user.clone())) + count(Mark::Everyone) - count(Mark::EveryoneBy(user.clone()))
     }
 }

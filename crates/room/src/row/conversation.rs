@@ -125,7 +125,11 @@ pub(crate) fn encode_setting(setting: NotifySetting) -> Bytes {
 }
 
 /// `level` is that of the key.
-pub(crate) fn decode_setting(key: &[u8], value: &[u8], level: NotifyLevel) -> Result<NotifySetting, RowsError> {
+pub(crate) fn decode_setting(
+    key: &[u8],
+    value: &[u8],
+    level: NotifyLevel,
+) -> Result<NotifySetting, RowsError> {
     read_v1(key, value, |row| Ok(NotifySetting { level, muted_until: row.option(Reader::time)? }))
 }
 

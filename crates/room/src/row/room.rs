@@ -184,7 +184,9 @@ impl RoomRow {
     /// Enough for the value, unless the room has an app or many options.
     pub(crate) fn encoded_len_hint(&self) -> usize {
         let conversation = if self.conversation == Conversation::default() { 0 } else { 24 };
-        168 + conversation + self.name.as_str().len() + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
+        168 + conversation
+            + self.name.as_str().len()
+            + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
     }
 
     /// Writes the row's value.

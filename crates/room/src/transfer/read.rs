@@ -209,7 +209,9 @@ impl Records {
                 let (level, user) = keys::read_notify_key(key)?;
                 Some(Record::Notify(user, decode_setting(key, value, level)?))
             }
-            Table::Restriction => Some(Record::Restriction(keys::read_user_key(key)?, decode_restriction(key, value)?)),
+            Table::Restriction => {
+                Some(Record::Restriction(keys::read_user_key(key)?, decode_restriction(key, value)?))
+            }
             Table::Tell => {
                 let (due, tell) = (keys::read_due_key(key)?, TellRow::decode(key, value)?);
                 let is_timer = due.life == self.life && tell.via() == Via::Timer;

@@ -140,9 +140,17 @@ pub(super) async fn unread(client: &Client, args: UnreadArgs, json: bool) -> Res
     let mut table = print::table(["USER", ">ROOMS", ">MESSAGES", ">MENTIONS"]);
     for (user, Badge { rooms, messages, mentions, .. }) in badges.users {
         if json {
-            println!("{}", json!({ "user": user, "rooms": rooms, "messages": messages, "mentions": mentions }));
+            println!(
+                "{}",
+                json!({ "user": user, "rooms": rooms, "messages": messages, "mentions": mentions })
+            );
         } else {
-            table.add_row([user.to_string(), print::number(rooms), print::number(messages), print::number(mentions)]);
+            table.add_row([
+                user.to_string(),
+                print::number(rooms),
+                print::number(messages),
+                print::number(mentions),
+            ]);
         }
     }
     if !json {
@@ -169,7 +177,9 @@ pub(super) fn parse_meta(text: &str) -> Result<Bytes, String> {
     let text = roomkeeper_text::trim(text);
     match serde_json::from_str::<Map<String, Value>>(text) {
         Ok(_) => Ok(Bytes::copy_from_slice(text.as_bytes())),
-        Err(error) => Err(format!(r#"expected a JSON object such as {{"title": "Lunch"}}: {}"#, json_fault(&error))),
+        Err(error) => {
+            Err(format!(r#"expected a JSON object such as {{"title": "Lunch"}}: {}"#, json_fault(&error)))
+        }
     }
 }
 

@@ -122,7 +122,8 @@ pub(super) async fn create(client: &Client, args: CreateArgs, json: bool) -> Res
         (unless_full(&handle, handle.create_with(settings)).await?, false)
     };
     if json {
-        let mut object = json!({ "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string() });
+        let mut object =
+            json!({ "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string() });
         if existed {
             object["existed"] = true.into();
         }

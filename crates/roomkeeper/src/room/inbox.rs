@@ -110,7 +110,8 @@ fn line(room: &RoomName, summary: &Summary, json: bool) -> String {
     let Summary { committed, unread, mentions, last, meta, .. } = summary;
     if !json {
         let title = title(meta.as_deref()).map(|title| format!(" {}", json!(title))).unwrap_or_default();
-        let mentions = if *mentions > 0 { format!(", {}", print::count(*mentions, "mention")) } else { String::new() };
+        let mentions =
+            if *mentions > 0 { format!(", {}", print::count(*mentions, "mention")) } else { String::new() };
         return format!("{room}{title}: {} unread{mentions}  {}", print::number(*unread), preview(summary));
     }
     let last = last.as_ref().map_or_else(|| "null".to_owned(), message_json);
@@ -130,7 +131,10 @@ fn conversation_fields(summary: &Summary) -> String {
         ("members", json!((!summary.first_members.is_empty()).then_some(&summary.first_members))),
         ("member_count", json!((summary.member_count > 0).then_some(summary.member_count))),
         ("receipts", json!(summary.receipts.then_some(true))),
-        ("default_level", json!((summary.default_level != NotifyLevel::All).then_some(summary.default_level))),
+        (
+            "default_level",
+            json!((summary.default_level != NotifyLevel::All).then_some(summary.default_level)),
+        ),
         ("notify", json!((summary.notify != NotifySetting::default()).then_some(summary.notify))),
         ("restricted_until", json!(summary.restricted_until)),
     ];

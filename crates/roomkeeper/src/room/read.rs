@@ -5,7 +5,9 @@ use std::time::UNIX_EPOCH;
 use anyhow::Result;
 use clap::Args;
 use roomkeeper_client::protocol::Data;
-use roomkeeper_client::types::{Direction, Mentions, Offset, Only, Progress, RoomName, Start, Timestamp, Via};
+use roomkeeper_client::types::{
+    Direction, Mentions, Offset, Only, Progress, RoomName, Start, Timestamp, Via,
+};
 use roomkeeper_client::{Client, CurrentMessage, MessagePage, PageQuery, ReactionTotal, Room};
 use serde_json::{Value, json};
 
@@ -124,7 +126,11 @@ fn show(message: &CurrentMessage) {
 
 /// It names no users, because the sender chooses those names.
 fn mentions_note(mentions: &Mentions) -> String {
-    if mentions.all { "mentions all".to_owned() } else { print::count(mentions.users.len() as u64, "mention") }
+    if mentions.all {
+        "mentions all".to_owned()
+    } else {
+        print::count(mentions.users.len() as u64, "mention")
+    }
 }
 
 /// The content of a message, followed by its parts.

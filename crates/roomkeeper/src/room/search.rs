@@ -103,7 +103,9 @@ fn hit_line(hit: &Hit, marks: [&str; 2]) -> String {
 /// The snippet as one harmless line, with each match between the marks.
 fn highlight(snippet: &[String], [before, after]: [&str; 2]) -> String {
     let pieces = snippet.iter().map(|piece| harmless(&piece.replace('\n', " "))).enumerate();
-    pieces.map(|(index, piece)| if index % 2 == 1 { format!("{before}{piece}{after}") } else { piece }).collect()
+    pieces
+        .map(|(index, piece)| if index % 2 == 1 { format!("{before}{piece}{after}") } else { piece })
+        .collect()
 }
 
 fn hit_json(hit: &Hit) -> String {

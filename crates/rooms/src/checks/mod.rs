@@ -34,7 +34,12 @@ pub trait Check: Send + Sync + 'static {
     fn covers(&self, room: &RoomName) -> bool;
 
     /// Decides about messages or edits, within its own timeout. Dropping the future ends the request.
-    fn ask<'a>(&'a self, room: &'a RoomName, from: &'a UserId, messages: &'a [NewMessage]) -> BoxFuture<'a, CheckAnswer>;
+    fn ask<'a>(
+        &'a self,
+        room: &'a RoomName,
+        from: &'a UserId,
+        messages: &'a [NewMessage],
+    ) -> BoxFuture<'a, CheckAnswer>;
 }
 
 /// What a [`Check`] has decided.

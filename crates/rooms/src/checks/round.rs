@@ -69,7 +69,8 @@ impl Round<'_> {
         if checks.is_empty() {
             return Ok(vec![Decision::Bypass; self.subjects.len()]);
         }
-        let mut by_checks: Vec<Option<Decision>> = self.subjects.iter().map(|it| it.is_redaction().then_some(Decision::Accept)).collect();
+        let mut by_checks: Vec<Option<Decision>> =
+            self.subjects.iter().map(|it| it.is_redaction().then_some(Decision::Accept)).collect();
         let mut by_rows = self.read_rows().await?;
         loop {
             let is_open = |place: &usize| by_rows[*place].is_none() && by_checks[*place].is_none();
@@ -156,7 +157,9 @@ impl Round<'_> {
                 Decision::Bypass => job.store(None).await,
                 Decision::Accept => job.store(Some(undecided.token())).await,
                 Decision::Probe(life) => job.probe(life, undecided.token()).await,
-                Decision::ProbeAsPublish(life) => job.into_publish().probe(Some(life), undecided.token()).await,
+                Decision::ProbeAsPublish(life) => {
+                    job.into_publish().probe(Some(life), undecided.token()).await
+                }
                 Decision::Forbid(_) | Decision::Refuse(_) if !self.owned.is_current() => {
                     job.fail(errors::no_owner());
                 }

@@ -119,7 +119,12 @@ fn probe(rows: &View, room: &RoomInfo, subject: &Subject) -> Result<Option<Decis
 }
 
 /// Why the user may not publish without an exempt token.
-fn prohibition(rows: &View, room: &RoomInfo, user: &UserId, now: Timestamp) -> Result<Option<Error>, RowsError> {
+fn prohibition(
+    rows: &View,
+    room: &RoomInfo,
+    user: &UserId,
+    now: Timestamp,
+) -> Result<Option<Error>, RowsError> {
     let may_publish = room.options.access == Access::Token
         || read::grant(rows, room.life, user)?.is_some_and(|grant| grant.actions.has(Action::Publish));
     if !may_publish {

@@ -28,7 +28,9 @@ impl Target {
             Command::Hello(hello) => Ok(Self::Hello(hello)),
             Command::Rooms(query) => Ok(Self::List(query)),
             Command::Unread(query) => Ok(Self::Badges(query)),
-            Command::Search(search) if search.room.room.is_none() && bound.is_none() => Ok(Self::Search(search)),
+            Command::Search(search) if search.room.room.is_none() && bound.is_none() => {
+                Ok(Self::Search(search))
+            }
             Command::Summaries(summaries) => Ok(Self::Summaries(summaries)),
             Command::Heartbeat(mut heartbeat) => {
                 name_rooms(&mut heartbeat, bound)?;

@@ -27,7 +27,12 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         time: rooms.access.now(),
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
         limits: if client.is_relay { rooms.config().limits } else { client.limits() },
-        features: ["apps", "views", "grants", "edits"].into_iter().chain(newer).chain(newest).map(str::to_owned).collect(),
+        features: ["apps", "views", "grants", "edits"]
+            .into_iter()
+            .chain(newer)
+            .chain(newest)
+            .map(str::to_owned)
+            .collect(),
         expires: principal.identity().expires(),
     }
 }

@@ -182,8 +182,11 @@ pub(crate) fn hit_size(hit: &Hit) -> usize {
 
 fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {
     let items: usize = relations.latest_reactions.iter().chain([item]).map(item_size).sum();
-    let totals = relations.reaction_totals.iter().map(|it| it.data.len() + TOTAL_FIELD_BYTES * (1 + it.own.len()));
-    items + totals.sum::<usize>() + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
+    let totals =
+        relations.reaction_totals.iter().map(|it| it.data.len() + TOTAL_FIELD_BYTES * (1 + it.own.len()));
+    items
+        + totals.sum::<usize>()
+        + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {

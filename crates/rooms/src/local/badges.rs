@@ -192,6 +192,7 @@ fn badge_in(
     let cursor = CursorId { user: user.clone(), consumer: SummaryArgs::default().consumer() };
     let committed = read::cursor(rows, room.life, &cursor)?.unwrap_or_default();
     let mentions = tail.mentions(rows, &room, user, committed)?;
-    let messages = if level == NotifyLevel::All { tail.unread(rows, &room, user, committed)? } else { mentions };
+    let messages =
+        if level == NotifyLevel::All { tail.unread(rows, &room, user, committed)? } else { mentions };
     Ok(Badge { rooms: u64::from(messages + mentions > 0), messages, mentions })
 }

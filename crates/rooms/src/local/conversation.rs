@@ -80,7 +80,11 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `forbidden`, `not_found`, `recreated`, `rate_limited`, `too_large`; `unavailable`, …
-    pub(super) async fn restrict(&self, identity: &Identity, restrict: protocol::Restrict) -> Result<(), Error> {
+    pub(super) async fn restrict(
+        &self,
+        identity: &Identity,
+        restrict: protocol::Restrict,
+    ) -> Result<(), Error> {
         self.admit_change(identity).await?;
         let entry = Restrict {
             room: self.name.clone(),

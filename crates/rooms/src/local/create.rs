@@ -3,7 +3,9 @@
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{Conversation, Create, CreateOk, Error, Publish};
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_room::{Command, Create as CreateEntry, CreateConversation, Outcome, RoomOptions, is_notice_room};
+use roomkeeper_room::{
+    Command, Create as CreateEntry, CreateConversation, Outcome, RoomOptions, is_notice_room,
+};
 use roomkeeper_types::{Access, AppName, ItemKind, LifeId, MessageId, RoomName, Via};
 
 use super::LocalRoom;
@@ -52,7 +54,8 @@ impl LocalRoom {
             members,
             seed: MessageId::from_random(rand::random()),
         };
-        self.submit_create(identity, options, member_count, Command::CreateConversation(Box::new(entry))).await
+        self.submit_create(identity, options, member_count, Command::CreateConversation(Box::new(entry)))
+            .await
     }
 
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
@@ -140,9 +143,12 @@ impl LocalRoom {
         }
         let reservation = self.admit_room(identity, members).await?;
         match self.submit_reserved(command, reservation).await? {
-            Outcome::Created { life, existed } => {
-                Ok(CreateOk { owner: self.rooms.host.identity().node, epoch: self.owned.epoch(), life, existed })
-            }
+            Outcome::Created { life, existed } => Ok(CreateOk {
+                owner: self.rooms.host.identity().node,
+                epoch: self.owned.epoch(),
+                life,
+                existed,
+            }),
             other => Err(unexpected(&other)),
         }
     }

@@ -148,10 +148,18 @@ impl LocalRoom {
             let next = found.last().filter(|_| has_more).map(|(user, _)| user.clone());
             let mut grants = Vec::with_capacity(found.len());
             for (user, row) in found {
-                let until =
-                    if is_manager || user == own { read::restriction(&view, &room.info, &user)? } else { None };
+                let until = if is_manager || user == own {
+                    read::restriction(&view, &room.info, &user)?
+                } else {
+                    None
+                };
                 let restricted_until = until.filter(|until| *until > now);
-                grants.push(GrantEntry { user, actions: row.actions, since: row.since.offset(), restricted_until });
+                grants.push(GrantEntry {
+                    user,
+                    actions: row.actions,
+                    since: row.since.offset(),
+                    restricted_until,
+                });
             }
             Ok(GrantsOk { grants, next })
         };

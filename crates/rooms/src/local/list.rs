@@ -102,7 +102,12 @@ async fn own_rooms(
 
 /// The first names of a shard's rooms that match and that the reader may see. Examines only names within the reader's
 /// scopes.
-pub(super) fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) -> Result<Names, RowsError> {
+pub(super) fn visible_names(
+    rows: &View,
+    reader: &Identity,
+    ask: &ListRooms,
+    limit: usize,
+) -> Result<Names, RowsError> {
     let asked = ask.prefix.as_deref().unwrap_or_default();
     let is_visible =
         |name: &RoomName, life| Ok(reader.sees(name) && is_shown(rows, reader, ask, name, life)?);

@@ -260,9 +260,13 @@ impl LocalRoom {
                 Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
-            Command::Describe(describe) => self.set_description(identity, describe).await.map(|()| Reply::Describe)?,
+            Command::Describe(describe) => {
+                self.set_description(identity, describe).await.map(|()| Reply::Describe)?
+            }
             Command::Notify(notify) => Reply::Notify(self.set_notify(identity, notify).await?),
-            Command::Restrict(restrict) => self.restrict(identity, restrict).await.map(|()| Reply::Restrict)?,
+            Command::Restrict(restrict) => {
+                self.restrict(identity, restrict).await.map(|()| Reply::Restrict)?
+            }
             Command::Life(_) => Reply::Life(self.life(identity).await?),
             Command::Confirm(hold) => {
                 let reservation = self.admit_confirm(identity, &hold).await?;

@@ -40,10 +40,11 @@ impl LocalRoom {
             let life = room.life;
             let head = room.next;
             // Earlier formats cannot store the totals of reactions.
-            let reader = self.rooms.host.has_format_5().then(|| PageReader {
-                user: identity.user().clone(),
-                threads: page.threads,
-            });
+            let reader = self
+                .rooms
+                .host
+                .has_format_5()
+                .then(|| PageReader { user: identity.user().clone(), threads: page.threads });
             match self.wait_for_rows(move || read::page(&view, &room, &query, reader.as_ref())).await? {
                 Ok(read::Page { messages, previous, next }) => {
                     let items = messages.into_iter().map(current_to_protocol).collect();

@@ -38,7 +38,8 @@ struct Admitted {
 impl Admitted {
     async fn wait(rooms: &Rooms, reader: &Identity, shards: &[Owned]) -> Result<Self, Error> {
         let payer = Payer::of(reader);
-        let turn = rooms.searches.queue.take_turn(rooms.limiter.work.account_of(&payer, Instant::now())).await?;
+        let turn =
+            rooms.searches.queue.take_turn(rooms.limiter.work.account_of(&payer, Instant::now())).await?;
         let bill = rooms.limiter.work.admit_read(payer).await?;
         // No slot waits for a quorum, and no view waits for a slot: it would delay scrubs.
         try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
@@ -51,7 +52,13 @@ impl Admitted {
     }
 
     /// Searches a life of the only shard.
-    fn scan_room(&self, rooms: &Rooms, reader: &Identity, plan: &Plan, life: LifeId) -> Result<SearchPage, RowsError> {
+    fn scan_room(
+        &self,
+        rooms: &Rooms,
+        reader: &Identity,
+        plan: &Plan,
+        life: LifeId,
+    ) -> Result<SearchPage, RowsError> {
         let room = searchable(&self.shards[0], reader, life)?;
         rooms.searches.scan(plan, room.as_slice())
     }
@@ -109,7 +116,8 @@ impl LocalRoom {
     pub(super) async fn search(&self, identity: &Identity, search: &Search) -> Result<SearchOk, Error> {
         let plan = Plan::new(search)?;
         let admitted = Admitted::wait(&self.rooms, identity, std::slice::from_ref(&self.owned)).await?;
-        let room = self.visible_in(&admitted.shards[0].1, identity, &[Action::History], search.room.life).await?;
+        let room =
+            self.visible_in(&admitted.shards[0].1, identity, &[Action::History], search.room.life).await?;
         let life = room.info.life;
         let rooms = self.rooms.clone();
         let reader = identity.clone();

@@ -102,7 +102,12 @@ impl Pipeline {
         }
     }
 
-    async fn execute(&mut self, command: Command, mut responder: Responder, deadline: Deadline) -> Unanswered {
+    async fn execute(
+        &mut self,
+        command: Command,
+        mut responder: Responder,
+        deadline: Deadline,
+    ) -> Unanswered {
         let properties = command.properties();
         if properties.messages > 0
             && let Err(exceeded) = self.admit(properties.messages, Instant::now())

@@ -73,7 +73,8 @@ impl SearchPage {
     /// The JSON for the node that merges.
     #[must_use]
     pub fn encode(self) -> Bytes {
-        let positions: serde_json::Value = self.hits.iter().map(|(position, _)| position.to_string()).collect();
+        let positions: serde_json::Value =
+            self.hits.iter().map(|(position, _)| position.to_string()).collect();
         let head = format!("{{\"positions\":{positions},\"reply\":");
         let reply = encode_reply_json(&Reply::Search(self.into_reply()));
         [head.as_bytes(), &reply[..], &b"}"[..]].concat().into()

@@ -217,7 +217,8 @@ impl Job {
             } else {
                 update.keeps_preview = true;
             }
-            update.conversation = memory.sent.as_mut().map(|sent| Box::new(sent.update_for(*follower, *interest)));
+            update.conversation =
+                memory.sent.as_mut().map(|sent| Box::new(sent.update_for(*follower, *interest)));
             reports.push((*follower, Report { room: self.room.clone(), update: Some(update), answers }));
         }
         reports
@@ -240,7 +241,8 @@ pub(crate) fn read_once(
         Err(error) => return Ok(Err(error)),
     };
     let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
-    let conversation = Conversation::default().complete(rows, room, args.seen, &BTreeSet::new())?.map(Box::new);
+    let conversation =
+        Conversation::default().complete(rows, room, args.seen, &BTreeSet::new())?.map(Box::new);
     Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
 }
 

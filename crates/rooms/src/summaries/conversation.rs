@@ -28,7 +28,8 @@ impl Conversation {
         wants_seen: bool,
         moved: &BTreeSet<UserId>,
     ) -> Result<Option<Self>, RowsError> {
-        let default_level = Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
+        let default_level =
+            Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
         if !room.has_meta && !room.receipts && default_level.is_none() {
             return Ok(None);
         }

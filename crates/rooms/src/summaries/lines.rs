@@ -162,8 +162,11 @@ impl Lines {
 
     /// `None` without lines.
     pub(super) fn interest(&self) -> Option<Interest> {
-        let interest =
-            Interest { has_inboxes: self.inboxes > 0, wants_seen: self.seen_lines > 0, readers: self.readers };
+        let interest = Interest {
+            has_inboxes: self.inboxes > 0,
+            wants_seen: self.seen_lines > 0,
+            readers: self.readers,
+        };
         (!self.all.is_empty()).then_some(interest)
     }
 
@@ -209,8 +212,17 @@ impl Lines {
 
     /// Applies the first part of a report.
     pub(super) fn update(&mut self, update: Update) {
-        let Update { state, counts, is_rewritten, users, keeps_preview, preview, readers, conversation, forward: _ } =
-            update;
+        let Update {
+            state,
+            counts,
+            is_rewritten,
+            users,
+            keeps_preview,
+            preview,
+            readers,
+            conversation,
+            forward: _,
+        } = update;
         let former = self.room.take();
         let former_conversation = former.as_ref().and_then(|former| former.conversation.as_deref());
         let conversation = conversation.map(|update| Box::new(update.apply(former_conversation)));
@@ -340,7 +352,11 @@ impl Lines {
         if first > position.first.max(position.committed.next()) {
             return None;
         }
-        Some(Ok(Position { first, unread: position.unread + (self.counted - known.counted), ..position.clone() }))
+        Some(Ok(Position {
+            first,
+            unread: position.unread + (self.counted - known.counted),
+            ..position.clone()
+        }))
     }
 
     /// Sends a line's value, if it is news. A line whose first value is an error ends.

@@ -19,8 +19,14 @@ use crate::visibility::Reader;
 
 const LIFE: LifeId = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
 /// Ann has read the first two of three messages.
-const BEHIND: Position =
-    Position { first: Offset(1), committed: Offset(2), unread: 1, actions: None, mentions: 0, settings: None };
+const BEHIND: Position = Position {
+    first: Offset(1),
+    committed: Offset(2),
+    unread: 1,
+    actions: None,
+    mentions: 0,
+    settings: None,
+};
 
 /// Ann's line in a room of three messages.
 struct Trace {
@@ -140,7 +146,9 @@ fn line_asks_after_each_change_that_it_cannot_count() {
     let trimmed_unread = update(4, 5, &["bob"]);
     let uncounted = Update { counts: None, ..update(1, 5, &[]) };
     let rewritten = Update { is_rewritten: true, ..update(1, 5, &["bob"]) };
-    for change in [trimmed_unread, uncounted, rewritten, naming_ann(update(1, 5, &["bob"])), mentioning("ann")] {
+    for change in
+        [trimmed_unread, uncounted, rewritten, naming_ann(update(1, 5, &["bob"])), mentioning("ann")]
+    {
         let mut trace = Trace::new();
         let first = change.state.unwrap().first;
         trace.lines.update(change);

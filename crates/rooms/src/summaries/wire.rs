@@ -12,7 +12,9 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_protocol::Error;
-use roomkeeper_types::{Actions, ConsumerId, LifeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId};
+use roomkeeper_types::{
+    Actions, ConsumerId, LifeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

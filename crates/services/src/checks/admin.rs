@@ -83,7 +83,9 @@ async fn add(
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
     name.parse::<CheckName>().map_err(Refused::bad_request)?;
     let definition: CheckDefinition = serde_json::from_slice(&body).map_err(|error| {
-        Refused::bad_request(format!(r#"{error}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#))
+        Refused::bad_request(format!(
+            r#"{error}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#
+        ))
     })?;
     definition.validate().map_err(Refused::bad_request)?;
     require_service(&node, &definition.service).map_err(Refused::conflict)?;
@@ -92,7 +94,9 @@ async fn add(
     let mut definitions = decode(present.as_deref()).map_err(Refused::conflict)?;
     definitions.insert(name, definition);
     if definitions.len() > CHECKS_MAX {
-        return Err(Refused::conflict(format!("the cluster has at most {CHECKS_MAX} checks: remove one first")));
+        return Err(Refused::conflict(format!(
+            "the cluster has at most {CHECKS_MAX} checks: remove one first"
+        )));
     }
     replace(&node, present, &definitions).await?;
     Ok((note, StatusCode::NO_CONTENT))
@@ -103,7 +107,8 @@ async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<St
     let present = record_of(&node);
     let left = match decode(present.as_deref()) {
         Ok(mut definitions) => {
-            let unknown = || Refused::conflict(format!("there is no check {name}: `roomkeeper check list` shows all"));
+            let unknown =
+                || Refused::conflict(format!("there is no check {name}: `roomkeeper check list` shows all"));
             definitions.remove(&name).ok_or_else(unknown)?;
             definitions
         }
@@ -115,7 +120,9 @@ async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<St
 
 fn require_service(node: &Node, service: &str) -> Result<(), String> {
     let exists = node.records().borrow().contains_key(&(RecordTable::Services, service.to_owned()));
-    exists.then_some(()).ok_or_else(|| format!("there is no service {service}: `roomkeeper service add` adds one"))
+    exists
+        .then_some(())
+        .ok_or_else(|| format!("there is no service {service}: `roomkeeper service add` adds one"))
 }
 
 /// Stores the checks, and waits until the live nodes apply them. The change stands even if a node does not confirm it.

@@ -49,7 +49,9 @@ impl CheckDefinition {
     /// Private rooms need a pattern that starts with `~`.
     pub(super) fn covers(&self, room: &RoomName) -> bool {
         let is_private = room.as_str().starts_with('~');
-        self.rooms.iter().any(|pattern| pattern.as_str().starts_with('~') == is_private && pattern.matches(room))
+        self.rooms
+            .iter()
+            .any(|pattern| pattern.as_str().starts_with('~') == is_private && pattern.matches(room))
     }
 
     pub(super) fn validate(&self) -> Result<(), String> {
@@ -162,9 +164,12 @@ mod tests {
 
     #[test]
     fn private_rooms_need_a_pattern_that_starts_with_a_tilde() {
-        for (pattern, room, is_covered) in
-            [("*", "dm:1", true), ("dm:*", "lobby", false), ("*", "~ann:notes", false), ("~*", "~ann:notes", true)]
-        {
+        for (pattern, room, is_covered) in [
+            ("*", "dm:1", true),
+            ("dm:*", "lobby", false),
+            ("*", "~ann:notes", false),
+            ("~*", "~ann:notes", true),
+        ] {
             let check = definition(json!({ "rooms": [pattern], "service": "s" }));
             assert_eq!(check.covers(&room.parse().unwrap()), is_covered, "{pattern}, {room}");
         }
@@ -185,8 +190,10 @@ mod tests {
     #[test]
     fn most_checks_of_the_largest_size_fit_one_record_and_a_damaged_one_is_not_empty() {
         let rooms = vec!["r".repeat(RoomName::MAX_LEN); PATTERNS_MAX];
-        let largest = definition(json!({ "rooms": rooms, "service": "s".repeat(64), "timeout_ms": TIMEOUT_MS_MAX }));
-        let all: Definitions = (0..CHECKS_MAX).map(|number| (format!("{number:064}"), largest.clone())).collect();
+        let largest =
+            definition(json!({ "rooms": rooms, "service": "s".repeat(64), "timeout_ms": TIMEOUT_MS_MAX }));
+        let all: Definitions =
+            (0..CHECKS_MAX).map(|number| (format!("{number:064}"), largest.clone())).collect();
         let record = encode(&all).unwrap();
         assert!(record.len() <= 64 << 10, "{}", record.len());
         assert_eq!(decode(Some(&record[..])), Ok(all));

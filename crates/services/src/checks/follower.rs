@@ -51,7 +51,8 @@ pub fn start(
     metrics.register(registry);
     let (applied, shown) = watch::channel(Bytes::new());
     node.serve_progress(TABLE, move || shown.borrow().clone());
-    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new(), loaded: None };
+    let follower =
+        Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new(), loaded: None };
     tokio::spawn(stop.run_until_cancelled_owned(follower.run()));
     admin::routes(node)
 }

@@ -48,7 +48,11 @@ pub struct CheckMetrics {
 
 impl Default for CheckMetrics {
     fn default() -> Self {
-        Self { requests: Table::default(), messages: Table::default(), duration: Histogram::new(&PUBLISH_BOUNDS) }
+        Self {
+            requests: Table::default(),
+            messages: Table::default(),
+            duration: Histogram::new(&PUBLISH_BOUNDS),
+        }
     }
 }
 

@@ -71,13 +71,15 @@ impl ServiceCheck {
         from: &UserId,
         messages: &[NewMessage],
     ) -> Result<Vec<Option<String>>, Failure> {
-        let not_configured = |why: &String| Failure { outcome: RequestOutcome::NotConfigured, why: why.clone() };
+        let not_configured =
+            |why: &String| Failure { outcome: RequestOutcome::NotConfigured, why: why.clone() };
         let unreachable = |why: String| Failure { outcome: RequestOutcome::Unreachable, why };
         let malformed = |why: String| Failure { outcome: RequestOutcome::Malformed, why };
         let service = self.service.as_ref().map_err(not_configured)?;
         let _slot = self.slots.acquire().await.expect("the semaphore is never closed");
         // A new key each time, because a retry may share its request with other messages.
-        let mut response = match service.post(MessageId::generate(), wire::encode(room, from, messages)).await {
+        let mut response = match service.post(MessageId::generate(), wire::encode(room, from, messages)).await
+        {
             Ok(response) => response,
             Err(PostError::Unsent(why) | PostError::Unanswered(why)) => return Err(unreachable(why)),
         };
@@ -111,9 +113,10 @@ impl ServiceCheck {
         let (outcome, answer) = match policy {
             OnFailure::Retry => (MessageOutcome::Failed, CheckAnswer::Unavailable),
             OnFailure::Accept => (MessageOutcome::Unchecked, CheckAnswer::Reasons(vec![None; messages])),
-            OnFailure::Refuse => {
-                (MessageOutcome::Failed, CheckAnswer::Reasons(vec![Some(FAILURE_REASON.to_owned()); messages]))
-            }
+            OnFailure::Refuse => (
+                MessageOutcome::Failed,
+                CheckAnswer::Reasons(vec![Some(FAILURE_REASON.to_owned()); messages]),
+            ),
         };
         self.metrics.requests.of(failure.outcome).inc();
         self.metrics.messages.of(outcome).inc_by(messages as u64);
@@ -127,7 +130,12 @@ impl Check for ServiceCheck {
         self.definition.covers(room)
     }
 
-    fn ask<'a>(&'a self, room: &'a RoomName, from: &'a UserId, messages: &'a [NewMessage]) -> BoxFuture<'a, CheckAnswer> {
+    fn ask<'a>(
+        &'a self,
+        room: &'a RoomName,
+        from: &'a UserId,
+        messages: &'a [NewMessage],
+    ) -> BoxFuture<'a, CheckAnswer> {
         Box::pin(self.decide(room, from, messages))
     }
 }

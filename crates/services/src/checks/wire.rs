@@ -149,7 +149,8 @@ mod tests {
 
     #[test]
     fn response_has_one_clear_result_for_each_message() {
-        let body = r#"{"results": [{"ok": true, "refuse": null, "score": 1}, {"ok": false, "refuse": "no"}]}"#;
+        let body =
+            r#"{"results": [{"ok": true, "refuse": null, "score": 1}, {"ok": false, "refuse": "no"}]}"#;
         assert_eq!(decode(body.as_bytes(), 2), Ok(vec![None, Some("no".to_owned())]));
         for nonsense in [
             "",

@@ -37,7 +37,10 @@ impl Jobs {
         let now = owned.now();
         // A decision reads thousands of rows in a busy room, which is too much for a runtime thread.
         let deciding = self.reads.wait(move || {
-            decide(&view, Query { webhook: &jobs.webhook, life, start, rest: rest.as_deref(), users_max, now })
+            decide(
+                &view,
+                Query { webhook: &jobs.webhook, life, start, rest: rest.as_deref(), users_max, now },
+            )
         });
         let decision = match deciding.await {
             // A former owner may not have heard of a revocation or redaction.

@@ -50,7 +50,8 @@ pub(super) struct Listener {
 
 impl Audience {
     pub(super) fn of(room: &RoomInfo) -> Self {
-        let owner = room.room.user().and_then(|name| name.replace("%3A", ":").replace("%25", "%").parse().ok());
+        let owner =
+            room.room.user().and_then(|name| name.replace("%3A", ":").replace("%25", "%").parse().ok());
         match room.options.access {
             Access::Granted => Self::Grantees,
             Access::Token => owner.map_or(Self::Volunteers, Self::Owner),
@@ -85,7 +86,9 @@ impl Audience {
         match (self, reach) {
             (_, Reach::Nobody) => Ok(Vec::new()),
             (Self::Owner(owner), _) => Ok(Vec::from_iter((Some(owner) > after).then(|| owner.clone()))),
-            (Self::Grantees, Reach::LevelAll) if room.grants > SMALL_ROOM_GRANTS => at_level(NotifyLevel::All),
+            (Self::Grantees, Reach::LevelAll) if room.grants > SMALL_ROOM_GRANTS => {
+                at_level(NotifyLevel::All)
+            }
             (Self::Grantees, _) => {
                 Ok(read::grants(rows, room.life, after, limit)?.into_iter().map(|(user, _)| user).collect())
             }
@@ -142,6 +145,7 @@ pub(super) fn read_position<R: Rows>(
     user: &UserId,
     thread: Option<MessageId>,
 ) -> Result<Offset, RowsError> {
-    let consumer = thread.map_or_else(|| "read".parse().expect("it is a valid consumer name"), thread_consumer);
+    let consumer =
+        thread.map_or_else(|| "read".parse().expect("it is a valid consumer name"), thread_consumer);
     Ok(read::cursor(rows, life, &CursorId { user: user.clone(), consumer })?.unwrap_or_default())
 }

@@ -115,7 +115,8 @@ impl<'a, R: Rows> Draft<'a, R> {
         let first = Offset(query.start.get().saturating_sub(before)).clamp(room.first, room.next);
         let mut tail = Tail::default();
         tail.advance(rows, &RoomInfo { first, ..room.clone() })?;
-        let has_content = query.webhook.notify.unwrap_or_default().content && *audience != Audience::Volunteers;
+        let has_content =
+            query.webhook.notify.unwrap_or_default().content && *audience != Audience::Volunteers;
         Ok(Self {
             rows,
             room,
@@ -136,7 +137,8 @@ impl<'a, R: Rows> Draft<'a, R> {
         let Some(listener) = self.audience.listener(rows, room, user, query.now)? else { return Ok(true) };
         let committed = read_position(rows, room.life, user, None)?;
         let Some(lead) = self.round.choose(rows, room, user, listener, committed)? else { return Ok(true) };
-        let message = if self.messages.contains_key(&lead.offset) { None } else { Some(self.preview(lead.offset)?) };
+        let message =
+            if self.messages.contains_key(&lead.offset) { None } else { Some(self.preview(lead.offset)?) };
         if !self.reserve(user, message.as_ref()) {
             return Ok(false);
         }
@@ -159,8 +161,8 @@ impl<'a, R: Rows> Draft<'a, R> {
         let users_max = self.query.users_max.min(limits.items.map_or(usize::MAX, NonZeroUsize::get));
         let bytes_max = limits.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
         let user_bytes = RECIPIENT_BYTES + user.as_str().len();
-        let message_bytes =
-            message.map_or(0, |message| message.item.size() + message.parts.iter().map(Bytes::len).sum::<usize>());
+        let message_bytes = message
+            .map_or(0, |message| message.item.size() + message.parts.iter().map(Bytes::len).sum::<usize>());
         if self.recipients.is_empty() {
             // Otherwise a large message would need one request for each of its users.
             self.bytes = user_bytes + message_bytes.min(bytes_max / 2);
@@ -186,7 +188,8 @@ impl<'a, R: Rows> Draft<'a, R> {
         };
         let page = read::page(self.rows, &alone, &query, None)?;
         let message = page.ok().and_then(|mut page| page.messages.pop());
-        let mut message = message.ok_or_else(|| RowsError::Io(format!("no page has the message {offset}").into()))?;
+        let mut message =
+            message.ok_or_else(|| RowsError::Io(format!("no page has the message {offset}").into()))?;
         let mut bytes = 0;
         message.parts.retain(|part| {
             bytes += part.len();

@@ -73,6 +73,7 @@ fn encode_message(message: &read::CurrentMessage) -> serde_json::Result<Box<RawV
 
 fn tag(room: &RoomName) -> String {
     let hash = digest(&SHA256, room.as_str().as_bytes());
-    let number = hash.as_ref()[..TAG_BYTES].iter().fold(0, |number: u64, byte| (number << 8) | u64::from(*byte));
+    let number =
+        hash.as_ref()[..TAG_BYTES].iter().fold(0, |number: u64, byte| (number << 8) | u64::from(*byte));
     format!("{number:016x}")
 }

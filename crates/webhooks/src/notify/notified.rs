@@ -39,7 +39,12 @@ pub(crate) struct Notified {
 
 impl Notified {
     /// Each recipient gets a check at once, because they may have read while the request was on its way.
-    pub(crate) fn remember(&mut self, shard: ShardId, (room, life): (&RoomName, LifeId), decision: &Decision) {
+    pub(crate) fn remember(
+        &mut self,
+        shard: ShardId,
+        (room, life): (&RoomName, LifeId),
+        decision: &Decision,
+    ) {
         for recipient in &decision.recipients {
             let offset = recipient.offset;
             let id = decision.messages[&offset].item.id;
@@ -74,7 +79,9 @@ impl Notified {
         let mut removals: BTreeMap<RoomName, Removals> = BTreeMap::new();
         for (room, change) in changes {
             match change {
-                Change::User(user) => self.due.extend(Some((room, user)).filter(|key| self.shown.contains_key(key))),
+                Change::User(user) => {
+                    self.due.extend(Some((room, user)).filter(|key| self.shown.contains_key(key)))
+                }
                 Change::Redaction(id) => {
                     removals.entry(room).or_default().redacted.insert(id);
                 }
@@ -83,7 +90,8 @@ impl Notified {
         }
         for (room, Removals { redacted, has_erasure }) in removals {
             let lowest: UserId = " ".parse().expect("a space is the lowest character of a user's name");
-            let of_room = self.shown.range((room.clone(), lowest)..).take_while(|((name, _), _)| *name == room);
+            let of_room =
+                self.shown.range((room.clone(), lowest)..).take_while(|((name, _), _)| *name == room);
             let concerned = of_room.filter(|(_, shown)| has_erasure || redacted.contains(&shown.id));
             self.due.extend(concerned.map(|(key, _)| key.clone()));
         }
@@ -158,7 +166,8 @@ mod tests {
     #[test]
     fn only_the_newest_notifications_are_remembered() {
         let life = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
-        let shown = Shown { shard: ShardId(0), life, offset: Offset::FIRST, id: MessageId([1; 16]), thread: None };
+        let shown =
+            Shown { shard: ShardId(0), life, offset: Offset::FIRST, id: MessageId([1; 16]), thread: None };
         let room: RoomName = "a".parse().unwrap();
         let key = |number: usize| -> Key { (room.clone(), format!("{number:06}").parse().unwrap()) };
         let mut notified = Notified::default();

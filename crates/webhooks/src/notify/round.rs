@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_room::read::{self, PageQuery, RoomInfo, Tail};
 use roomkeeper_room::{Item, Rows, RowsError};
-use roomkeeper_types::{Direction, ItemRole, MessageId, Offset, Progress, Start, StreamStep, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Direction, ItemRole, MessageId, Offset, Progress, Start, StreamStep, Timestamp, UserId, Via,
+};
 use serde::Serialize;
 
 use super::audience::{Listener, Pace, Reach, read_position};
@@ -209,8 +211,10 @@ impl<R: Rows> Reader<'_, R> {
             }
             if item.attributes().stream == Some(StreamStep::End) {
                 let opening = self.add_stream(item)?;
-                let index = opening.and_then(|offset| items.binary_search_by_key(&offset, |it| it.offset).ok());
-                previous = previous.into_iter().chain(index.map(|index| &items[index])).max_by_key(|it| it.offset);
+                let index =
+                    opening.and_then(|offset| items.binary_search_by_key(&offset, |it| it.offset).ok());
+                previous =
+                    previous.into_iter().chain(index.map(|index| &items[index])).max_by_key(|it| it.offset);
             } else if is_news(item) {
                 self.add(item, item.offset, previous)?;
             }
@@ -368,6 +372,7 @@ fn is_news(item: &Item) -> bool {
 
 /// The user who wrote a message. A room may have the name of a user, and a quiet message may come from a device that nobody looks at.
 fn author_of(item: &Item) -> Option<&UserId> {
-    let is_written = item.via == Via::Client && item.role() == ItemRole::Message && !item.attributes().is_quiet;
+    let is_written =
+        item.via == Via::Client && item.role() == ItemRole::Message && !item.attributes().is_quiet;
     is_written.then_some(&item.from)
 }

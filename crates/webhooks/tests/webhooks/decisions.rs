@@ -163,7 +163,8 @@ async fn nobody_gets_text_that_they_may_not_read() {
 
     chat.say("ann", "welcome");
     let decision = rounds.decisions(&chat, 10).await.remove(0).decision;
-    let counts: Vec<_> = decision.recipients.iter().map(|it| (it.user.as_str(), it.unread, it.mentions)).collect();
+    let counts: Vec<_> =
+        decision.recipients.iter().map(|it| (it.user.as_str(), it.unread, it.mentions)).collect();
     assert_eq!(counts, [("bob", 2, 1), ("late", 1, 0)]);
 }
 

@@ -24,8 +24,11 @@ fn accepted(node: &Fixture, event: &str) -> Vec<Seen> {
 
 /// The users and offsets of the accepted requests.
 fn named(node: &Fixture, event: &str) -> Vec<(String, Offset)> {
-    let users = accepted(node, event).into_iter().flat_map(|seen| seen.data["users"].as_array().unwrap().clone());
-    users.map(|it| (it["user"].as_str().unwrap().to_owned(), Offset(it["offset"].as_u64().unwrap()))).collect()
+    let users =
+        accepted(node, event).into_iter().flat_map(|seen| seen.data["users"].as_array().unwrap().clone());
+    users
+        .map(|it| (it["user"].as_str().unwrap().to_owned(), Offset(it["offset"].as_u64().unwrap())))
+        .collect()
 }
 
 fn about(user: &str, message: Said) -> (String, Offset) {
@@ -190,7 +193,11 @@ async fn import_of_a_generated_file_wakes_nobody_and_a_deleted_room_misses_nothi
 
     let time = chat.node.now();
     let run = |step: Step| {
-        chat.node.apply(Command::Import(Import { room: chat.room.clone(), placed: false, step: step.encode() }))
+        chat.node.apply(Command::Import(Import {
+            room: chat.room.clone(),
+            placed: false,
+            step: step.encode(),
+        }))
     };
     let options = RoomOptions { access: Access::Granted, ..RoomOptions::default() };
     let creator = Some("ann".parse().unwrap());
@@ -280,7 +287,11 @@ async fn plain_webhook_gets_mentions_and_thread_at_once() {
     chat.webhook.notify = None;
     let _running = chat.node.run(&chat.webhook);
     let root = chat.say("ann", "root");
-    chat.say_with("ann", "reply", &reply(root).staying_in_thread(true).mentioning(mention(&["bob"]).mentions));
+    chat.say_with(
+        "ann",
+        "reply",
+        &reply(root).staying_in_thread(true).mentioning(mention(&["bob"]).mentions),
+    );
     pass(1).await;
     let item = accepted(&chat.node, "room.items")[0].data["items"][1].clone();
     assert_eq!((&item["mentions"], &item["thread"]), (&json!({ "users": ["bob"] }), &json!(true)));

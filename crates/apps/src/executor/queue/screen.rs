@@ -9,7 +9,8 @@ use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender,
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
-    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS, Timestamp, UserId, Via,
+    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS,
+    Timestamp, UserId, Via,
 };
 
 use super::Job;
@@ -116,7 +117,12 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    pub(super) fn read(rows: &View, life: LifeId, queries: &[Query], now: Timestamp) -> Result<Self, RowsError> {
+    pub(super) fn read(
+        rows: &View,
+        life: LifeId,
+        queries: &[Query],
+        now: Timestamp,
+    ) -> Result<Self, RowsError> {
         let prohibitions = Prohibitions::read(rows, life, queries, now)?;
         let (mut grants, mut targets, mut bytes) = (HashMap::new(), HashMap::new(), 0);
         for (place, query) in queries.iter().enumerate() {

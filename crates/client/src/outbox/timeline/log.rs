@@ -186,7 +186,8 @@ impl Log {
 
     /// Messages after an offset that mention the user. Only a summary of that read position tells of those that are not loaded.
     pub(super) fn mentions_after(&self, offset: Offset, user: &UserId) -> u64 {
-        let loaded = self.items_from(offset.next().max(self.first)).filter(|item| item.mentions(user)).count();
+        let loaded =
+            self.items_from(offset.next().max(self.first)).filter(|item| item.mentions(user)).count();
         let counted = self.counted.as_ref().filter(|counted| offset < counted.offsets.start);
         let reported = counted.map(|it| it.mentions + it.mentions_among(self.items_from(it.offsets.end)));
         reported.unwrap_or(0).max(loaded as u64)

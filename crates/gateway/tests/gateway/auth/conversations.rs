@@ -73,8 +73,13 @@ async fn summary_of_another_user_stops_when_the_token_loses_manage() {
 async fn badges_of_other_users_count_only_managed_rooms() {
     let (_cluster, owner, other) = nodes().await;
     create_rooms(&owner, &["dm:1", "team:1"]).await;
-    let scopes = json!([{ "rooms": "*", "actions": ["subscribe"] }, { "rooms": "dm:*", "actions": ["manage"] }]);
-    let counted = [(token("backend", scopes), 1), (token("bob", scope("*", &["subscribe"])), 2), (token("bob", json!([])), 0)];
+    let scopes =
+        json!([{ "rooms": "*", "actions": ["subscribe"] }, { "rooms": "dm:*", "actions": ["manage"] }]);
+    let counted = [
+        (token("backend", scopes), 1),
+        (token("bob", scope("*", &["subscribe"])), 2),
+        (token("bob", json!([])), 0),
+    ];
     let ask = || json!({ "users": ["bob"] });
     for node in [&owner, &other] {
         for (proof, rooms) in &counted {

@@ -100,9 +100,11 @@ impl Deed {
             Self::Create => &["create"],
             Self::Delete => &["delete"],
             Self::Rooms => &["subscribe", "history"],
-            Self::ResetCursor | Self::ReadOthersCursor | Self::Describe | Self::Restrict | Self::NotifyOther => {
-                &["manage"]
-            }
+            Self::ResetCursor
+            | Self::ReadOthersCursor
+            | Self::Describe
+            | Self::Restrict
+            | Self::NotifyOther => &["manage"],
         }
     }
 

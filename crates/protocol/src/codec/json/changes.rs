@@ -29,7 +29,10 @@ impl Changes {
             id,
             data,
             sent,
-            attributes: Attributes::of_target(kind, target).mentioning(mentions).staying_in_thread(in_thread).boxed(),
+            attributes: Attributes::of_target(kind, target)
+                .mentioning(mentions)
+                .staying_in_thread(in_thread)
+                .boxed(),
         };
         let messages = messages.into_iter().map(message).collect();
         Publish { room: RoomRef { room, life }, messages, expect, hold_ms, timeout_ms }

@@ -23,8 +23,8 @@ use serde_json::value::RawValue;
 use super::conversations::NewMentions;
 use super::data::slice;
 use crate::{
-    Commit, Credit, Data, Describe, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Notify, Presence,
-    Publish, Restrict, Revoke, RoomRef, Search, Signal, SignalPush, Watch,
+    Commit, Credit, Data, Describe, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Notify,
+    Presence, Publish, Restrict, Revoke, RoomRef, Search, Signal, SignalPush, Watch,
 };
 
 pub(super) const BOTH_DATA: &str = "expected either data or data_b64, got both";

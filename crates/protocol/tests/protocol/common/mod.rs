@@ -175,7 +175,8 @@ pub(crate) fn small_replies() -> Vec<Reply> {
 }
 
 pub(crate) fn grants_ok() -> GrantsOk {
-    let entry = GrantEntry { user: user("bob"), actions: Actions::MEMBER, since: Offset(4), restricted_until: None };
+    let entry =
+        GrantEntry { user: user("bob"), actions: Actions::MEMBER, since: Offset(4), restricted_until: None };
     GrantsOk { grants: vec![entry], next: Some(user("bob")) }
 }
 

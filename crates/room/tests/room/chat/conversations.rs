@@ -66,7 +66,9 @@ fn other_creators_get_all_actions() {
 #[test]
 fn create_if_missing_changes_nothing_in_an_existing_room() {
     let mut shard = created(conversation("backend", &["bob"]));
-    let again = |from: &str| command(CreateConversation { if_missing: true, meta: None, ..conversation(from, &["eve"]) });
+    let again = |from: &str| {
+        command(CreateConversation { if_missing: true, meta: None, ..conversation(from, &["eve"]) })
+    };
     let before = shard.rows.clone();
     let existed = Outcome::Created { life: shard.info().life, existed: true };
     assert_eq!([shard.ok(again("backend")), shard.ok(again("bob"))], [existed.clone(), existed]);
@@ -79,7 +81,13 @@ fn create_if_missing_changes_nothing_in_an_existing_room() {
 /// A create with `if_missing` of a room without grants.
 fn open_if_missing(from: &str) -> Command {
     let options = RoomOptions::default();
-    command(CreateConversation { if_missing: true, options, receipts: false, members: None, ..conversation(from, &[]) })
+    command(CreateConversation {
+        if_missing: true,
+        options,
+        receipts: false,
+        members: None,
+        ..conversation(from, &[])
+    })
 }
 
 fn private_if_missing(from: &str) -> Command {
@@ -102,7 +110,9 @@ fn create_if_missing_brings_a_deleted_private_room_back_only_for_its_creator_or_
     for refused in [open_if_missing("ann"), open_if_missing("backend"), private_if_missing("bob")] {
         assert_eq!(shard.refusal(refused), Refusal::WasPrivate);
     }
-    for allowed in [private_if_missing("ann"), private_if_missing("backend"), command(conversation("bob", &[]))] {
+    for allowed in
+        [private_if_missing("ann"), private_if_missing("backend"), command(conversation("bob", &[]))]
+    {
         assert!(matches!(shard.clone().ok(allowed), Outcome::Created { existed: false, .. }));
     }
 }
@@ -149,7 +159,10 @@ fn token_decides_who_describes_a_room_without_grants() {
     let mut shard = Shard::with(RoomOptions::default());
     let plain = shard.rows.clone();
     assert_eq!(shard.refusal(describe("ann", Authority::Member, Some(META), None)), Refusal::NeedsManage);
-    assert!(matches!(shard.refusal(describe("bob", Authority::Manager, None, Some(true))), Refusal::Malformed(_)));
+    assert!(matches!(
+        shard.refusal(describe("bob", Authority::Manager, None, Some(true))),
+        Refusal::Malformed(_)
+    ));
     shard.ok(describe("bob", Authority::Manager, Some(META), None));
     assert_eq!(meta(&shard), Some(META.into()));
     shard.ok(describe("bob", Authority::Manager, Some("{}"), None));
@@ -161,7 +174,13 @@ fn members_of_a_small_room_with_receipts_are_seen() {
     let mut shard = created(conversation("ann", &["bob", "eve"]));
     for (name, consumer) in [("bob", "read"), ("eve", "phone"), ("stranger", "read")] {
         let cursor = CursorId { user: user(name), consumer: consumer.parse().unwrap() };
-        shard.ok(Command::Commit(Commit { room: room(), life: None, cursor, offset: Offset(2), reset: false }));
+        shard.ok(Command::Commit(Commit {
+            room: room(),
+            life: None,
+            cursor,
+            offset: Offset(2),
+            reset: false,
+        }));
     }
     let seen = |shard: &Shard| read::seen(&shard.rows, &shard.info()).unwrap();
     let mut without_receipts = shard.clone();

@@ -54,14 +54,22 @@ fn tail_counts_the_messages_of_others_that_mention_a_user() {
     let mut shard = shard_with(RoomOptions::default());
     let mut tail = Tail::default();
     assert_eq!(count(&shard, &mut tail, "bob", 0), 0);
-    shard.run(&[mention("ann", 1, &["bob", "ann"]), in_thread("eve", 2, 1, &["bob"]), in_thread("eve", 3, 1, &[])]);
+    shard.run(&[
+        mention("ann", 1, &["bob", "ann"]),
+        in_thread("eve", 2, 1, &["bob"]),
+        in_thread("eve", 3, 1, &[]),
+    ]);
     let growth = tail.advance(&shard.rows, &shard.info()).unwrap().unwrap();
     assert_eq!((growth.messages, growth.mentions_all), (1, false));
     assert_eq!(Vec::from_iter(growth.mentioned), [user("bob")]);
     assert_eq!(tail.unread(&shard.rows, &shard.info(), &user("bob"), Offset(0)).unwrap(), 1);
     assert_eq!(tail.last(&shard.rows, &shard.info(), Timestamp(0)).unwrap().unwrap().item.id, id(1));
 
-    shard.run(&[mention("eve", 4, &["bob", "all"]), mention("bob", 5, &["all"]), edit("ann", 6, 1, "edited")]);
+    shard.run(&[
+        mention("eve", 4, &["bob", "all"]),
+        mention("bob", 5, &["all"]),
+        edit("ann", 6, 1, "edited"),
+    ]);
     assert!(tail.advance(&shard.rows, &shard.info()).unwrap().unwrap().mentions_all);
     assert_eq!(["ann", "bob", "eve"].map(|name| count(&shard, &mut tail, name, 0)), [2, 3, 1]);
     assert_eq!([1, 2, 4].map(|committed| count(&shard, &mut tail, "bob", committed)), [2, 1, 0]);
@@ -98,12 +106,15 @@ fn tail_keeps_only_the_newest_mentions() {
 #[test]
 fn only_managers_mention_everyone_in_a_large_room() {
     let mut shard = shard_with(granted());
-    shard.run(&Vec::from_iter((1..100).map(|n| grant("ann", 100 + n, &format!("u{n}"), Actions::MEMBER, None))));
+    shard.run(&Vec::from_iter(
+        (1..100).map(|n| grant("ann", 100 + n, &format!("u{n}"), Actions::MEMBER, None)),
+    ));
     shard.ok(mention("u1", 1, &["all"]));
     shard.ok(grant("ann", 2, "bob", Actions::MEMBER, None));
     assert_eq!(shard.refusal(mention("u1", 3, &["all"])), Refusal::MentionOfAll);
     assert!(is_duplicate(&shard.ok(mention("u1", 1, &["all"]))));
-    for command in [mention("u1", 3, &["bob"]), mention("ann", 4, &["all"]), mention("backend", 5, &["all"])] {
+    for command in [mention("u1", 3, &["bob"]), mention("ann", 4, &["all"]), mention("backend", 5, &["all"])]
+    {
         shard.ok(command);
     }
 }

@@ -63,7 +63,8 @@ fn totals_count_each_user_once_whether_all_reactions_accompany_the_message_or_no
     shard.ok(react_with("eve", 16, json(&"x".repeat(126))));
     shard.ok(react_with("eve", 17, json(&"x".repeat(127))));
     shard.ok(react_with("eve", 18, Payload { kind: PayloadKind::Binary, ..json("heart") }));
-    let expected = |thumbs| [total("👍", thumbs, 3..13), total("heart", 1, [2]), total(&"x".repeat(126), 1, [])];
+    let expected =
+        |thumbs| [total("👍", thumbs, 3..13), total("heart", 1, [2]), total(&"x".repeat(126), 1, [])];
     assert_eq!(shard.first_for("bob", 1).reaction_totals, expected(2));
     shard.run(&crowd(100..220, |_| "👍".to_owned()));
     assert_eq!(shard.first_for("bob", 1).reaction_totals, expected(122));
@@ -181,7 +182,13 @@ fn unread_replies_follow_the_cursor_of_their_thread() {
     shard.run(&[react("eve", 151, 1), redact("eve", 152, 150)]);
     for (offset, unread) in [(0, 100), (140, 9), (149, 0), (152, 0)] {
         let cursor = CursorId { user: user("bob"), consumer: thread_consumer(id(1)) };
-        shard.ok(Command::Commit(Commit { room: room(), life: None, cursor, offset: Offset(offset), reset: false }));
+        shard.ok(Command::Commit(Commit {
+            room: room(),
+            life: None,
+            cursor,
+            offset: Offset(offset),
+            reset: false,
+        }));
         assert_eq!(shard.first_for("bob", 1).unread_replies, unread, "at {offset}");
     }
     assert_eq!(shard.first_for("ann", 1).unread_replies, 100);
@@ -221,7 +228,10 @@ impl Random {
         let name = format!("u{}", self.below(12));
         let earlier = self.below(self.reactions.len().max(1));
         match (self.below(200), self.reactions.get(earlier).cloned()) {
-            (0, _) => Command::Erase(Erase { offsets: (0..1_000).map(Offset).collect(), ..erase(life, &name, number) }),
+            (0, _) => Command::Erase(Erase {
+                offsets: (0..1_000).map(Offset).collect(),
+                ..erase(life, &name, number)
+            }),
             (1..30, Some((target, from))) => redact(&from, number, target),
             (30..65, Some((target, from))) => {
                 let attributes = Attributes::of_target(ItemKind::Edit, id(target));

@@ -19,12 +19,26 @@ fn at(level: NotifyLevel) -> NotifySetting {
 
 fn notify(from: &str, name: &str, setting: NotifySetting) -> Command {
     let authority = authority(from);
-    Command::Notify(Notify { room: room(), life: None, from: user(from), authority, user: user(name), setting })
+    Command::Notify(Notify {
+        room: room(),
+        life: None,
+        from: user(from),
+        authority,
+        user: user(name),
+        setting,
+    })
 }
 
 fn restrict(from: &str, name: &str, until: Timestamp) -> Command {
     let authority = authority(from);
-    Command::Restrict(Restrict { room: room(), life: None, from: user(from), authority, user: user(name), until })
+    Command::Restrict(Restrict {
+        room: room(),
+        life: None,
+        from: user(from),
+        authority,
+        user: user(name),
+        until,
+    })
 }
 
 /// Ann manages the room; Bob and Eve are members.
@@ -68,7 +82,11 @@ fn setting_is_replaced_and_the_default_leaves_no_row() {
 fn users_of_one_level_are_listed_in_pages() {
     let mut shard = team();
     let all = at(NotifyLevel::All);
-    shard.run(&[notify("ann", "ann", all), notify("bob", "bob", at(NotifyLevel::Mentions)), notify("eve", "eve", all)]);
+    shard.run(&[
+        notify("ann", "ann", all),
+        notify("bob", "bob", at(NotifyLevel::Mentions)),
+        notify("eve", "eve", all),
+    ]);
     let page = |after: Option<&UserId>, limit: usize| {
         read::users_at_level(&shard.rows, &shard.info(), NotifyLevel::All, after, limit).unwrap()
     };
@@ -101,9 +119,11 @@ fn private_room_stores_nothing_about_other_users() {
     }));
     let authority = Authority::Exempt;
     let setting = at(NotifyLevel::None);
-    let own = Notify { room: notes.clone(), life: None, from: user("ann"), authority, user: user("ann"), setting };
+    let own =
+        Notify { room: notes.clone(), life: None, from: user("ann"), authority, user: user("ann"), setting };
     let of_bob = Notify { user: user("bob"), ..own.clone() };
-    let ban = Restrict { room: notes, life: None, from: user("ann"), authority, user: user("bob"), until: LATER };
+    let ban =
+        Restrict { room: notes, life: None, from: user("ann"), authority, user: user("bob"), until: LATER };
     for command in [Command::Notify(of_bob), Command::Restrict(ban)] {
         assert_eq!(shard.refusal(command), Refusal::NotMember(user("bob")));
     }
@@ -130,7 +150,9 @@ fn restricted_user_only_retries_and_redacts() {
         let refusal = shard.refusal(command).to_string();
         assert!(refusal.starts_with("restricted until 1000000 "), "{refusal}");
     }
-    assert!(matches!(shard.ok(say("bob", 1, "rude")), Outcome::Published { duplicates, .. } if duplicates == [true]));
+    assert!(
+        matches!(shard.ok(say("bob", 1, "rude")), Outcome::Published { duplicates, .. } if duplicates == [true])
+    );
     shard.ok(redact("bob", 3, 1));
     shard.ok(say("backend", 4, "exempt"));
     shard.ok(restrict("ann", "bob", Timestamp(0)));

@@ -12,8 +12,8 @@ use roomkeeper_room::row::{Conversation, SettingCounts, Tallies};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Authority, Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind,
-    Forward, Hold, HoldId, HoldRef, Item, NewMessage, Notify, Payload, PayloadKind, Publish, PublishId, Quotas,
-    Ran, Refuse, Restrict, RoomHash, RoomOptions, Rules, SetOptions, TellId, Trim,
+    Forward, Hold, HoldId, HoldRef, Item, NewMessage, Notify, Payload, PayloadKind, Publish, PublishId,
+    Quotas, Ran, Refuse, Restrict, RoomHash, RoomOptions, Rules, SetOptions, TellId, Trim,
 };
 use roomkeeper_types::{
     Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, Member, MessageId, NotifyLevel,
@@ -169,23 +169,24 @@ fn any_conversation_command() -> impl Strategy<Value = Command> {
     let member = (any_user(), 0..128_u8)
         .prop_map(|(user, bits)| Member { user, actions: Actions::from_bits(bits).unwrap() });
     let content = (option::of(any_text()), option::of(vec(member, 0..3)), any_id());
-    let create = (any_room(), any_user(), any_options(), option::of(any_app()), any::<[bool; 4]>(), content).prop_map(
-        |(room, from, options, app, [is_exempt, if_missing, placed, receipts], (meta, members, seed))| {
-            Command::CreateConversation(Box::new(CreateConversation {
-                room,
-                from,
-                is_exempt,
-                if_missing,
-                options,
-                placed,
-                app,
-                meta,
-                receipts,
-                members,
-                seed,
-            }))
-        },
-    );
+    let create = (any_room(), any_user(), any_options(), option::of(any_app()), any::<[bool; 4]>(), content)
+        .prop_map(
+            |(room, from, options, app, [is_exempt, if_missing, placed, receipts], (meta, members, seed))| {
+                Command::CreateConversation(Box::new(CreateConversation {
+                    room,
+                    from,
+                    is_exempt,
+                    if_missing,
+                    options,
+                    placed,
+                    app,
+                    meta,
+                    receipts,
+                    members,
+                    seed,
+                }))
+            },
+        );
     let describe = (sender(), option::of(any_text()), option::of(any::<bool>())).prop_map(
         |((room, life, from, authority), meta, receipts)| {
             Command::Describe(Describe { room, life, from, authority, meta, receipts })
@@ -193,15 +194,23 @@ fn any_conversation_command() -> impl Strategy<Value = Command> {
     );
     let notify = (sender(), any_user(), select(NotifyLevel::ALL.to_vec()), option::of(any_time())).prop_map(
         |((room, life, from, authority), user, level, muted_until)| {
-            Command::Notify(Notify { room, life, from, authority, user, setting: NotifySetting { level, muted_until } })
+            Command::Notify(Notify {
+                room,
+                life,
+                from,
+                authority,
+                user,
+                setting: NotifySetting { level, muted_until },
+            })
         },
     );
-    let restrict = (sender(), any_user(), any_time()).prop_map(|((room, life, from, authority), user, until)| {
-        Command::Restrict(Restrict { room, life, from, authority, user, until })
-    });
+    let restrict =
+        (sender(), any_user(), any_time()).prop_map(|((room, life, from, authority), user, until)| {
+            Command::Restrict(Restrict { room, life, from, authority, user, until })
+        });
     let refused = any::<([u8; 16], u32)>().prop_map(|(id, index)| (PublishId(id), index));
-    let refuse =
-        (any_room(), vec(refused, 0..3)).prop_map(|(room, publishes)| Command::Refuse(Refuse { room, publishes }));
+    let refuse = (any_room(), vec(refused, 0..3))
+        .prop_map(|(room, publishes)| Command::Refuse(Refuse { room, publishes }));
     prop_oneof![create, describe, notify, restrict, refuse]
 }
 

@@ -57,7 +57,10 @@ fn only_a_message_that_can_notify_has_mentions_or_stays_in_its_thread() {
 #[test]
 fn leaf_covers_mentions_and_thread() {
     let attributes = Attributes::of_message(Some(ROOT), false).staying_in_thread(true);
-    let item = Item { payload: payload(&attributes.mentioning(mentions(&["b\"b", "eve"], true))), ..one_of_each().1 };
+    let item = Item {
+        payload: payload(&attributes.mentioning(mentions(&["b\"b", "eve"], true))),
+        ..one_of_each().1
+    };
     let line = String::from_utf8(leaf(&"a".parse().unwrap(), LifeId::NONE, &item)).unwrap();
     let end = r#","mentions":{"users":["b\"b","eve"],"all":true},"thread":true,"data":1}"#;
     assert!(line.ends_with(end), "{line}");
@@ -98,7 +101,8 @@ fn commands_have_the_bytes_they_always_had() {
         setting: NotifySetting { level: NotifyLevel::None, muted_until: Some(Timestamp(9)) },
     };
     let refuse = Refuse { room: room.clone(), publishes: vec![(PublishId([7; 16]), 2)] };
-    let restrict = Restrict { room, life: None, from, authority: Authority::Exempt, user, until: Timestamp(9) };
+    let restrict =
+        Restrict { room, life: None, from, authority: Authority::Exempt, user, until: Timestamp(9) };
     for (command, expected) in [
         (
             Command::CreateConversation(Box::new(create)),
@@ -116,10 +120,18 @@ fn commands_have_the_bytes_they_always_had() {
 
 #[test]
 fn room_row_has_version_6_only_with_a_conversation() {
-    let plain = RoomRow::new("a".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
+    let plain =
+        RoomRow::new("a".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
     assert_eq!(plain.encode()[0], 1);
-    let conversation =
-        Conversation { has_meta: true, settings: SettingCounts([1, 2, 3, 4]), restrictions: 5, ..Conversation::default() };
+    let conversation = Conversation {
+        has_meta: true,
+        settings: SettingCounts([1, 2, 3, 4]),
+        restrictions: 5,
+        ..Conversation::default()
+    };
     let value = hex(&RoomRow { conversation, ..plain }.encode());
-    assert!(value.starts_with("06") && value.ends_with("00020000000100000002000000030000000400000005"), "{value}");
+    assert!(
+        value.starts_with("06") && value.ends_with("00020000000100000002000000030000000400000005"),
+        "{value}"
+    );
 }

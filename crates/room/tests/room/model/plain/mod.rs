@@ -100,7 +100,10 @@ impl Model {
                 Ok(Outcome::Deleted { life })
             }
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
-            Command::CreateConversation(_) | Command::Describe(_) | Command::Notify(_) | Command::Restrict(_) => {
+            Command::CreateConversation(_)
+            | Command::Describe(_)
+            | Command::Notify(_)
+            | Command::Restrict(_) => {
                 unreachable!("`chat/conversations.rs` and `chat/settings.rs` test them")
             }
             Command::Refuse(_) => unreachable!("`chat/refusals.rs` tests it"),
