@@ -46,7 +46,7 @@ def market(node: Node, mail: FakeMail, tmp_path: Path) -> Iterator[httpx.Client]
         url = re.findall(r"running on (\S+)", output)[0]
         for kind, flags in {
             "service": ["--to", f"{url}/hooks/check", "--header-file", headers],
-            "check": ["--rooms", "dm:*", "--service", "market"],
+            "check": ["--rooms", "dm:*", "--service", "market", "--timeout", "10s"],
             "webhook": ["--rooms", "dm:*", "--url", f"{url}/hooks/unread", "--secret-file", secret, "--notify", "--delay", "1s"],
         }.items():
             node.run(kind, "add", "market", *flags)
