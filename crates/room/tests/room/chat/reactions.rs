@@ -248,6 +248,12 @@ impl Random {
 
 /// Compares the totals of message 1 with a count over the log. Returns how many reactions it has.
 fn check_totals(mut shard: Shard, seed: u64) -> u64 {
+    shard.rules = Rules::Format5;
+    let message = shard.first_for("u0", 1);
+    // A page extends the index back to its message. A reaction of format 3 that precedes its message may stay outside.
+    let indexed = shard.info().relations.from;
+    assert!(indexed <= message.item.offset, "seed {seed}");
+
     let text = |data: &[u8]| serde_json::from_slice::<String>(data).unwrap();
     let items = shard.items();
     let mut latest = BTreeMap::new();
@@ -256,7 +262,10 @@ fn check_totals(mut shard: Shard, seed: u64) -> u64 {
     }
     let mut kinds: BTreeMap<String, (BTreeSet<&UserId>, Vec<MessageId>)> = BTreeMap::new();
     for item in items.iter().filter(|item| item.has_content() && item.role() == ItemRole::Reaction) {
-        if item.attributes().reference == Some(id(1)) && latest[&item.id].len() <= 128 {
+        if item.offset >= indexed
+            && item.attributes().reference == Some(id(1))
+            && latest[&item.id].len() <= 128
+        {
             let (users, own) = kinds.entry(text(&latest[&item.id])).or_default();
             users.insert(&item.from);
             own.extend((item.from == user("u0") && own.len() < 10).then_some(item.id));
@@ -266,8 +275,6 @@ fn check_totals(mut shard: Shard, seed: u64) -> u64 {
     counts.sort_unstable_by(|a, b| b.cmp(a));
     counts.truncate(50);
 
-    shard.rules = Rules::Format5;
-    let message = shard.first_for("u0", 1);
     let found: Vec<_> = message.reaction_totals.iter().map(|total| total.users).collect();
     assert_eq!(found, counts, "seed {seed}");
     for total in &message.reaction_totals {
