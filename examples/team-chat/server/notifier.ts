@@ -4,6 +4,7 @@ import { answerOf, type Json } from "@roomkeeper/client";
 import { Webhook } from "standardwebhooks";
 
 import { BACKEND, BOT, conversationOf, type Entry, type Notice } from "../app/model.ts";
+import { plainText } from "../web/markdown.ts";
 import { readBody } from "./body.ts";
 import { HttpError } from "./cluster.ts";
 import type { WebPush } from "./push.ts";
@@ -40,7 +41,7 @@ function noticeOf({ room, tag, meta, messages }: Unread, { user, reason, offset 
   const place = conversation.kind === "direct" ? "a direct message" : `#${conversation.title}`;
   return {
     title: `${answer ? BOT : from} ${VERBS[reason]} in ${place}`,
-    body: [...text].slice(0, PREVIEW_MAX).join(""),
+    body: [...plainText(text)].slice(0, PREVIEW_MAX).join(""),
     tag,
     url: `/?user=${user}#${room}?${new URLSearchParams({ ...(ref && { thread: ref }), message: id })}`,
   };

@@ -49,6 +49,16 @@ function textOf(node: Markup | string): string {
 /** A message without its formatting, for previews. */
 export const plainText = (text: string): string => parse(text).map(textOf).join("").trim();
 
+/** A character for private use, which Markdown treats as a letter. */
+const BOUNDARY = "\uE000";
+
+/** A search hit's snippet without its formatting. The matches keep their odd positions. */
+export function plainSnippet(snippet: readonly string[]): readonly string[] {
+  const plain = plainText(snippet.join(BOUNDARY)).split(BOUNDARY);
+  // A match can be in a link's address, which the plain text lacks.
+  return plain.length === snippet.length ? plain : snippet;
+}
+
 function stringsOf(node: Markup | string): string[] {
   if (typeof node === "string") return [node];
   return node.tag === "code" || node.tag === "pre" ? [] : node.children.flatMap(stringsOf);

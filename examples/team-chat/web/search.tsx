@@ -4,6 +4,7 @@ import { useConnection, useSearch } from "@roomkeeper/react";
 
 import { conversationOf, type Entry, PREFIX } from "../app/model.ts";
 import { contentOf } from "./content.ts";
+import { plainSnippet } from "./markdown.ts";
 import { Problem } from "./parts.tsx";
 import { PlaceLink } from "./place.tsx";
 import { me, useAction } from "./session.ts";
@@ -22,7 +23,7 @@ function Hit({ hit: { room, message, snippet }, rooms }: { hit: SearchHit<Entry>
         {conversation.kind === "direct" ? `your chat with ${conversation.title}` : `#${conversation.title}`}
       </small>
       <time>{briefly(message.time)}</time>
-      <p dir="auto">{snippet.map(highlight)}</p>
+      <p dir="auto">{plainSnippet(snippet).map(highlight)}</p>
     </PlaceLink>
   );
 }

@@ -1,7 +1,7 @@
 /** The Markdown of the team chat's messages. */
 import { expect, test } from "vitest";
 
-import { type Markup, parse, plainText } from "../../team-chat/web/markdown.js";
+import { type Markup, parse, plainSnippet, plainText } from "../../team-chat/web/markdown.js";
 
 /** Writes an element as `tag href[children]`. */
 const outline = (nodes: Markup["children"]): string =>
@@ -27,4 +27,10 @@ test("deep nesting keeps its text, and loses its formatting", () => {
 
 test("a preview has no formatting", () => {
   expect(plainText("**Plan**\n\n1. `make`\n2. [ship](http://127.0.0.1/)")).toBe("Plan make ship");
+});
+
+test("a snippet loses its formatting, but no match", () => {
+  expect(plainSnippet(["The **", "plan", "** for `make`"])).toEqual(["The ", "plan", " for make"]);
+  const inAddress = ["[Read it](http://127.0.0.1/", "plan", ")"];
+  expect(plainSnippet(inAddress)).toEqual(inAddress);
 });
