@@ -148,6 +148,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
     setActiveId(target.closest<HTMLElement>("[data-id]")?.dataset["id"]);
   }
 
+  const isFirstReply = (index: number) => scope.thread !== undefined && index === 0;
   const beginning = !hasOlder && !root && <p className="start">{introduction}</p>;
   return (
     <div className="messages">
@@ -164,7 +165,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
         {rows.length === 0 && beginning}
         <Virtualizer {...virtualizer} data={rows} keepMounted={active < 0 ? [] : [active]}>
           {(item, index) => (
-            <div key={item.id} className="row">
+            <div key={item.id} className={isFirstReply(index) ? "row first-reply" : "row"}>
               {index === 0 && beginning}
               <Row
                 scope={scope}
@@ -172,7 +173,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
                 previous={rows[index - 1] ?? (hasOlder ? undefined : root)}
                 isActive={index === active}
                 isLinked={item.id === start.around}
-                isFirstUnread={item.id === lineId}
+                isFirstUnread={item.id === lineId && !isFirstReply(index)}
                 hasReceipt={item === lastOwn}
               />
             </div>

@@ -8,7 +8,7 @@ import { useAction, useRoom } from "./session.ts";
 import { exactly, HOUR_MS } from "./time.ts";
 
 const LEVELS: Record<NotifyLevel, string> = {
-  default: "The default for this conversation's size",
+  default: "Automatic, by group size",
   all: "All messages",
   mentions: "Mentions and replies",
   none: "Nothing",

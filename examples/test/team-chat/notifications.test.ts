@@ -75,7 +75,11 @@ test("the absent user is notified although the owner dies during the delay, and 
 
   await expect.poll(() => service.received, { timeout: (DELAY_SECONDS + 120) * 1000 }).not.toEqual([]);
   const notice = service.received[0]!;
-  expect(notice).toMatchObject({ device: "dan", title: "ann mentioned you in #launch", body: TEXT });
+  expect(notice).toMatchObject({
+    device: "dan",
+    title: "ann mentioned you in #launch",
+    body: "Can @bob and @dan check the release notes?",
+  });
   // The backend prints all users of a request before it pushes to any.
   await chat.backend.says(/Notifying dan/);
   expect(chat.backend.output.match(/Notifying \w+/g)).toEqual(["Notifying dan"]);
@@ -96,6 +100,14 @@ test("the absent user is notified although the owner dies during the delay, and 
   await thread(dan).getByRole("button", { name: "Send" }).tap();
   await button(ann, "1 reply 1 new").waitFor();
   await inspectPhone(dan, "team-phone-thread");
+
+  // A tap shows a message's actions below the question and the first reply, where they neither cover it nor are cut off.
+  for (const text of ["release notes", "On it."]) {
+    const body = message(thread(dan), text).locator(".body");
+    await body.tap({ position: { x: 10, y: 10 } });
+    const [box, actions] = [await body.boundingBox(), await message(thread(dan), text).getByLabel("Copy link").boundingBox()];
+    expect(actions!.y, text).toBeGreaterThan(box!.y + box!.height - 2);
+  }
 
   // Back leads to the conversation, and then to the inbox, whichever conversations were open before.
   await dan.goBack();
