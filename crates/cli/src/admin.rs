@@ -93,7 +93,7 @@ impl AdminArgs {
     /// Asks one node after the other until one answers, or refuses with a reason.
     ///
     /// # Errors
-    /// None does, or none advertises an admin address.
+    /// None does, one finds the request invalid, or none advertises an admin address.
     pub async fn send(
         &self,
         connect: &ConnectArgs,
@@ -155,6 +155,8 @@ impl AdminArgs {
             match (status, admin_answer(answer).await) {
                 (_, Ok(answer)) => return Ok(Ok((address, answer.bytes().await?))),
                 (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
+                // Every node would find the same mistake. A 400 without a reason may be a proxy's.
+                (StatusCode::BAD_REQUEST, Err(why)) if why != status.to_string() => bail!("{why}"),
                 (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Err(why)) => {
                     is_reached = true;
                     troubles.push(format!("{address}: {why}"));
@@ -176,5 +178,44 @@ impl AdminArgs {
             }
         };
         bail!("{}{hint}", troubles.join("; "));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The address of an admin port that finds one request invalid.
+    async fn rejecting_port() -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            let (reader, mut writer) = socket.split();
+            let mut lines = BufReader::new(reader).lines();
+            while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+            let body = r#"{"error":"too long"}"#;
+            let reply = format!("HTTP/1.1 400 Bad Request\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            writer.write_all(reply.as_bytes()).await.unwrap();
+        });
+        address
+    }
+
+    #[tokio::test]
+    async fn invalid_request_is_reported_once() {
+        let ports = vec![rejecting_port().await, rejecting_port().await];
+        let connect = ConnectArgs {
+            urls: vec![format!("http://{}", ports[0])],
+            token: None,
+            ca: None,
+            cert: None,
+            profile: None,
+            is_token_from_profile: false,
+        };
+        let error = AdminArgs::at(ports).ask(&connect, Method::GET, "/v1/checks").await.unwrap_err();
+        assert_eq!(error.to_string(), "too long");
     }
 }

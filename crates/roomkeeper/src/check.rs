@@ -33,7 +33,7 @@ enum CheckCommand {
         /// The service that decides, from `roomkeeper service add`
         #[arg(long, value_parser = input::value::<ServiceName>)]
         service: ServiceName,
-        /// How long to wait for the service's answer
+        /// How long to wait for the service's answer: at most 60s, or 8s if --on-failure is `accept` or `refuse`
         #[arg(long, value_name = "TIME", default_value = "2s", value_parser = input::value::<humantime::Duration>)]
         timeout: humantime::Duration,
         /// If the service fails: `retry` makes senders try again, `accept` stores the messages unchecked, and `refuse` refuses them

@@ -31,8 +31,8 @@ pub(super) struct CreateArgs {
     /// Describe the room by a JSON object, such as '{"title": "Lunch"}'
     #[arg(long, value_name = "JSON", value_parser = parse_meta)]
     meta: Option<Bytes>,
-    /// Give these users a grant, up to 100. If your token has the manage action, you get none yourself
-    #[arg(long = "member", value_name = "USER", num_args = 1..)]
+    /// Give these users a grant, up to 100, comma-separated or repeated. If your token has the manage action, you get none yourself
+    #[arg(long = "member", value_name = "USER,…", value_delimiter = ',')]
     members: Vec<UserId>,
     /// Let members see how far the others have read. The room must be granted
     #[arg(long)]
@@ -132,4 +132,27 @@ pub(super) async fn create(client: &Client, args: CreateArgs, json: bool) -> Res
     let outcome = if existed { "exists, and is unchanged" } else { "created" };
     println!("{room} {outcome}; its owner is {}, epoch {}", ok.owner, ok.epoch.get());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: CreateArgs,
+    }
+
+    #[test]
+    fn members_are_comma_separated_or_repeated_and_leave_the_room_alone() {
+        for line in ["create --member ann,bob lunch", "create --member ann --member bob lunch"] {
+            let args = Cli::try_parse_from(line.split(' ')).unwrap().args;
+            let members: Vec<&str> = args.members.iter().map(UserId::as_str).collect();
+            assert_eq!(members, ["ann", "bob"]);
+            assert_eq!(args.room.as_str(), "lunch");
+        }
+    }
 }

@@ -37,8 +37,8 @@ pub(super) struct SearchArgs {
     /// Search from this time on, in UTC: 2026-12-20 or 2026-12-20T18:30:00Z
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Option<Timestamp>,
-    /// Search up to this time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    /// Search up to and including this time, in UTC. A date includes that whole day
+    #[arg(long, value_name = "TIME", value_parser = parse_until)]
     until: Option<Timestamp>,
     /// Search this string within each message, such as /title; repeat it for more [default: the message itself, and /text]
     #[arg(long = "field", value_name = "POINTER")]
@@ -46,6 +46,12 @@ pub(super) struct SearchArgs {
     /// Print at most this many messages
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
+}
+
+/// A bare date means the last millisecond of that day.
+fn parse_until(text: &str) -> Result<Timestamp, String> {
+    let is_date = text.len() == "2026-12-20".len();
+    if is_date { parse_time(&format!("{text}T23:59:59.999Z")) } else { parse_time(text) }
 }
 
 impl From<SearchArgs> for SearchQuery {
@@ -142,6 +148,12 @@ mod tests {
             let Command::Search(args) = cli.command;
             assert_eq!((args.room.as_ref().map(RoomName::as_str), args.query.as_str()), (room, "tea"));
         }
+    }
+
+    #[test]
+    fn until_includes_the_whole_day_of_a_bare_date() {
+        assert_eq!(parse_until("1970-01-01").unwrap().millis(), 86_399_999);
+        assert_eq!(parse_until("1970-01-01T00:00:01Z").unwrap().millis(), 1_000);
     }
 
     #[test]

@@ -24,6 +24,8 @@ const PATTERNS_MAX: usize = 10;
 const TIMEOUT_MS_DEFAULT: u64 = 2_000;
 /// No publish waits for longer.
 const TIMEOUT_MS_MAX: u64 = 60_000;
+/// `accept` and `refuse` must decide before the publish times out, which takes 10 s by default.
+const DECIDING_TIMEOUT_MS_MAX: u64 = 8_000;
 
 /// The body of `PUT /v1/checks/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +59,12 @@ impl CheckDefinition {
     pub(super) fn validate(&self) -> Result<(), String> {
         if !(1..=PATTERNS_MAX).contains(&self.rooms.len()) {
             return Err(format!("rooms: expected 1 to {PATTERNS_MAX} patterns"));
+        }
+        if self.on_failure != OnFailure::Retry && self.timeout_ms > DECIDING_TIMEOUT_MS_MAX {
+            return Err(format!(
+                "timeout: expected at most {DECIDING_TIMEOUT_MS_MAX} ms with `{}`, because a publish times out after 10 s by default",
+                self.on_failure.name()
+            ));
         }
         if !(1..=TIMEOUT_MS_MAX).contains(&self.timeout_ms) {
             return Err(format!("timeout: expected 1 to {TIMEOUT_MS_MAX} ms"));
@@ -184,6 +192,18 @@ mod tests {
             (json!({ "rooms": ["a"], "service": "a b" }), "service"),
         ] {
             assert!(definition(json).validate().unwrap_err().starts_with(field), "{field}");
+        }
+    }
+
+    #[test]
+    fn only_retry_may_wait_longer_than_eight_seconds() {
+        for policy in ["retry", "accept", "refuse"] {
+            let is_valid = |ms: u64| {
+                let body = json!({ "rooms": ["a"], "service": "s", "timeout_ms": ms, "on_failure": policy });
+                definition(body).validate().is_ok()
+            };
+            assert!(is_valid(8_000), "{policy}");
+            assert_eq!(is_valid(8_001), policy == "retry", "{policy}");
         }
     }
 
