@@ -192,6 +192,7 @@ class ClientState {
       expiry: this.#expiry,
       summaries: this.#summaries,
       loaded: (name) => this.#rooms.get(name),
+      lost: (name) => this.#searches.remove(name),
     });
     this.#pool = new SocketPool(options, this.#connection, device);
     this.#threads = new ThreadMarks(this.#connection, this.#account, this.#vault);
@@ -231,6 +232,7 @@ class ClientState {
         const subscription = this.#rooms.get(name)?.subscription;
         const life = subscription?.life?.life;
         await this.#connection.request("delete", { room: name });
+        this.#searches.remove(name);
         // The caller may `rejoin` before the push arrives, and a room that is not joined gets none.
         if (subscription && life !== undefined && life === subscription.life?.life) {
           subscription.deleted();

@@ -358,3 +358,58 @@ describe("with a node that watches many summaries at once", () => {
     expect([status(client), counts(client), count("watch")]).toEqual(["live", [1, 1], 2]);
   });
 });
+
+describe("a search drops the hits of a room that is not open", () => {
+  const refuseWatch = (refusal: Refusal) => {
+    server.intercept = (command, { room }) => {
+      if (command === "watch" && room === "a") throw refusal;
+    };
+    server.broadcast({ moved: { room: "a" } });
+  };
+
+  async function search(client: Client): Promise<() => string[]> {
+    const { respond } = server;
+    const hits = ["a", "b"].map((room) => ({ room, life: "1-1-1", message: { id: room, from: "bob", data: "yak" }, snippet: ["", "yak"] }));
+    server.respond = (command, fields) => (command === "search" ? { hits } : respond(command, fields));
+    const found = client.search("yak");
+    found.subscribe(() => {});
+    await pass();
+    const rooms = () => found.getSnapshot().hits.map(({ room }) => room);
+    expect(rooms()).toEqual(["a", "b"]);
+    return rooms;
+  }
+
+  beforeEach(() => void server.features.push("search"));
+
+  it.each<[string, (client: Client) => unknown]>([
+    [
+      "a notice revokes it",
+      () => {
+        change("revoked", "a");
+        server.broadcast({ messages: { room: NOTICES, items: notices.items } });
+      },
+    ],
+    [
+      "a listing lacks it",
+      (client) => {
+        granted = ["b"];
+        return client.grantedRooms.refresh();
+      },
+    ],
+    ["its watch finds no grant", () => refuseWatch(new Refusal("forbidden", "no grant"))],
+    ["its watch finds no room", () => refuseWatch(new Refusal("not_found"))],
+    ["this client deletes it", (client) => client.deleteRoom("a")],
+  ])("when %s", async (_, lose) => {
+    const client = await open();
+    const rooms = await search(client);
+    await Promise.all([lose(client), vi.advanceTimersByTimeAsync(5_000)]);
+    expect(rooms()).toEqual(["b"]);
+  });
+
+  it("but not while it has no owner", async () => {
+    const rooms = await search(await open());
+    refuseWatch(new Refusal("unavailable", "no owner", true));
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect(rooms()).toEqual(["a", "b"]);
+  });
+});

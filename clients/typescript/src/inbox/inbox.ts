@@ -44,6 +44,8 @@ export interface InboxHost {
   summaries: Summaries;
   /** Returns a room if it is in memory. */
   loaded: (name: string) => RoomState<unknown> | undefined;
+  /** The user's grant has ended, or the room was deleted. */
+  lost: (name: string) => void;
 }
 
 export class Inbox {
@@ -192,8 +194,7 @@ export class Inbox {
     const { first, head, unread, last, actions, retain_ms: retainMs } = summary;
     const { members, owner } = this.#awaited.get(name) ?? this.#lines.get(name) ?? {};
     // Without a grant, this is an open room of the same name, or the token is exempt.
-    if (!actions) this.#lines.delete(name);
-    else
+    if (actions)
       this.#setLine({
         name,
         messages: head - first,
@@ -205,6 +206,7 @@ export class Inbox {
         ...toConversation(summary),
         ...toLast(last, this.host.account.user),
       });
+    else if (this.#lines.get(name)) this.#lose(name);
     this.#answered(name);
   }
 
@@ -213,7 +215,7 @@ export class Inbox {
     if (!this.#names.has(name)) return;
     const listed = this.#awaited.get(name);
     const line = listed ?? this.#lines.get(name);
-    if (isGone(error) || (isNoGrant(error) && line?.actions?.includes("subscribe"))) this.#lines.delete(name);
+    if (isGone(error) || (isNoGrant(error) && line?.actions?.includes("subscribe"))) this.#lose(name);
     else if (listed) {
       // A listing has neither the description nor the user's mute.
       const { last, lastTime, retainMs, ...kept } = (error.retry && this.#lines.get(name)) || listed;
@@ -408,8 +410,13 @@ export class Inbox {
     this.#names.delete(name);
     this.#interrupted.delete(name);
     this.#awaited.delete(name);
-    this.#lines.delete(name);
+    this.#lose(name);
     this.host.summaries.unwatch(name, "inbox");
+  }
+
+  #lose(name: string): void {
+    this.#lines.delete(name);
+    this.host.lost(name);
   }
 
   /** The inbox is live once it has the names, and a final answer for each. */
