@@ -39,6 +39,8 @@ export class Notifications {
   /** The `began` of each life that the nodes have reported. */
   readonly lives = new Map<string | undefined, number>();
   readonly #allowed = new Set<string>();
+  /** The `began` of each room in which the operator has had the creator's grant. */
+  readonly #withOperator = new Set<number | undefined>();
   /** By `pairOf`. */
   #debts = new Map<string, Debt>();
   /** The `time` of each message that was complete in an earlier state. */
@@ -50,7 +52,9 @@ export class Notifications {
     return [...this.#debts.values()];
   }
 
+  /** The model does not follow the operator's reading, so it only requires that the operator is a member. */
   allows(notification: Notification): boolean {
+    if (notification.user === "operator") return this.#withOperator.has(notification.life);
     return this.#allowed.has(keyOf(notification));
   }
 
@@ -70,6 +74,7 @@ export class Notifications {
     const former = this.#debts;
     this.#debts = new Map();
     if (!model.room) return;
+    if (model.room.hasOperator) this.#withOperator.add(model.room.began);
     for (const user of users) this.#observeUser(model, user, former, surroundings);
     for (const entry of model.log) if (completionOf(model, entry)) this.#completed.add(entry.time);
   }
