@@ -175,6 +175,17 @@ impl Draft {
     }
 
     /// Mentions these users too, at most 50 in all. The server refuses mentions in edits, redactions, parts and quiet messages.
+    ///
+    /// ```no_run
+    /// # use roomkeeper_client::{Draft, Outbox, protocol::Data};
+    /// # async fn example(outbox: Outbox) -> Result<(), Box<dyn std::error::Error>> {
+    /// let draft = Draft::message(Data::json_string("@bob is it still there?")).mentioning(["bob".parse()?]);
+    /// if let Err(error) = outbox.submit(&"offer:17".parse()?, vec![draft])?.await {
+    ///     println!("not sent: {}", error.reason().unwrap_or(&error.to_string()));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn mentioning(self, users: impl IntoIterator<Item = UserId>) -> Self {
         self.with_mentions(|mentions| mentions.users.extend(users))
     }
