@@ -8,8 +8,8 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish,
-    PublishOk, Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
+    Command, CommandKind, Commit, Create, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish, PublishOk,
+    Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
 use serde::de::DeserializeOwned;
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::dial::{Targets, origin, parse_base};
 use crate::protocol::message::all;
-use crate::protocol::{NewMessage, RoomOptions, Rooms, RoomsOk};
+use crate::protocol::{CreateOk, NewMessage, RoomOptions, Rooms, RoomsOk};
 use crate::retry::{Access, Backoff, Retry, at_least, hedge};
 use crate::room::{millis, wrong_reply};
 use crate::token::{Refusals, blame_source};
@@ -68,7 +68,7 @@ impl Client {
     ) -> Result<CreateOk, Error> {
         let create = Command::Create(Create { options: options.into(), placement, ..Create::default() });
         match self.command(Method::PUT, room, "", &create).await? {
-            Reply::Create(ok) => Ok(ok),
+            Reply::Create(ok) => Ok(ok.into()),
             other => Err(wrong_reply("create", &other)),
         }
     }
@@ -281,7 +281,8 @@ impl Client {
         command: &Command,
     ) -> Result<Reply, Error> {
         let body = if method == Method::DELETE { Bytes::new() } else { encode_command_json(command) };
-        let answer = self.send_any(method, &format!("/v1/rooms/{}{what}", room.in_path()), &body).await?;
+        let path = format!("/v1/rooms/{}{what}", room.in_path());
+        let answer = self.send_any(Purpose::Write, method, &path, &body).await?;
         reply_to(command.kind(), &answer)
     }
 }
@@ -337,11 +338,12 @@ impl Client {
     /// Has a command carried out, sent to one seed after the other: it may be carried out twice.
     pub(crate) async fn send_any(
         &self,
+        purpose: Purpose,
         method: Method,
         path: &str,
         body: &Bytes,
     ) -> Result<(Url, Bytes), Error> {
-        self.until_answered(Purpose::Write, |base, _| {
+        self.until_answered(purpose, |base, _| {
             let url = at(&base, path, &[]);
             let (method, body) = (method.clone(), body.clone());
             async move { self.answer(method, &url, Some(body)).await.map(|body| (url, body)) }.boxed()

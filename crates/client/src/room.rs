@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
-    Placement, Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
+    self as current, Command, Commit, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member, Placement,
+    Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::protocol::message::all;
-use crate::protocol::{HistoryOk, NewMessage, RoomOptions};
+use crate::protocol::{CreateOk, HistoryOk, NewMessage, RoomOptions};
 use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot};
 
 /// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
@@ -365,9 +365,19 @@ impl Room {
     /// Creates the room with these settings, for example [`NewRoom::granted`].
     ///
     /// # Errors
-    /// As [`Room::create`]; `bad_request`: the cluster has no grants yet.
+    /// As [`Room::create`]; `bad_request`: the cluster has no grants or no conversations yet.
     pub async fn create_with(&self, settings: NewRoom) -> Result<CreateOk, Error> {
-        match self.handle.call(settings.into_command()).await? {
+        self.send_create(settings.into_create()).await.map(Into::into)
+    }
+
+    pub(crate) async fn send_create(&self, create: current::Create) -> Result<current::CreateOk, Error> {
+        let has_meta = create.conversation.meta.is_some();
+        let command = Command::Create(create);
+        if has_meta {
+            // JSON frames carry it as it is, and the server cannot say whose an unreadable frame was.
+            current::validate(&command, &current::Limits::default())?;
+        }
+        match self.handle.call(command).await? {
             Reply::Create(ok) => Ok(ok),
             other => Err(wrong_reply("create", &other)),
         }

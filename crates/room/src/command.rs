@@ -6,6 +6,8 @@ use roomkeeper_types::{
     Timestamp, UserId, Via,
 };
 
+use crate::PublishId;
+use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 use crate::due::{Due, HoldId};
 use crate::quotas::Quotas;
 use crate::ran::Ran;
@@ -68,6 +70,16 @@ pub enum Command {
     Sweep(Vec<Due>),
     /// Extend a room's index of replies and reactions to older items, by one step. Needs format 4.
     Index(LifeId),
+    /// Create a room with a description or members, or only if it is missing. Needs format 5.
+    CreateConversation(Box<CreateConversation>),
+    /// Change a room's description. Needs format 5.
+    Describe(Describe),
+    /// Replace a user's notification setting. Needs format 5.
+    Notify(Notify),
+    /// Set or lift a user's restriction. Needs format 5.
+    Restrict(Restrict),
+    /// Remember the publishes that a room's checks have refused. Needs format 5.
+    Refuse(Refuse),
 }
 
 impl Command {
@@ -87,6 +99,11 @@ impl Command {
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
             Self::Commit(commit) => Some(&commit.room),
             Self::Forward(forward) => Some(&forward.room),
+            Self::CreateConversation(create) => Some(&create.room),
+            Self::Describe(describe) => Some(&describe.room),
+            Self::Notify(notify) => Some(&notify.room),
+            Self::Restrict(restrict) => Some(&restrict.room),
+            Self::Refuse(refuse) => Some(&refuse.room),
             Self::Sweep(_) | Self::Index(_) => None,
         }
     }
@@ -215,7 +232,7 @@ pub struct GrantChange {
     pub since: Option<Since>,
 }
 
-/// A step of erasing a user from a room. Each step revokes the user's grant, and may be repeated. Each list has at most 1,000 entries.
+/// A step of erasing a user from a room. Each step removes the user's grant, notification setting and restriction, and may be repeated. Each list has at most 1,000 entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Erase {
     /// The room.
@@ -326,6 +343,15 @@ pub struct Forward {
     pub room: RoomName,
     /// The shard that is to hold its room: another one than this.
     pub to: ShardId,
+}
+
+/// Remember the publishes that a room's checks have refused. The room need not exist.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refuse {
+    /// The room, whose earlier commands are applied first.
+    pub room: RoomName,
+    /// Each publish, with the index of its first refused message. May be empty.
+    pub publishes: Vec<(PublishId, u32)>,
 }
 
 /// One message to append.

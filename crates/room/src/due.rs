@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp};
+use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
 
 use crate::{CursorId, PublishId};
 
@@ -81,10 +81,12 @@ pub enum DueKind {
     /// Index and announce the grants in the slots below this one, of a room that was imported or deleted. Unlike the others it is not
     /// void when its life is over.
     Grants(u32),
-    /// Forget that an app refused a publish. Its life names the command that refused, and no room.
+    /// Forget that an app or a check refused a publish. Its life names the command that refused, and no room.
     Refusal(PublishId),
     /// Delete a tombstone, whether or not its life is over.
     Tombstone(TombstoneId),
     /// Remove the content of the parts of this stream, which is trimmed. Needs format 5.
     Parts(MessageId),
+    /// Remove this user's restriction, which has ended. A restriction has one of these. Needs format 5.
+    Restriction(UserId),
 }

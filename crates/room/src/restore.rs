@@ -67,7 +67,7 @@ impl RestoreTag {
                 let (original, earlier) = LineageRow::read(rows, life)?
                     .map_or((untagged(former), Vec::new()), |row| (row.original, row.ancestors));
                 let ancestors = Ancestor { life: former, next }.before(&earlier);
-                let row = LineageRow { original, ancestors };
+                let row = LineageRow { original, ancestors, import_end: None };
                 writes.push(Write::Put(keys::lineage(life).into(), row.encode()));
             }
             write(&writes)?;
@@ -112,6 +112,9 @@ impl RestoreTag {
             | Table::Uncounted
             | Table::Sender
             | Table::Author
+            | Table::Meta
+            | Table::Notify
+            | Table::Restriction
             | Table::Lineage => 1,
             Table::Due | Table::Tell => 9,
         };

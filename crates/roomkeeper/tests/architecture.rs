@@ -22,6 +22,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("ring", "types"),
     ("room", "types sabotage"),
     ("export", "types text room"),
+    ("search", "types"),
     ("tls", "text"),
     ("outbound", "tls"),
     ("net", "tls platform"),
@@ -41,7 +42,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
-    ("rooms", "types sabotage telemetry protocol auth room export tls net cluster identity relay"),
+    ("rooms", "types sabotage telemetry protocol auth room export search tls net cluster identity relay"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms outbound"),
     (
         "gateway",
@@ -49,7 +50,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("monitoring", "types text telemetry auth net cluster backup rooms admin platform"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),
-    ("services", "types auth cluster apps outbound admin"),
+    ("services", "types telemetry auth room cluster rooms apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
@@ -60,7 +61,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
-    ("fuzz", "types protocol auth room export tls meta cluster backup centrifuge"),
+    ("fuzz", "types protocol auth room export search tls meta cluster backup centrifuge"),
 ];
 
 /// Crates from outside that only these of ours may name.
@@ -90,7 +91,7 @@ const ONLY: &[(&str, &[&str])] = &[
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
 const IMPURE: &[&str] = &["tokio", "futures", "rand", "rocksdb", "openraft", "tonic", "hyper", "tracing"];
-const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export"];
+const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export", "search"];
 
 /// Text that ties code to one system. macOS has no loopback address but 127.0.0.1.
 const SYSTEM_SPECIFIC: &[&str] =

@@ -28,7 +28,7 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
 fn refused_as_a_whole(refusal: &Refusal) -> Error {
     let text = refusal.to_string();
     match refusal {
-        Refusal::NotFound | Refusal::WasPrivate | Refusal::UnknownId(_) => {
+        Refusal::NotFound | Refusal::WasPrivate | Refusal::UnknownId(_) | Refusal::NotMember(_) => {
             Error::new(ErrorCode::NotFound, text)
         }
         Refusal::AlreadyExists => Error::new(ErrorCode::AlreadyExists, text),
@@ -39,7 +39,12 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::IdReused(_) | Refusal::PartlyKnown(_) | Refusal::NotOneHold(_) | Refusal::Held(_) => {
             Error::new(ErrorCode::Conflict, text)
         }
-        Refusal::NotSender | Refusal::NoGrant(_) => Error::new(ErrorCode::Forbidden, text),
+        Refusal::NotSender
+        | Refusal::NoGrant(_)
+        | Refusal::NeedsManage
+        | Refusal::MentionOfAll
+        | Refusal::Restricted { .. }
+        | Refusal::ProtectedManager(_) => Error::new(ErrorCode::Forbidden, text),
         Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
             TargetError::Unknown | TargetError::NoStream => Error::new(ErrorCode::NotFound, text),
@@ -58,9 +63,11 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::AppRests(ms) => {
             Error { retry_after_ms: Some(*ms), ..Error::new(ErrorCode::RateLimited, text) }
         }
-        Refusal::AppLimit(_) | Refusal::TooManyGrants | Refusal::TooManyTargets(_) => {
-            Error::new(ErrorCode::TooLarge, text)
-        }
+        Refusal::AppLimit(_)
+        | Refusal::TooManyGrants
+        | Refusal::TooManySettings
+        | Refusal::TooManyRestrictions
+        | Refusal::TooManyTargets(_) => Error::new(ErrorCode::TooLarge, text),
         // The owner knows less of the app than the room does, for a moment.
         Refusal::Stale { .. } | Refusal::NeedsApp(_) => Error::new(ErrorCode::Unavailable, text),
         Refusal::TooLate => Error::new(ErrorCode::TooLate, text),
@@ -89,6 +96,34 @@ pub fn is_disk_full(error: &Error) -> bool {
     error.code == ErrorCode::Unavailable && error.message.starts_with(&disk_full().message)
 }
 
+/// Why an owner keeps its room, but takes no publishes for now. Sending them to it again at once would not help.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Outage {
+    /// Its disk is full.
+    Disk,
+    /// A check of the room has failed.
+    Check,
+}
+
+impl Outage {
+    /// The outage that an error reports. As for [`is_disk_full`], only the text says so.
+    pub(crate) fn of(error: &Error) -> Option<Self> {
+        let is_reported = |outage: &Self| error.message.starts_with(&outage.error().message);
+        [Self::Disk, Self::Check]
+            .into_iter()
+            .find(is_reported)
+            .filter(|_| error.code == ErrorCode::Unavailable)
+    }
+
+    /// Relaying nodes recognise these texts, so they must not change.
+    pub(crate) fn error(self) -> Error {
+        match self {
+            Self::Disk => disk_full(),
+            Self::Check => Error::new(ErrorCode::Unavailable, "the room's check is unavailable"),
+        }
+    }
+}
+
 /// The rows could not be read. The reason is for the operator's log, not for clients.
 pub fn unreadable(error: &RowsError) -> Error {
     tracing::error!(%error, "rows are unreadable");
@@ -115,6 +150,13 @@ pub fn no_app(app: &AppName) -> Error {
 pub(crate) fn needs_format_4() -> Error {
     Error::bad_request(
         "pages, streams and summaries need format 4: an operator has to run `roomkeeper upgrade finish`",
+    )
+}
+
+/// The cluster may still have nodes that know no conversations and search.
+pub(crate) fn needs_format_5() -> Error {
+    Error::bad_request(
+        "the commands and fields of conversations and search need format 5: an operator has to run `roomkeeper upgrade finish`",
     )
 }
 
@@ -217,6 +259,12 @@ mod tests {
             (Refusal::AppLimit(AppLimitError::Key(0)), ErrorCode::TooLarge),
             (Refusal::Stale { now: None, version: AppVersion(1) }, ErrorCode::Unavailable),
             (Refusal::NeedsApp("clock".parse().unwrap()), ErrorCode::Unavailable),
+            (Refusal::NeedsManage, ErrorCode::Forbidden),
+            (Refusal::MentionOfAll, ErrorCode::Forbidden),
+            (Refusal::ProtectedManager("ann".parse().unwrap()), ErrorCode::Forbidden),
+            (Refusal::NotMember("ann".parse().unwrap()), ErrorCode::NotFound),
+            (Refusal::TooManySettings, ErrorCode::TooLarge),
+            (Refusal::TooManyRestrictions, ErrorCode::TooLarge),
             (Refusal::TooLate, ErrorCode::TooLate),
             (Refusal::Gone(ids.clone()), ErrorCode::Gone),
             (Refusal::Held(ids.clone()), ErrorCode::Conflict),

@@ -7,15 +7,19 @@
 //!
 //! A room that is not idle is in exactly one of these queues or in one job, which keeps its requests in order.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+mod rounds;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
 
+use self::rounds::due_after;
 use crate::batch_size::BatchSize;
 use crate::inbox::Notice;
 use crate::jobs::{Attempt, Attempted, Sent};
+use crate::notify::Rest;
 use crate::progress::{Blocker, Progress};
 use crate::rows::Position;
 use crate::throttle::{Lane, backoff};
@@ -69,6 +73,10 @@ struct Room {
     batch_size: BatchSize,
     /// The item that failed alone in the last attempt.
     blocker: Option<Offset>,
+    /// When the next round of a notifying webhook may start.
+    due: Option<Instant>,
+    /// Where its present round continues.
+    rest: Option<Box<Rest>>,
 }
 
 impl Room {
@@ -93,6 +101,12 @@ pub(crate) struct Backlog {
     ready: [VecDeque<Ticket>; 2],
     delayed: BTreeSet<(Instant, Ticket)>,
     saves: VecDeque<(Instant, Ticket)>,
+    /// The delay of a notifying webhook.
+    round_delay: Option<Duration>,
+    /// No further room waits for its round while `delayed` has this many.
+    waiting_max: usize,
+    /// When to scan the shards whose rooms could not wait here.
+    revisits: BTreeMap<ShardId, Instant>,
     pub(crate) progress: Progress,
 }
 
@@ -101,6 +115,10 @@ fn find(rooms: &mut HashMap<LifeId, Room>, ticket: Ticket) -> Option<&mut Room> 
 }
 
 impl Backlog {
+    pub(crate) fn new(round_delay: Option<Duration>, rooms_max: usize) -> Self {
+        Self { round_delay, waiting_max: rooms_max / 2, ..Self::default() }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.rooms.len()
     }
@@ -120,6 +138,7 @@ impl Backlog {
         if let Some(room) = self.rooms.get_mut(&life) {
             if room.pending() == 0 {
                 room.oldest = time;
+                room.due = self.round_delay.map(|delay| Instant::now() + delay);
             }
             if room.phase == Phase::Unloaded(None) {
                 (room.phase, room.next) = (Phase::Unloaded(first_seen), next);
@@ -147,6 +166,8 @@ impl Backlog {
             failures: 0,
             batch_size: BatchSize::default(),
             blocker: None,
+            due: None,
+            rest: None,
         };
         self.rooms.insert(life, room);
         self.unloaded.push_back(ticket);
@@ -173,8 +194,9 @@ impl Backlog {
                 (room.phase, room.failures) = (Phase::Active, 0);
                 (room.next, room.end) = (pending.start, room.end.max(pending.end));
                 room.oldest = oldest.unwrap_or(room.oldest);
+                room.due = self.round_delay.map(|delay| due_after(delay, room.oldest, time));
                 // Otherwise the start is saved even if nothing is delivered, so that a new owner can tell what retention removed.
-                room.saved = (is_stored || room.pending() == 0).then_some(room.next);
+                room.saved = (is_stored || room.pending() == 0).then_some(pending.start);
                 self.advance(ticket);
                 self.settle(ticket);
             }
@@ -193,6 +215,7 @@ impl Backlog {
                 life: ticket.life,
                 next: room.next,
                 end: room.retry_end,
+                rest: room.rest.clone(),
                 items_max: room.batch_size.items_max(),
             },
         ))
@@ -202,6 +225,7 @@ impl Backlog {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         let Sent { missed, is_skip, end, room_end, times, response } = match attempted {
             Attempted::Sent(sent) => sent,
+            Attempted::Stepped(step) => return self.stepped(ticket, step, time),
             Attempted::Gone => return self.drop_deleted(ticket, time),
             Attempted::Postponed => return self.delay(ticket, POSTPONE),
             Attempted::Unreadable(failure) => return self.fail(ticket, &failure, time),
@@ -298,7 +322,8 @@ impl Backlog {
             failing += u64::from(room.failures > 0);
         }
         (self.progress.lag_items, self.progress.failing_rooms) = (items, failing);
-        self.progress.lag_ms = time.millis() - oldest.millis();
+        let intended_ms = self.round_delay.map_or(0, |delay| delay.as_millis() as u64);
+        self.progress.lag_ms = (time.millis() - oldest.millis()).saturating_sub(intended_ms);
         let blocker = |room: &Room| {
             Some(Blocker { offset: room.blocker?, room: room.name.clone(), life: room.ticket.life })
         };
@@ -314,6 +339,8 @@ impl Backlog {
             self.unloaded.push_back(ticket);
         } else if room.pending() == 0 {
             room.phase = Phase::Idle;
+        } else if let Some(due) = room.due.filter(|due| *due > Instant::now()) {
+            self.wait(ticket, due);
         } else {
             room.phase = Phase::Active;
             let lane = if room.failures == 0 { Lane::Healthy } else { Lane::Retry };
@@ -348,7 +375,8 @@ impl Backlog {
     }
 
     fn drop_deleted(&mut self, ticket: Ticket, time: Timestamp) {
-        if let Some(mut room) = self.rooms.remove(&ticket.life) {
+        // A deleted message needs no notification, so a notifying webhook misses nothing.
+        if let Some(mut room) = self.rooms.remove(&ticket.life).filter(|_| self.round_delay.is_none()) {
             let count = room.miss(room.end);
             self.progress.record_missed(time, &room.name, count, "deleting the room");
         }

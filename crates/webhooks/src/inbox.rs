@@ -8,6 +8,7 @@ use roomkeeper_room::Effect;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId};
 use tokio::sync::Notify;
 
+use crate::notify::changes::Changes;
 use crate::webhook::Webhook;
 
 /// A room that has pending items.
@@ -32,11 +33,13 @@ pub(crate) struct Inbox {
     /// The shards that are followed, and their notices.
     state: Mutex<(BTreeSet<ShardId>, Notices)>,
     pub(crate) filled: Notify,
+    /// Empty unless the webhook notifies.
+    pub(crate) changes: Changes,
 }
 
 impl Inbox {
     pub(crate) fn new(rooms_max: usize) -> Self {
-        Self { rooms_max, state: Mutex::default(), filled: Notify::new() }
+        Self { rooms_max, state: Mutex::default(), filled: Notify::new(), changes: Changes::default() }
     }
 
     /// Ignores all other shards from now on.
@@ -53,6 +56,9 @@ impl Inbox {
         if !followed.contains(&shard) {
             return;
         }
+        if webhook.notify.is_some() {
+            self.changes.note(webhook, effects);
+        }
         let was_empty = notices.rooms.is_empty();
         for effect in effects {
             let (room, life, appended) = match effect {
@@ -63,8 +69,10 @@ impl Inbox {
                 Effect::Imported { room, life } => (room, life, None),
                 _ => continue,
             };
-            if let Some(Notice { appended: Some(earlier), .. }) = notices.rooms.get_mut(life) {
-                earlier.end = appended.map_or(earlier.end, |appended| appended.end);
+            if let Some(earlier) = notices.rooms.get_mut(life) {
+                if let Some(Range { start, end }) = appended {
+                    earlier.appended.get_or_insert(start..end).end = end;
+                }
             } else if webhook.matches(room) {
                 if notices.rooms.len() < self.rooms_max {
                     notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });

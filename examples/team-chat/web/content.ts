@@ -1,9 +1,21 @@
 /** What the page shows of a message. The SDK has already applied edits, and attached reactions and the parts of answers. */
 
 import type { CallResult } from "roomkeeper:app";
-import { type Answer, answerOf, type Item, type ReactionTally, type Relations, tallyReactions } from "@roomkeeper/client";
+import {
+  type Answer,
+  answerOf,
+  type Item,
+  type Mentions,
+  type ReactionTally,
+  type Relations,
+  type RoomkeeperError,
+  tallyReactions,
+  type WindowSnapshot,
+} from "@roomkeeper/client";
 
-import { BOT, type Entry } from "../app/model.ts";
+import { BOT, type Entry, EVERYBODY, mentions } from "../app/model.ts";
+import { proseOf } from "./markdown.ts";
+import { exactly } from "./time.ts";
 
 export interface Content {
   kind: "text" | "notice" | "streaming" | "answer";
@@ -24,7 +36,7 @@ function noteOf({ error, status, finishReason, toolCalls = [] }: CallResult): st
   if (error && finishReason) return `The model did not finish its answer (${finishReason}).`;
   if (error === "interrupted") return INTERRUPTED;
   if (error) return `The bot failed (${error === "status" ? `HTTP ${status}` : error}).`;
-  return toolCalls.map((tool) => `Called the tool ${tool.name} ${tool.arguments}`).join("\n") || undefined;
+  return toolCalls.map((tool) => `Used the tool “${tool.name.replaceAll("_", " ")}”`).join("\n") || undefined;
 }
 
 function describeAnswer(answer: Answer, progress: Relations["progress"]): Omit<Content, "from" | "time"> {
@@ -52,7 +64,10 @@ export function contentOf(item: Item<unknown> & Partial<Pick<Relations, "parts" 
 }
 
 /** The page takes a reaction back by redacting it. Its earlier versions sent another with `isOn: false`, which rooms still contain. */
-export function reactionsOf({ latestReactions }: Pick<Relations<Entry>, "latestReactions">): ReactionTally[] {
+export function reactionsOf({
+  latestReactions,
+  reactionTotals,
+}: Pick<Relations<Entry>, "latestReactions" | "reactionTotals">): ReactionTally[] {
   const emojiOf = (data: Entry) => (data.type === "react" ? data.emoji : undefined);
   const standing = latestReactions.filter(
     (reaction, index) =>
@@ -60,5 +75,35 @@ export function reactionsOf({ latestReactions }: Pick<Relations<Entry>, "latestR
         .slice(index)
         .some(({ from, data }) => from === reaction.from && data.type === "react" && !data.isOn && data.emoji === emojiOf(reaction.data)),
   );
-  return tallyReactions({ latestReactions: standing }, emojiOf);
+  // The server's totals would count those that were taken back in the earlier way.
+  return tallyReactions({ latestReactions: standing, ...(standing.length === latestReactions.length && { reactionTotals }) }, emojiOf);
+}
+
+/** Whom a text addresses outside code. The server does not read a message's data, so the sender names them. */
+export function mentionsIn(text: string, users: string[]): Mentions | undefined {
+  const prose = proseOf(text);
+  const named = users.filter((user) => mentions(prose, user));
+  const all = mentions(prose, EVERYBODY);
+  return all || named.length > 0 ? { users: named, all } : undefined;
+}
+
+export function isMentioned(user: string, item: Item<unknown>): boolean {
+  return item.kind === "message" && !item.own && Boolean(item.mentions?.all || item.mentions?.users?.includes(user));
+}
+
+/** Whether the notification of the message `id` should go, by a window around that message: it was read or deleted. */
+export function isOutdated(id: string, view: Pick<WindowSnapshot<unknown>, "status" | "error" | "messages" | "root" | "read">): boolean {
+  if (view.status !== "live") return view.error?.code === "not_found";
+  const message = view.messages.find((item) => item.kind === "message" && item.id === id);
+  if (message?.kind !== "message") return true;
+  // The room's read position passes replies that stay in their thread.
+  return message.thread ? view.root?.unreadReplies === 0 : (message.offset ?? Infinity) <= view.read;
+}
+
+export const describeMute = (until: number): string => `A manager has muted you here until ${exactly(until)}.`;
+
+/** Why a message was refused: in the words of the app or of a check, if one of them did it. */
+export function reasonOf({ reason, message }: RoomkeeperError): string {
+  const until = /^restricted until (\d+)/.exec(message)?.[1];
+  return reason ?? (until ? describeMute(Number(until)) : message);
 }

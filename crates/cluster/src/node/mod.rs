@@ -54,6 +54,7 @@ use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::node::streams::OpenStreams;
 use crate::observer::Observer;
+use crate::peer::checks::LeaderChecks;
 use crate::peer::message::Fact;
 use crate::recovery::quarantine::Quarantine;
 use crate::router::announce::Announcer;
@@ -114,6 +115,8 @@ pub(crate) struct Shared {
     pub(crate) relays: Relays,
     pub(crate) backups: Backups,
     pub(crate) progress: Progress,
+    /// Set when meta's leader is first heard, before any shard opens.
+    pub(crate) checks_at_start: tokio::sync::watch::Sender<Option<LeaderChecks>>,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,

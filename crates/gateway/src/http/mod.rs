@@ -1,5 +1,6 @@
 //! Plain HTTP: the REST forms of commands, and what all requests need: credentials, responses, redirects.
 
+pub(crate) mod badges;
 pub(crate) mod commands;
 pub(crate) mod credentials;
 pub(crate) mod forward;
@@ -10,6 +11,7 @@ pub(crate) mod proofs;
 pub(crate) mod redirect;
 pub(crate) mod request;
 pub(crate) mod response;
+pub(crate) mod search;
 pub(crate) mod sessions;
 pub(crate) mod show;
 pub(crate) mod sign_in;

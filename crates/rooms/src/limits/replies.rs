@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roomkeeper_protocol::{CurrentMessage, Item, Member, Reply, RoomSummary};
+use roomkeeper_protocol::{CurrentMessage, Hit, Item, Member, Reply, RoomSummary};
 use roomkeeper_room::ITEM_OVERHEAD;
 use roomkeeper_types::UserId;
 
@@ -24,6 +24,8 @@ const ANONYMOUS_PART: u64 = 2;
 const ROOM_OVERHEAD: usize = 256;
 /// Approximate size of a member, without its names.
 const MEMBER_OVERHEAD: usize = 64;
+/// Approximate size of a total of reactions without its data, and of each of its ids.
+const TOTAL_FIELD_BYTES: usize = 40;
 
 /// The budget.
 #[derive(Debug)]
@@ -138,11 +140,13 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => history.items.iter().map(item_size).sum(),
         Reply::Page(page) => page.items.iter().map(message_size).sum(),
+        Reply::Search(page) => page.hits.iter().map(hit_size).sum(),
         Reply::Rooms(rooms) => rooms.rooms.iter().map(room_size).sum(),
         Reply::Presence(presence) => presence.members.iter().map(member_size).sum(),
         Reply::Grants(page) => {
             page.grants.iter().map(|grant| ITEM_OVERHEAD + grant.user.as_str().len()).sum()
         }
+        Reply::Unread(badges) => badges.users.keys().map(|user| MEMBER_OVERHEAD + user.as_str().len()).sum(),
         Reply::Watch(view) => view.value.len(),
         Reply::Hello(_)
         | Reply::Join(_)
@@ -160,17 +164,29 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         | Reply::Summaries(_)
         | Reply::Grant(_)
         | Reply::Revoke(_)
+        | Reply::Describe
+        | Reply::Notify(_)
+        | Reply::Restrict
         | Reply::Life(_) => 0,
     }
 }
 
 pub(crate) fn item_size(item: &Item) -> usize {
-    ITEM_OVERHEAD + item.from.as_str().len() + item.data.bytes().len()
+    ITEM_OVERHEAD + item.from.as_str().len() + item.content_size()
+}
+
+pub(crate) fn hit_size(hit: &Hit) -> usize {
+    let snippet: usize = hit.snippet.iter().map(|piece| size_of::<String>() + piece.len()).sum();
+    hit.room.as_str().len() + message_size(&hit.message) + snippet
 }
 
 fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {
     let items: usize = relations.latest_reactions.iter().chain([item]).map(item_size).sum();
-    items + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
+    let totals =
+        relations.reaction_totals.iter().map(|it| it.data.len() + TOTAL_FIELD_BYTES * (1 + it.own.len()));
+    items
+        + totals.sum::<usize>()
+        + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {

@@ -1,6 +1,9 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod app_rows;
+mod badges;
+mod checked;
+mod conversation;
 mod create;
 mod cursors;
 mod grants;
@@ -12,13 +15,14 @@ mod manage;
 mod page;
 mod proofs;
 mod read;
+mod search;
 mod signal;
 mod transfer;
 mod write;
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::from_memory;
@@ -28,6 +32,7 @@ use roomkeeper_room::{GrantChange, Refusal, RowsError};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{Action, Actions, RoomName, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::task::TaskTracker;
 
 use crate::errors;
 use crate::host::{Owned, View};
@@ -36,6 +41,7 @@ use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
 pub use app_rows::RowsQuery;
+pub(crate) use checked::Waiter;
 pub(crate) use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
@@ -74,6 +80,8 @@ struct Learned {
     is_elsewhere: AtomicBool,
     /// The room has no app. Remembered so that its row is not read for each publish.
     has_no_app: AtomicBool,
+    /// Has a token for each publish that waits for a check. Made for the first one.
+    in_checks: OnceLock<TaskTracker>,
 }
 
 impl LocalRoom {
@@ -241,7 +249,7 @@ impl LocalRoom {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
-                self.admit_grant(identity).await?;
+                self.admit_change(identity).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change).await?)
@@ -252,6 +260,13 @@ impl LocalRoom {
                 Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
+            Command::Describe(describe) => {
+                self.set_description(identity, describe).await.map(|()| Reply::Describe)?
+            }
+            Command::Notify(notify) => Reply::Notify(self.set_notify(identity, notify).await?),
+            Command::Restrict(restrict) => {
+                self.restrict(identity, restrict).await.map(|()| Reply::Restrict)?
+            }
             Command::Life(_) => Reply::Life(self.life(identity).await?),
             Command::Confirm(hold) => {
                 let reservation = self.admit_confirm(identity, &hold).await?;
@@ -262,10 +277,9 @@ impl LocalRoom {
             Command::Signal(signal) => self.signal(identity, signal).await.map(|()| Reply::Signal)?,
             Command::History(history) => Reply::History(self.history(identity, &history).await?),
             Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
+            Command::Search(search) => Reply::Search(self.search(identity, &search).await?),
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
-            Command::Create(create) => {
-                Reply::Create(self.create(identity, &create.options, create.app).await?)
-            }
+            Command::Create(create) => Reply::Create(self.create(identity, create).await?),
             Command::Delete(room) => {
                 let life = self.check_grant((identity, Action::Delete), room.life).await?;
                 self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?
@@ -273,6 +287,7 @@ impl LocalRoom {
             Command::Hello(_)
             | Command::Heartbeat(_)
             | Command::Rooms(_)
+            | Command::Unread(_)
             | Command::Summaries(_)
             | Command::Join(_)
             | Command::Leave(_)

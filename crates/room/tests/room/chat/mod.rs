@@ -1,11 +1,16 @@
 //! Grants, edits, redactions and erasures.
 
+mod conversations;
 mod edits;
 mod grants;
 mod lives;
+mod mentions;
 mod pages;
 mod random;
+mod reactions;
+mod refusals;
 mod removals;
+mod settings;
 mod streams;
 mod work;
 
@@ -130,7 +135,7 @@ impl Shard {
     fn page(&mut self, query: PageQuery) -> Page {
         loop {
             let query = PageQuery { now: Timestamp(self.index), ..query };
-            match read::page(&self.rows, &self.info(), &query).unwrap() {
+            match read::page(&self.rows, &self.info(), &query, None).unwrap() {
                 Err(PageError::NotIndexed) => self.ok(Command::Index(self.info().life)),
                 page => return page.unwrap(),
             };
