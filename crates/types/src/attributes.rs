@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Actions, Mentions, MessageId, Offset, UserId, Via};
+use crate::{Actions, Attachment, Mentions, MessageId, Offset, UserId, Via};
 
 /// What an item does. `docs/protocol.md` describes each kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -117,6 +117,8 @@ pub struct Attributes {
     pub mentions: Option<Mentions>,
     /// `"thread": true`: the reply stays in its thread, and summaries do not count it as unread.
     pub in_thread: bool,
+    /// The message's files. `Some` of an empty list is never stored: on the wire it stands for a withheld list.
+    pub files: Option<Vec<Attachment>>,
 }
 
 impl Attributes {
@@ -165,6 +167,19 @@ impl Attributes {
     pub fn staying_in_thread(mut self, in_thread: bool) -> Self {
         self.in_thread = in_thread;
         self
+    }
+
+    /// The same message with these files. An empty list counts as none.
+    #[must_use]
+    pub fn with_files(mut self, files: Vec<Attachment>) -> Self {
+        self.files = (!files.is_empty()).then_some(files);
+        self
+    }
+
+    /// The message's files, in the sender's order.
+    #[must_use]
+    pub fn files(&self) -> &[Attachment] {
+        self.files.as_deref().unwrap_or_default()
     }
 
     /// Whether it continues or ends a stream.

@@ -1,4 +1,4 @@
-//! Identities: clusters, nodes, shards, replicas, lives of rooms, messages.
+//! Identities: clusters, nodes, shards, replicas, lives of rooms, messages, files.
 
 use std::fmt;
 use std::str::FromStr;
@@ -152,6 +152,10 @@ uuid_id! {
 uuid_id! {
     /// A message's id, the client's own UUID: publishing it again stores nothing and returns the first offset.
     MessageId, "message id"
+}
+uuid_id! {
+    /// The id of an upload, which it keeps as a message's file. It is unique within one life of a room.
+    FileId, "file id"
 }
 
 impl MessageId {
