@@ -26,8 +26,9 @@ const USED: u8 = 1;
 const WITH_LAST: u8 = 2;
 const WITH_DIGEST: u8 = 4;
 
-/// The file grows in steps of this many bytes: a write within it changes no metadata, so syncing it is cheap.
-const GROWTH: usize = 1024 * SLOT;
+/// The file grows to the end of its next page: a write within it changes no metadata, so syncing it is cheap. Linux may cache a
+/// larger write as one folio, and then counts all of it as written whenever a slot changes.
+const PAGE: usize = 4096;
 
 /// What a replica's log had on disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -146,7 +147,8 @@ impl Table {
         let number = match self.free.pop_first() {
             Some(number) => number,
             None => {
-                let (from, to) = (self.image.len(), self.image.len() + GROWTH);
+                let from = self.image.len();
+                let to = (from + SLOT).next_multiple_of(PAGE);
                 self.image.resize(to, 0);
                 self.touch(from..to);
                 self.free.extend(from / SLOT + 1..to / SLOT);

@@ -54,6 +54,26 @@ fn mark_freed_is_gone_and_its_slot_is_used_again() {
 }
 
 #[test]
+fn file_grows_by_at_most_a_page_for_each_write() {
+    // Releases made files of a header and 64 KiB.
+    let mut released = file_of(1..1025);
+    released.truncate(64 + (64 << 10));
+    for (mut file, first, pages) in [(Vec::new(), 1, 4), (released, 1025, 20)] {
+        let mut table = Table::read(&file);
+        let end = first + 200;
+        for replica in first..end {
+            table.change(ReplicaId(replica), |it| *it = mark(replica));
+            let before = file.len();
+            file = written(&mut table, file);
+            assert!(file.len() - before <= 4096, "replica {replica}");
+        }
+        assert_eq!(file.len(), pages * 4096);
+        let table = Table::read(&file);
+        assert!((1..end).all(|replica| table.get(ReplicaId(replica)) == Some(mark(replica))));
+    }
+}
+
+#[test]
 fn header_damaged_drops_every_mark_for_good() {
     let mut file = file_of(1..1500);
     file[3] ^= 1;
