@@ -119,7 +119,7 @@ pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
     let mut family = Options::default();
     family.set_block_based_table_factory(&table);
-    family.set_compression_type(DBCompressionType::None);
+    family.set_compression_type(DBCompressionType::Lz4);
     family.set_write_buffer_size(options.write_buffer_bytes);
     family.set_max_write_buffer_number(3);
     family.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);

@@ -310,7 +310,7 @@ async fn flipped_bit_in_a_table_is_an_error_when_the_group_is_opened() {
         let engine = LogEngine::open_with(dir.path(), options).unwrap();
         let log = engine.group(REPLICA).unwrap();
         for index in 1..200 {
-            append(&log, index, vec![Bytes::from(vec![b'x'; 2000])]).await.unwrap();
+            append(&log, index, vec![support::noise(index, 2000).into()]).await.unwrap();
         }
     }
     // Recovery writes what was in the WAL to tables.
@@ -322,4 +322,17 @@ async fn flipped_bit_in_a_table_is_an_error_when_the_group_is_opened() {
     support::flip(&table, 1000);
     let opened = LogEngine::open(dir.path()).and_then(|engine| engine.group(REPLICA).map(|_| ()));
     assert!(matches!(opened, Err(Error::Corrupt { .. } | Error::Open { .. })), "{opened:?}");
+}
+
+#[tokio::test]
+async fn entries_that_reach_a_table_are_compressed() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = LogEngine::open_with(dir.path(), no_cache()).unwrap();
+    let log = engine.group(REPLICA).unwrap();
+    let written = vec![Bytes::from(vec![b'x'; 1 << 10]); 1 << 10];
+    append(&log, 1, written.clone()).await.unwrap();
+    engine.flush().unwrap();
+    let bytes = engine.table_bytes().unwrap();
+    assert!((1..256 << 10).contains(&bytes), "{bytes}");
+    assert_eq!(all(&log), written);
 }
