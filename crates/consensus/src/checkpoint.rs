@@ -19,7 +19,9 @@ use crate::{LogRoom, disk_threads};
 /// A checkpoint begins when this part of the memtable is used. The rest takes the appends meanwhile.
 const DUE_AT: f64 = 0.75;
 /// Shorter logs are left alone: their rows would make small tables, which cost more compactions.
-const LONG_LOG_BYTES: u64 = 4 << 20;
+const LONG_LOG_BYTES: u64 = 2 << 20;
+/// A log is also left alone if a member lacks more of it than this.
+const LAG_BYTES_MAX: u64 = 4 << 20;
 /// The pauses between checks. The short one applies while the memtable grows by `BUSY_GROWTH` of its size per second.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -65,7 +67,8 @@ pub(crate) async fn run(
 /// Whether the log is long, and a purge would make it short.
 fn is_worthwhile(local: &Local) -> bool {
     let unneeded = unneeded(local);
-    local.log.excess(LONG_LOG_BYTES).is_some_and(|excess| Some(excess.get()) <= unneeded)
+    let excess = local.log.excess(LAG_BYTES_MAX).or_else(|| local.log.excess(LONG_LOG_BYTES));
+    excess.is_some_and(|excess| Some(excess.get()) <= unneeded)
 }
 
 /// The last entry that no member needs. A leader notes it for its next appends.

@@ -128,17 +128,18 @@ impl DataDir {
         if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
             tracing::warn!(path = %path.display(), %error, "other users of this machine may be able to read the data");
         }
+        let (log_options, data_options) = budget.options(path).map_err(|source| io(path, source))?;
         let log_path = path.join(LOG);
         let open_log = || {
             LogEngine::open_with(
                 &log_path,
-                LogOptions { open_tables_max: files.log_tables, ..budget.log_options() },
+                LogOptions { open_tables_max: files.log_tables, ..log_options.clone() },
             )
         };
         let log = open_or_set_aside(path, (&LogEngine::database_in(&log_path), LOG), open_log)?;
         let data_path = path.join(DATA);
         let open_data = || {
-            let options = DataOptions { open_tables_max: files.data_tables, ..budget.data_options() };
+            let options = DataOptions { open_tables_max: files.data_tables, ..data_options.clone() };
             DataStore::open_with(&data_path, options)
         };
         let data = open_or_set_aside(path, (&data_path, DATA), open_data)?;

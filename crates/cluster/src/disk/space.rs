@@ -25,7 +25,7 @@ use roomkeeper_consensus::{Consensus, LogRoom};
 use roomkeeper_datadir::DataDir;
 use roomkeeper_detector::Pings;
 use roomkeeper_platform::DiskSpace;
-use roomkeeper_storage::{Ballast, LogOptions, open_files};
+use roomkeeper_storage::{Ballast, StorageBudget, open_files};
 use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
@@ -64,8 +64,7 @@ impl Watermarks {
 
     /// For a disk of `total` bytes. A full node flushes its Raft logs, which deletes their write-ahead file. At the next write, however
     /// small, RocksDB preallocates 1.1 write buffers for a new one, so the gap must be wider than that.
-    fn of_disk(reserve: u64, total: u64) -> Self {
-        let write_buffer = LogOptions::default().write_buffer_bytes as u64;
+    fn of_disk(reserve: u64, total: u64, write_buffer: u64) -> Self {
         let gap = (write_buffer * 3 / 2).min(total / 4).max(reserve / 4);
         Self { reserve, resume: reserve.saturating_add(gap) }
     }
@@ -221,12 +220,14 @@ impl SpaceWatch {
         let path = self.dir.path();
         let DiskSpace { available: free, reserved, total } = DiskSpace::of(path)?;
         let reserve = reserve_of(&self.tuning, total);
-        let ballast = Ballast::new(self.dir.ballast(), self.tuning.disk_ballast.min(total / BALLAST_PART));
+        let write_buffer = self.dir.log.memtable_bytes();
+        let ballast_bytes = StorageBudget::ballast_bytes(self.tuning.disk_ballast, write_buffer);
+        let ballast = Ballast::new(self.dir.ballast(), ballast_bytes.min(total / BALLAST_PART));
         let there = ballast.is_there();
         // Without the ballast its room is not to be written to.
         let left = if there { free } else { free.saturating_sub(ballast.bytes()) };
         *self.space.usage.lock() = DiskUsage { size: total.saturating_sub(reserved), free: left, reserve };
-        let marks = Watermarks::of_disk(reserve, total);
+        let marks = Watermarks::of_disk(reserve, total, write_buffer);
         if self.space.observe(left, marks) {
             self.tell(left, marks);
         }
@@ -293,8 +294,9 @@ mod tests {
     #[test]
     fn deleting_a_preallocated_log_file_does_not_end_a_full_disk() {
         let reserve = Tuning::default().disk_reserve;
-        let marks = Watermarks::of_disk(reserve, 256 << 20);
-        let preallocated = LogOptions::default().write_buffer_bytes as u64 * 11 / 10;
+        let write_buffer = roomkeeper_storage::LogOptions::default().write_buffer_bytes as u64;
+        let marks = Watermarks::of_disk(reserve, 256 << 20, write_buffer);
+        let preallocated = write_buffer * 11 / 10;
         let space = Space::default();
         assert!(space.observe(reserve - 1, marks));
         assert!(!space.observe(reserve - 1 + preallocated, marks));

@@ -1,8 +1,12 @@
 //! Entries that all members have are purged before the log's memtable is full.
 
 use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use roomkeeper_consensus::{GroupId, Member};
+use roomkeeper_types::{ReplicaId, ShardId};
 
-use crate::support::{Cluster, TestNode, counted, elect, eventually};
+use crate::support::{Cluster, Counters, TestNode, counted, elect, eventually, open_databases};
 
 /// Commits this many MiB. A checkpoint is due from 24 on.
 async fn write(leader: &TestNode, mebibytes: usize) {
@@ -42,4 +46,32 @@ async fn all_replicas_purge_but_keep_the_entries_that_a_stopped_member_lacks() {
     for node in &nodes {
         assert!(node.group.log_begins_after().unwrap() <= last);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn even_load_on_many_shards_stays_out_of_the_tables() {
+    let cluster = Cluster::new();
+    let mut node = cluster.start(1, 10).await;
+    let mut groups = Vec::new();
+    for shard in 0..8 {
+        let voter = Member { replica: ReplicaId(100 + u64::from(shard)), ..node.member };
+        let id = GroupId::Shard(ShardId(shard));
+        node.group = node.consensus.open(id, voter.replica, cluster.timing, Counters, &[voter]).await.unwrap();
+        elect(std::slice::from_ref(&node)).await;
+        groups.push(node.group.clone());
+    }
+    let mut rng = StdRng::seed_from_u64(1);
+    let noise: Bytes = (0..32 << 10).flat_map(|_| rng.random::<u64>().to_le_bytes()).collect();
+    // 26 MiB that do not compress, and less than 4 in each log.
+    for group in groups.iter().cycle().take(8 * 13) {
+        group.propose(None, noise.clone()).await.unwrap();
+    }
+    for group in groups {
+        eventually("a checkpoint", || group.log_begins_after()).await;
+    }
+    node.stop().await;
+    // Opening moves the remaining entries to a table.
+    let (log, _data) = open_databases(&cluster.data_dir(1)).await;
+    let copied = log.table_bytes().unwrap();
+    assert!(copied < 6 << 20, "{copied}");
 }

@@ -182,6 +182,12 @@ impl LogEngine {
         waiter.wait().await
     }
 
+    /// The size of a full memtable: [`LogOptions::write_buffer_bytes`].
+    #[must_use]
+    pub fn memtable_bytes(&self) -> u64 {
+        self.engine.memtable_bytes as u64
+    }
+
     /// The part of the memtable that is used, from 0 to about 1. RocksDB flushes a full one by itself.
     #[must_use]
     pub fn memtable_use(&self) -> f64 {
