@@ -262,6 +262,30 @@ async fn hanging_request_delays_no_other_room_of_the_socket_or_shard_and_no_othe
 }
 
 #[tokio::test(start_paused = true)]
+async fn flood_behind_a_hanging_request_is_refused_and_leaves_the_socket_to_its_other_rooms() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut moderator = Moderator::of(&[&owner, &other], "a");
+    let mut socket = other.client("/v1/ws?user=ann").await;
+    for number in 0..256 {
+        socket.send("publish", publish("a", number)).await;
+    }
+    let hanging = moderator.request().await;
+    for _ in 0..4 {
+        for _ in 0..200 {
+            socket.send("publish", publish("a", "excess")).await;
+        }
+        assert_eq!(results(&mut socket, 200).await, json!(vec!["rate_limited"; 200]));
+    }
+    assert_eq!(socket.publish(Some("free"), json!("hello")).await, 1);
+
+    let mut accepted = judge(hanging).len();
+    while accepted < 256 {
+        accepted += judge(moderator.request().await).len();
+    }
+    assert_eq!(results(&mut socket, 256).await, json!((1..=256).collect::<Vec<u64>>()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn next_owner_checks_in_order_what_is_not_stored_and_nothing_else() {
     let (cluster, owner, other) = two_nodes().await;
     let shard = cluster.shard_of("a");

@@ -105,6 +105,12 @@ impl Checks {
         self.defined.borrow().as_deref().is_none_or(|all| all.iter().any(|it| it.check.covers(room)))
     }
 
+    /// Whether a check is known to apply to the room.
+    pub(crate) fn covers(&self, room: &RoomName) -> bool {
+        self.is_in_use()
+            && self.defined.borrow().as_deref().is_some_and(|all| all.iter().any(|it| it.check.covers(room)))
+    }
+
     /// The space of the room's first check.
     fn space_of(&self, room: &RoomName) -> Option<Arc<Semaphore>> {
         let defined = self.defined.borrow().clone()?;

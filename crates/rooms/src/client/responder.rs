@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Claim, Client, Outgoing};
-use crate::limits::{Slot, reply_size};
+use crate::limits::{CheckedUnits, Slot, reply_size};
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
 
@@ -26,6 +26,8 @@ pub(crate) struct Responder {
     claim: Claim,
     /// Held until the reply, also while another node makes it.
     pub(crate) slot: Option<Slot>,
+    /// What a publish to a checked room holds until its reply.
+    pub(crate) checked: Option<Box<CheckedUnits>>,
     answered: bool,
     /// Credit that a commit grants if it succeeds, and the room.
     credit: Option<(RoomName, Grant)>,
@@ -54,6 +56,7 @@ impl Responder {
             client,
             claim,
             slot: None,
+            checked: None,
             answered: false,
             credit: None,
             internal: None,
@@ -85,6 +88,12 @@ impl Responder {
     /// Whether the node has made the command without a request of the client.
     pub(crate) fn is_internal(&self) -> bool {
         self.internal.is_some() && self.kind.is_none()
+    }
+
+    /// The units that the command takes of its connection.
+    pub(crate) fn units(&self) -> u32 {
+        let units = self.claim.units.as_ref().map_or(1, OwnedSemaphorePermit::num_permits);
+        u32::try_from(units).unwrap_or(u32::MAX)
     }
 
     /// When the command arrived. Its timeouts count from then.
@@ -124,6 +133,7 @@ impl Responder {
 
     fn send(&mut self, result: Result<Reply, Error>) {
         self.answered = true;
+        self.checked = None;
         if let Some(done) = self.internal.take() {
             return done(result);
         }

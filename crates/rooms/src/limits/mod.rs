@@ -7,6 +7,7 @@
 mod admission;
 mod backlog;
 mod bucket;
+mod checked;
 mod connections;
 mod replies;
 mod searches;
@@ -34,6 +35,7 @@ use starts::Starts;
 pub(crate) use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
+pub(crate) use checked::{CheckedPublishes, CheckedUnits};
 pub use connections::Peer;
 pub use replies::Charge;
 pub(crate) use replies::{REPLY_BYTES, hit_size, item_size, member_size, reply_size, room_size};

@@ -20,6 +20,7 @@ use super::joins::Joined;
 use super::relays::RelayPool;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::client::{Client, Outgoing, Responder};
+use crate::limits::CheckedPublishes;
 use crate::metrics::Limit;
 
 /// A pipeline that nothing depends on ends after this long without a command. A backend may publish to any number of rooms.
@@ -33,6 +34,8 @@ pub(crate) struct Multiplexer {
     /// The size of `rooms` at which the handles of ended pipelines are removed.
     prune_at: usize,
     running: TaskTracker,
+    /// Made for the first publish to a checked room.
+    checked: Option<Box<CheckedPublishes>>,
 }
 
 /// The sending side of a pipeline's queue.
@@ -93,12 +96,28 @@ impl Multiplexer {
     /// A multiplexer without pipelines. They start with their first command.
     pub(crate) fn new(client: Arc<Client>) -> Self {
         let relays = RelayPool::new(client.clone());
-        Self { client, relays, rooms: HashMap::new(), prune_at: 0, running: TaskTracker::new() }
+        Self { client, relays, rooms: HashMap::new(), prune_at: 0, running: TaskTracker::new(), checked: None }
     }
 
     /// Hands a command to its room's pipeline.
-    pub(crate) fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
+    pub(crate) fn send(&mut self, room: RoomName, command: Command, mut responder: Responder) {
+        if matches!(command, Command::Publish(_))
+            && let Err(error) = self.admit_checked(&room, &mut responder)
+        {
+            return responder.answer(Err(error));
+        }
         self.dispatch(room, Work::Command(Box::new((command, responder))));
+    }
+
+    /// Counts a publish to a checked room. That precedes the pipeline's queue, because a pipeline may itself wait for a check.
+    fn admit_checked(&mut self, room: &RoomName, responder: &mut Responder) -> Result<(), Error> {
+        let now = responder.taken();
+        let is_paused = self.checked.as_ref().is_some_and(|checked| checked.is_paused(room, now));
+        if is_paused || (self.client.is_measured_here() && self.client.rooms.checks.covers(room)) {
+            let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
+            responder.checked = Some(Box::new(units));
+        }
+        Ok(())
     }
 
     fn dispatch(&mut self, room: RoomName, work: Work) {
