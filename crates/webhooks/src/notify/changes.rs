@@ -14,8 +14,8 @@ pub(crate) enum Change {
     /// The user's cursor or grant has changed.
     User(UserId),
     Redaction(MessageId),
-    /// Any message may have lost its content.
-    Erasure,
+    /// Any message may be gone, by an erasure or with its room.
+    Removal,
 }
 
 impl Change {
@@ -24,7 +24,7 @@ impl Change {
         match attributes.kind {
             ItemKind::Grant | ItemKind::Revocation => attributes.user.map(Self::User),
             ItemKind::Redaction => attributes.reference.map(Self::Redaction),
-            ItemKind::Erasure => Some(Self::Erasure),
+            ItemKind::Erasure => Some(Self::Removal),
             _ => None,
         }
     }
@@ -41,6 +41,9 @@ impl Changes {
             match effect {
                 Effect::CursorMoved { room, user, .. } if space > 0 && webhook.matches(room) => {
                     changes.push((room.clone(), Change::User(user.clone())));
+                }
+                Effect::Deleted { room, .. } if space > 0 && webhook.matches(room) => {
+                    changes.push((room.clone(), Change::Removal));
                 }
                 Effect::Appended { room, items, .. } if webhook.matches(room) => {
                     let found = items.iter().filter_map(Change::of).take(space);

@@ -47,7 +47,7 @@ pub struct Recipient {
     pub reason: Reason,
     /// The only message of the request that this user may be shown.
     pub offset: Offset,
-    /// The user's unread messages in the room.
+    /// The user's unread messages in the room, and the message at `offset` if that stays in its thread.
     pub unread: u64,
     /// The user's unread mentions among the recent items.
     pub mentions: u64,
@@ -148,7 +148,7 @@ impl<'a, R: Rows> Draft<'a, R> {
             user: user.clone(),
             reason: lead.reason,
             offset: lead.offset,
-            unread: self.tail.unread(rows, &visible, user, committed)?,
+            unread: self.tail.unread(rows, &visible, user, committed)? + u64::from(lead.thread.is_some()),
             mentions: self.tail.mentions(rows, &visible, user, committed)?,
             thread: lead.thread,
         });

@@ -1,4 +1,4 @@
-//! Remembers recent notifications in memory, and finds those that a read, a redaction or a revocation has cleared.
+//! Remembers recent notifications in memory, and finds those that a read, a redaction, a revocation or a deletion has cleared.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -85,14 +85,14 @@ impl Notified {
                 Change::Redaction(id) => {
                     removals.entry(room).or_default().redacted.insert(id);
                 }
-                Change::Erasure => removals.entry(room).or_default().has_erasure = true,
+                Change::Removal => removals.entry(room).or_default().concerns_all = true,
             }
         }
-        for (room, Removals { redacted, has_erasure }) in removals {
+        for (room, Removals { redacted, concerns_all }) in removals {
             let lowest: UserId = " ".parse().expect("a space is the lowest character of a user's name");
             let of_room =
                 self.shown.range((room.clone(), lowest)..).take_while(|((name, _), _)| *name == room);
-            let concerned = of_room.filter(|(_, shown)| has_erasure || redacted.contains(&shown.id));
+            let concerned = of_room.filter(|(_, shown)| concerns_all || redacted.contains(&shown.id));
             self.due.extend(concerned.map(|(key, _)| key.clone()));
         }
     }
@@ -120,7 +120,7 @@ impl Notified {
 #[derive(Default)]
 struct Removals {
     redacted: BTreeSet<MessageId>,
-    has_erasure: bool,
+    concerns_all: bool,
 }
 
 /// Some notifications of one room that may have been cleared.
@@ -136,7 +136,10 @@ impl Check {
     /// Those that are cleared in these rows.
     pub(crate) fn run<R: Rows>(self, rows: &R) -> Result<Vec<Cleared>, RowsError> {
         let life = self.life;
-        let Some(room) = read::life(rows, life)? else { return Ok(Vec::new()) };
+        let Some(room) = read::life(rows, life)? else {
+            let all = self.users.into_iter().map(|(user, shown)| Cleared { user, offset: shown.offset });
+            return Ok(all.collect());
+        };
         let audience = Audience::of(&room);
         let mut redacted = BTreeMap::new();
         let mut cleared = Vec::new();

@@ -146,6 +146,16 @@ async fn thread_reply_reaches_only_its_participants_until_they_read_the_thread()
 }
 
 #[tokio::test(start_paused = true)]
+async fn thread_reply_counts_as_unread_in_its_own_notification() {
+    let chat = Chat::of(&["bob"]).await;
+    let root = chat.say("bob", "root");
+    chat.say_with("ann", "reply", &reply(root).staying_in_thread(true));
+    let decision = Rounds::new().decisions(&chat, 10).await.remove(0).decision;
+    let bob = decision.recipients.iter().find(|it| it.user.as_str() == "bob").unwrap();
+    assert_eq!((bob.unread, bob.mentions), (1, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn nobody_gets_text_that_they_may_not_read() {
     let chat = Chat::of(&["bob", "revoked"]).await;
     let mut rounds = Rounds::new();

@@ -282,6 +282,19 @@ async fn read_revocation_and_redaction_each_clear_a_notification_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deletion_clears_the_outstanding_notifications_of_its_room() {
+    let chat = Chat::of(&["bob", "cat"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let message = chat.say("ann", "hello");
+    pass(12).await;
+    chat.mark_read("cat", None, message);
+    pass(1).await;
+    chat.node.apply(Command::Delete(Delete { room: chat.room.clone(), life: None }));
+    pass(1).await;
+    assert_eq!(named(&chat.node, CLEARED), [about("cat", message), about("bob", message)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn plain_webhook_gets_mentions_and_thread_at_once() {
     let mut chat = Chat::of(&[]).await;
     chat.webhook.notify = None;
