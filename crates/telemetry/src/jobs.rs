@@ -32,6 +32,8 @@ pub enum JobKind {
     Call,
     /// Asks the service of one check.
     Check,
+    /// Loads the stored checks.
+    LoadChecks,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -50,6 +52,7 @@ impl JobKind {
             Self::Webhook => "webhook",
             Self::Call => "call",
             Self::Check => "check",
+            Self::LoadChecks => "load_checks",
             Self::Other => "other",
         }
     }
@@ -64,6 +67,7 @@ impl JobKind {
             | Self::Scrub
             | Self::Erasure
             | Self::Webhook
+            | Self::LoadChecks
             | Self::Other => None,
         }
     }

@@ -416,6 +416,10 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
             "The check",
             "Repair its service. `roomkeeper check list` names it, and says what becomes of messages meanwhile.",
         ),
+        JobKind::LoadChecks => (
+            "Loading the checks",
+            "That deletes all checks, so add them again with `roomkeeper check add`.",
+        ),
         JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
     };
     let nodes: Vec<NodeId> = statuses.iter().map(|(node, _)| *node).collect();

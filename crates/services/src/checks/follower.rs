@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_apps::Service;
-use roomkeeper_cluster::{JobKind, Node, RecordTable, Records};
+use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::{Check, Checks};
 use tokio::sync::watch;
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::admin;
-use super::definition::{TABLE, decode, record_in};
+use super::definition::{Definitions, TABLE, decode, record_in};
 use super::metrics::CheckMetrics;
 use super::service_check::ServiceCheck;
 use crate::definition::Definition;
@@ -83,14 +83,10 @@ impl Follower {
 
     fn load(&mut self, records: &Records) {
         let record = record_in(records);
-        let definitions = match decode(record.as_deref()) {
-            Ok(definitions) => definitions,
-            Err(why) => {
-                tracing::error!(why, "the checks cannot be loaded");
-                return self.checks.suspend();
-            }
-        };
         let jobs = self.node.jobs();
+        let Some(definitions) = decode_and_report(record.as_deref(), jobs) else {
+            return self.checks.suspend();
+        };
         for removed in self.names.iter().filter(|name| !definitions.contains_key(*name)) {
             jobs.job(JobKind::Check, removed).remove();
         }
@@ -113,8 +109,40 @@ impl Follower {
     }
 }
 
+/// `None`: the record is unreadable. `doctor` and the metrics show that until a readable one replaces it.
+fn decode_and_report(record: Option<&[u8]>, jobs: &JobRegistry) -> Option<Definitions> {
+    let job = jobs.job(JobKind::LoadChecks, "");
+    match decode(record) {
+        Ok(definitions) => {
+            job.remove();
+            Some(definitions)
+        }
+        Err(why) => {
+            tracing::error!(why, "the checks cannot be loaded");
+            job.fail(why);
+            None
+        }
+    }
+}
+
 /// A change of any other record must not replace the checks, whose limits would begin anew.
 fn of_checks_and_services(records: &Records) -> Records {
     let relevant = records.iter().filter(|((table, _), _)| [TABLE, RecordTable::Services].contains(table));
     relevant.map(|(id, record)| (id.clone(), record.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_record_is_a_failing_job_until_it_is_deleted() {
+        let jobs = JobRegistry::default();
+        assert_eq!(decode_and_report(Some(b"damaged".as_slice()), &jobs), None);
+        let status = jobs.statuses().remove(0);
+        assert_eq!(status.kind, JobKind::LoadChecks);
+        assert!(status.error.unwrap().contains("no client can publish"));
+        assert_eq!(decode_and_report(None, &jobs), Some(Definitions::new()));
+        assert!(jobs.statuses().is_empty());
+    }
 }
