@@ -65,6 +65,11 @@ fn explain(error: &anyhow::Error) -> String {
     if !error.is::<ConfigError>() {
         text = print::harmless(&text);
     }
+    if let Some(until) = error.downcast_ref().and_then(Error::restricted_until) {
+        let millis = until.millis();
+        let readable = format!("restricted until {}", print::time(millis));
+        text = text.replace(&format!("restricted until {millis}"), &readable);
+    }
     if let Some(next) = error.downcast_ref().and_then(next_step) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n{next}");
@@ -149,6 +154,14 @@ mod tests {
             |text: &str| Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, text));
         assert_eq!(next_step(&forbidden("restricted until 1800000000000")), None);
         assert!(next_step(&forbidden("the token does not allow this")).unwrap().contains("token inspect"));
+    }
+
+    #[test]
+    fn end_of_a_restriction_is_a_date() {
+        let message = "restricted until 1800000000000 by a manager";
+        let error = Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, message));
+        let text = explain(&anyhow::Error::new(error).context("publishing"));
+        assert!(text.contains("restricted until 2027-01-15T08:00:00Z by a manager"), "{text}");
     }
 
     #[test]
