@@ -31,6 +31,7 @@ test("a room opens as people see it, and its raw log has every item", async () =
   await picture(bob, "conversation");
 
   await chooseFromMenu(bob, "Show the raw log");
+  await expect.poll(() => bob.locator(".chat-header .menu[open]").count()).toBe(0);
   await expect.poll(() => bob.locator(".message-place").allTextContents()).toEqual(["1", "2", "3", "4", "5", "6"]);
   await bob.getByRole("log").getByText('"type": "say"').waitFor();
   await picture(bob, "conversation-log");

@@ -9,7 +9,7 @@ import { GrantsDialog } from "../manage/grants.js";
 import { SettingsDialog } from "../manage/settings.js";
 import { toApp } from "../route.js";
 import { Icon } from "../ui/icon.js";
-import { Menu } from "../ui/menu.js";
+import { Menu, MenuAction } from "../ui/menu.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { clock } from "../ui/time.js";
 import { useAddress } from "../use-address.js";
@@ -67,9 +67,7 @@ export function ChatHeader({ name, room, isLog, onToggleLog }: ChatHeaderProps):
       <Menu label="More" button={<Icon name="more" />}>
         <p className="hint">Read along in a terminal:</p>
         <pre>{`roomkeeper room tail ${name} --url ${address}`}</pre>
-        <button type="button" onClick={onToggleLog}>
-          {isLog ? "Show the conversation" : "Show the raw log"}
-        </button>
+        <MenuAction onChoose={onToggleLog}>{isLog ? "Show the conversation" : "Show the raw log"}</MenuAction>
         <button type="button" onClick={() => setDialog("settings")}>
           Settings …
         </button>

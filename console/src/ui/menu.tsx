@@ -1,4 +1,4 @@
-import { useEffect, useRef, type ReactNode } from "react";
+import { useEffect, useRef, type MouseEvent, type ReactNode } from "react";
 import "./menu.css";
 
 interface MenuProps {
@@ -20,8 +20,7 @@ export function Menu({ label, button, children }: MenuProps): ReactNode {
       }
       if (event instanceof KeyboardEvent) {
         if (event.key === "Escape") {
-          menu.open = false;
-          menu.querySelector("summary")?.focus();
+          dismiss(menu);
         }
       } else if (!menu.contains(event.target as Node)) {
         menu.open = false;
@@ -40,4 +39,26 @@ export function Menu({ label, button, children }: MenuProps): ReactNode {
       <div className="menu-panel">{children}</div>
     </details>
   );
+}
+
+/** An entry that acts at once, without a dialog, and closes its menu. */
+export function MenuAction({ onChoose, children }: { readonly onChoose: () => void; readonly children: ReactNode }): ReactNode {
+  const choose = (event: MouseEvent<HTMLButtonElement>) => {
+    const menu = event.currentTarget.closest("details");
+    if (menu) {
+      dismiss(menu);
+    }
+    onChoose();
+  };
+  return (
+    <button type="button" onClick={choose}>
+      {children}
+    </button>
+  );
+}
+
+/** Closes a menu, and returns the focus to its button. */
+function dismiss(menu: HTMLDetailsElement): void {
+  menu.open = false;
+  menu.querySelector("summary")?.focus();
 }
