@@ -234,8 +234,8 @@ settings! {
     Disk {
         /// Writes are refused when free space drops below this size or 1 % of the disk, whichever is larger.
         reserve: Size => disk_reserve,
-        /// Size of a ballast file that is deleted to free space if the disk suddenly fills up; at most an eighth of the disk. 0:
-        /// no ballast.
+        /// Size of a ballast file that is deleted to free space if the disk suddenly fills up. It grows with the write buffer of
+        /// the log, and takes at most an eighth of the disk. 0: no ballast.
         ballast: Size => disk_ballast,
         /// How long the disk may stall before the node gives up its shards until the disk responds again.
         stall_max: Time => disk_stall_max,
