@@ -27,6 +27,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("outbound", "tls"),
     ("net", "tls platform"),
     ("sandbox", "types platform"),
+    // Its `ring` is the library of ciphers, which has the name of ours.
+    ("objects", "text ring"),
     ("storage", "types sabotage telemetry room platform"),
     ("consensus", "types sabotage telemetry tls net room storage"),
     ("meta", "types auth room storage consensus"),
@@ -38,11 +40,14 @@ const MAY_USE: &[(&str, &str)] = &[
         "types sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform",
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
-    ("backup", "types text ring room export storage consensus meta cluster platform"),
+    ("backup", "types text ring room export objects storage consensus meta cluster platform"),
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
-    ("rooms", "types sabotage telemetry protocol auth room export search tls net cluster identity relay"),
+    (
+        "rooms",
+        "types sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
+    ),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms outbound"),
     (
         "gateway",
@@ -54,10 +59,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
-    ("cli", "types auth backup client bench text tls"),
+    ("cli", "types auth objects backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli platform",
+        "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
@@ -75,7 +80,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("jsonwebtoken", &["auth"]),
     ("ed25519-dalek", &["auth"]),
     ("aes-gcm-siv", &["auth"]),
-    ("object_store", &["backup"]),
+    ("object_store", &["objects", "backup"]),
     ("opentelemetry", &["monitoring"]),
     ("socket2", &["platform"]),
     ("libc", &["platform"]),

@@ -13,7 +13,6 @@ mod manifest;
 mod outage;
 mod place;
 mod read;
-mod s3;
 #[cfg(test)]
 mod s3_test;
 mod seal;
@@ -27,15 +26,16 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+pub use roomkeeper_objects::Credentials;
+use roomkeeper_objects::{Unavailable, demands_checksum, reason};
 
 pub(crate) use self::lock::Lock;
 pub use self::manifest::{BackupId, Manifest};
 pub(crate) use self::manifest::{Chunk, Index, Pack, Part};
 pub use self::outage::OnOutage;
-use self::outage::{Outages, Unavailable};
+use self::outage::Outages;
 pub use self::place::Place;
 pub use self::read::Listed;
-pub use self::s3::Credentials;
 pub use self::seal::Key;
 pub(crate) use self::seal::Seal;
 use crate::error::Error;
@@ -121,7 +121,7 @@ impl Repository {
     fn failed(&self, action: &'static str, path: &Path, error: &object_store::Error) -> Error {
         match Unavailable::cause_of(error) {
             Some(cause) => Error::Unavailable { place: self.name.clone(), reason: cause.to_string() },
-            None => Error::Storage { action, object: self.show(path), reason: s3::reason(error) },
+            None => Error::Storage { action, object: self.show(path), reason: reason(error) },
         }
     }
 
@@ -143,7 +143,7 @@ impl Repository {
                         .store(stored.version.is_some_and(|id| id != "null"), Ordering::Relaxed);
                     return Ok(());
                 }
-                Err(error) if !has_checksum && s3::demands_checksum(&error) => {
+                Err(error) if !has_checksum && demands_checksum(&error) => {
                     self.needs_checksums.store(true, Ordering::Relaxed)
                 }
                 Err(error) => return Err(self.failed("write", path, &error)),

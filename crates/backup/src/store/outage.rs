@@ -1,10 +1,10 @@
 //! Waits out a storage that is down or overloaded.
 
-use std::error::Error as StdError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use roomkeeper_objects::Unavailable;
 use tokio::time::{Instant, sleep};
 
 /// How long one request is repeated.
@@ -14,24 +14,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Is told the cause when an outage begins, and `None` when it ends.
 pub type OnOutage = Arc<dyn Fn(Option<&str>) + Send + Sync>;
-
-/// A failure that may pass.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Unavailable {
-    /// No response arrived.
-    #[error("{0}")]
-    Unreachable(String),
-    /// The server asks for a retry.
-    #[error("{0}")]
-    Busy(String),
-}
-
-impl Unavailable {
-    pub(super) fn cause_of(error: &object_store::Error) -> Option<&Self> {
-        std::iter::successors(error.source(), |cause| (*cause).source())
-            .find_map(|cause| cause.downcast_ref())
-    }
-}
 
 /// Repeats the requests to one place.
 #[derive(Default)]

@@ -6,15 +6,17 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use object_store::ObjectStore;
-use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::local::LocalFileSystem;
-use object_store::path::Path;
-use object_store::prefix::PrefixStore;
+use roomkeeper_objects::{S3Place, Usage};
 
-use super::{BACKUPS, Credentials, Key, LOCKS, PACKS, Repository, s3};
+use super::{BACKUPS, Credentials, Key, LOCKS, PACKS, Repository};
 use crate::error::Error;
+
+/// One request carries up to a pack.
+const USAGE: Usage =
+    Usage { credentials_setting: "ROOMKEEPER_BACKUP_CREDENTIALS", request_timeout: Duration::from_secs(120) };
 
 /// Where backups are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,12 +24,7 @@ pub enum Place {
     /// A folder of this machine.
     Folder(PathBuf),
     /// `s3://BUCKET/PREFIX`.
-    S3 {
-        /// The bucket.
-        bucket: String,
-        /// What the names of all objects begin with. It may be empty.
-        prefix: Path,
-    },
+    S3(S3Place),
 }
 
 impl FromStr for Place {
@@ -35,20 +32,11 @@ impl FromStr for Place {
 
     fn from_str(text: &str) -> Result<Self, String> {
         const EXPECTED: &str = "expected a folder, or s3://BUCKET/PREFIX";
-        let Some(rest) = text.strip_prefix("s3://") else {
-            let is_url = text.contains("://") || text.to_lowercase().starts_with("s3:");
-            return if is_url || text.is_empty() {
-                Err(EXPECTED.to_owned())
-            } else {
-                Ok(Self::Folder(text.into()))
-            };
-        };
-        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        if bucket.is_empty() || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
-            return Err(format!("{EXPECTED}; the address of the server belongs in AWS_ENDPOINT_URL"));
+        if text.is_empty() || text.contains("://") || text.to_lowercase().starts_with("s3:") {
+            S3Place::parse(text, EXPECTED).map(Self::S3)
+        } else {
+            Ok(Self::Folder(text.into()))
         }
-        let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
-        Ok(Self::S3 { bucket: bucket.to_owned(), prefix })
     }
 }
 
@@ -56,8 +44,7 @@ impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(folder) => folder.components().as_path().display().fmt(f),
-            Self::S3 { bucket, prefix } if prefix.as_ref().is_empty() => write!(f, "s3://{bucket}"),
-            Self::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
+            Self::S3(place) => fmt::Display::fmt(place, f),
         }
     }
 }
@@ -101,15 +88,10 @@ impl Place {
                 let repository = Repository::new(Arc::new(files.with_fsync(true)), self.to_string(), key);
                 Ok(Repository { folder: Some(folder.clone()), ..repository })
             }
-            Self::S3 { bucket, prefix } => {
-                let invalid = |why: String| Error::Input(format!("{self}: {why}"));
-                let bucket = s3::configure(bucket, credentials, http, environment).map_err(invalid)?;
-                let build = |bucket: AmazonS3Builder| -> Result<Arc<dyn ObjectStore>, Error> {
-                    let bucket = bucket.build().map_err(|error| invalid(error.to_string()))?;
-                    Ok(Arc::new(PrefixStore::new(bucket, prefix.clone())))
-                };
-                let with_checksums = build(bucket.clone().with_checksum_algorithm(Checksum::SHA256))?;
-                Ok(Repository { with_checksums, ..Repository::new(build(bucket)?, self.to_string(), key) })
+            Self::S3(place) => {
+                let bucket = place.open(USAGE, credentials, http, environment).map_err(Error::Input)?;
+                let repository = Repository::new(bucket.objects, self.to_string(), key);
+                Ok(Repository { with_checksums: bucket.with_checksums, ..repository })
             }
         }
     }

@@ -16,11 +16,7 @@ use reqwest::Url;
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Serialize};
 
-use super::outage::Unavailable;
-
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// For one request, which carries up to a pack.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Quick retries of one request or page, before it counts as an outage.
 const RETRIES_MAX: usize = 2;
 const RETRY_FOR: Duration = Duration::from_secs(5);
@@ -46,9 +42,39 @@ impl FromStr for Credentials {
     }
 }
 
+/// What differs between backups and files.
+#[derive(Debug, Clone, Copy)]
+pub struct Usage {
+    /// The setting that chooses the [`Credentials`], for error messages.
+    pub credentials_setting: &'static str,
+    /// For one request, with its body and its response.
+    pub request_timeout: Duration,
+}
+
+/// A failure that may pass.
+#[derive(Debug, thiserror::Error)]
+pub enum Unavailable {
+    /// No response arrived.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The server asks for a retry.
+    #[error("{0}")]
+    Busy(String),
+}
+
+impl Unavailable {
+    /// Finds such a failure among the causes of an error.
+    #[must_use]
+    pub fn cause_of(error: &object_store::Error) -> Option<&Self> {
+        std::iter::successors(error.source(), |cause| (*cause).source())
+            .find_map(|cause| cause.downcast_ref())
+    }
+}
+
 /// Configures a bucket from the usual variables.
-pub(super) fn configure(
+pub(crate) fn configure(
     bucket: &str,
+    usage: Usage,
     credentials: Credentials,
     http: reqwest::ClientBuilder,
     environment: impl Fn(&str) -> Option<String>,
@@ -77,7 +103,10 @@ pub(super) fn configure(
     let settings = match credentials {
         Credentials::Keys => {
             let keys = word("AWS_ACCESS_KEY_ID")?.zip(variable("AWS_SECRET_ACCESS_KEY"));
-            let (id, secret) = keys.ok_or("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or choose a role with ROOMKEEPER_BACKUP_CREDENTIALS")?;
+            let (id, secret) = keys.ok_or_else(|| {
+                let setting = usage.credentials_setting;
+                format!("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or choose a role with {setting}")
+            })?;
             vec![
                 (Setting::AccessKeyId, Some(id)),
                 (Setting::SecretAccessKey, Some(secret)),
@@ -112,7 +141,7 @@ pub(super) fn configure(
             ]
         }
     };
-    let http = http.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT);
+    let http = http.connect_timeout(CONNECT_TIMEOUT).timeout(usage.request_timeout);
     let http = http.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| error.to_string())?;
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
@@ -143,7 +172,8 @@ pub(super) fn configure(
 }
 
 /// The words of the server or the system in an error, without the XML and the request around them.
-pub(super) fn reason(error: &object_store::Error) -> String {
+#[must_use]
+pub fn reason(error: &object_store::Error) -> String {
     let text = error.to_string();
     servers_words(&text).unwrap_or_else(|| error.source().map_or(text, ToString::to_string))
 }
@@ -154,7 +184,8 @@ fn servers_words(xml: &str) -> Option<String> {
 }
 
 /// Whether a write was refused for lack of a checksum, as under Object Lock. Other providers refuse writes that have one.
-pub(super) fn demands_checksum(error: &object_store::Error) -> bool {
+#[must_use]
+pub fn demands_checksum(error: &object_store::Error) -> bool {
     let text = error.to_string().to_lowercase();
     text.contains("content-md5") || text.contains("x-amz-checksum")
 }
