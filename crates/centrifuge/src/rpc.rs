@@ -45,6 +45,7 @@ const fn is_callable(kind: CommandKind) -> bool {
         | CommandKind::Restrict
         | CommandKind::Unread
         | CommandKind::Search
+        | CommandKind::Links
         | CommandKind::Life => true,
         CommandKind::Hello
         | CommandKind::Heartbeat

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member, Placement,
+    self as current, Command, Commit, Data, History, HoldOk, HoldRef, Isolation, Member, Placement,
     Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::protocol::message::all;
-use crate::protocol::{CreateOk, HistoryOk, NewMessage, RoomOptions};
+use crate::protocol::{CreateOk, HelloOk, HistoryOk, NewMessage, RoomOptions};
 use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot};
 
 /// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
@@ -399,6 +399,11 @@ impl Room {
     /// # Errors
     /// [`Error::Deadline`] with the reason, or the server's definite no.
     pub async fn connect(&self) -> Result<HelloOk, Error> {
+        self.greeting().await.map(HelloOk::from)
+    }
+
+    /// The same, with the fields that the released type lacks.
+    pub(crate) async fn greeting(&self) -> Result<current::HelloOk, Error> {
         self.handle.connect().await
     }
 

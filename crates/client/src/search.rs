@@ -63,6 +63,7 @@ impl SearchQuery {
             partial: self.partial,
             author: self.author,
             thread: self.thread,
+            has: None,
             from_time: self.from_time,
             to_time: self.to_time,
             fields: self.fields,

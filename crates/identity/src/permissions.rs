@@ -26,6 +26,7 @@ pub fn required_actions(kind: CommandKind) -> &'static [Action] {
             &[Action::Publish]
         }
         CommandKind::History | CommandKind::Page | CommandKind::Search => &[Action::History],
+        CommandKind::Links => &[Action::History, Action::Subscribe],
         CommandKind::Presence => &[Action::Presence],
         CommandKind::Create => &[Action::Create],
         CommandKind::Delete => &[Action::Delete],
@@ -150,6 +151,7 @@ fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error
         | CommandKind::Grants
         | CommandKind::Unread
         | CommandKind::Search
+        | CommandKind::Links
         | CommandKind::Life => false,
     };
     if needs_own_name {
@@ -201,7 +203,7 @@ mod tests {
     use roomkeeper_auth::Scope;
     use roomkeeper_protocol::{
         Create, Credit, Describe, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join,
-        Presence, Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
+        Links, Presence, Publish, RoomRef, Rooms, SUMMARY_VIEW, Search, Seen, Signal, Unread, Watch,
     };
     use roomkeeper_types::{Actions, Member, Offset, Timestamp};
 
@@ -323,6 +325,14 @@ mod tests {
             }
         }
         assert!(!is_allowed(&Action::ALL, &restrict(ReservedName::Calls.user())));
+    }
+
+    #[test]
+    fn links_need_history_or_subscribe() {
+        for action in Action::ALL {
+            let expected = matches!(action, Action::History | Action::Subscribe);
+            assert_eq!(is_allowed(&[action], &Command::Links(Links::default())), expected, "{action}");
+        }
     }
 
     #[test]

@@ -70,6 +70,7 @@ kinds! {
     Restrict = "restrict",
     Unread = "unread",
     Search = "search",
+    Links = "links",
 }
 
 impl Command {
@@ -106,6 +107,7 @@ impl Command {
             Self::Restrict(_) => CommandKind::Restrict,
             Self::Unread(_) => CommandKind::Unread,
             Self::Search(_) => CommandKind::Search,
+            Self::Links(_) => CommandKind::Links,
         }
     }
 
@@ -140,6 +142,7 @@ impl Command {
             Self::Notify(notify) => &notify.room,
             Self::Restrict(restrict) => &restrict.room,
             Self::Search(search) => &search.room,
+            Self::Links(links) => &links.room,
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => room,
             Self::Create(create) => return create.room.as_ref(),
             Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Summaries(_) | Self::Unread(_) => {
@@ -170,6 +173,7 @@ impl Command {
             Self::Notify(notify) => Some(&mut notify.room),
             Self::Restrict(restrict) => Some(&mut restrict.room),
             Self::Search(search) => Some(&mut search.room),
+            Self::Links(links) => Some(&mut links.room),
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => Some(room),
             Self::Hello(_)
             | Self::Heartbeat(_)
@@ -214,6 +218,7 @@ impl Reply {
             Self::Restrict => CommandKind::Restrict,
             Self::Unread(_) => CommandKind::Unread,
             Self::Search(_) => CommandKind::Search,
+            Self::Links(_) => CommandKind::Links,
         }
     }
 }

@@ -14,6 +14,7 @@ mod properties;
 pub mod rest;
 mod validate;
 mod validate_conversations;
+mod validate_files;
 
 pub use code::{CloseCode, Error, ErrorCode, RefusedItem, SizeLimit};
 pub use codec::{Codec, DecodeError, Frame};
@@ -23,7 +24,7 @@ pub use message::*;
 pub use properties::{Effect, Properties, ReplySize};
 pub use rest::{
     append_json_line, decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json,
-    decode_error_json, decode_grant_json, decode_hold_json, decode_notify_json, decode_options_json,
+    decode_error_json, decode_grant_json, decode_hold_json, decode_links_json, decode_notify_json, decode_options_json,
     decode_publish_json, decode_redact_json, decode_reply_json, decode_restrict_json, decode_revoke_json,
     decode_search_json, decode_signal_json, decode_summary_args_json, decode_unread_json,
     encode_command_json, encode_error_json, encode_item_json, encode_message_json, encode_redirect_json,

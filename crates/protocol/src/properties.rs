@@ -82,6 +82,7 @@ impl Command {
             Self::Summaries(_) => Properties { needs_format_4: true, ..read },
             Self::Page(query) => Properties { needs_format_4: true, needs_format_5: query.threads, ..page },
             Self::Unread(_) | Self::Search(_) => Properties { needs_format_5: true, ..page },
+            Self::Links(_) => Properties { reply: ReplySize::Varying, needs_format_5: true, ..read },
             Self::History(_) | Self::Presence(_) => page,
             Self::Grants(_) => Properties { needs_format_3: true, ..page },
             Self::Rooms(rooms) => {
@@ -91,7 +92,8 @@ impl Command {
                 messages: publish.messages.len(),
                 needs_format_3: publish.messages.iter().any(|message| message.attributes.is_some()),
                 needs_format_4: publish.messages.iter().any(|message| message.stream().is_some()),
-                needs_format_5: publish.messages.iter().any(|it| it.mentions().is_some() || it.in_thread()),
+                needs_format_5: publish.has_files()
+                    || publish.messages.iter().any(|it| it.mentions().is_some() || it.in_thread()),
                 ..idempotent
             },
             // A reset might undo a commit that came in between.

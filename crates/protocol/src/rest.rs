@@ -12,9 +12,10 @@ use crate::validate::{check_commit, check_create, check_grant, check_hold, check
 use crate::validate_conversations::{
     check_describe, check_notify, check_restrict, check_search, check_unread,
 };
+use crate::validate_files::check_links;
 use crate::{
     Command, CommandKind, Commit, Create, CurrentMessage, Describe, Error, Grant, HoldRef, Item, Limits,
-    Notify, OwnerHint, Publish, Reply, Restrict, Revoke, RoomOptions, RoomSummary, Search, Signal,
+    Links, Notify, OwnerHint, Publish, Reply, Restrict, Revoke, RoomOptions, RoomSummary, Search, Signal,
     SignalPush, Summary, SummaryArgs, Unread, codec,
 };
 
@@ -132,6 +133,16 @@ pub fn decode_search_json(body: &Bytes) -> Result<Box<Search>, Error> {
     let search = codec::decode_body(body)?;
     check_search(&search)?;
     Ok(Box::new(search))
+}
+
+/// Reads and checks the body of a `links`.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_links_json(body: &Bytes) -> Result<Links, Error> {
+    let links = codec::decode_body(body)?;
+    check_links(&links)?;
+    Ok(links)
 }
 
 /// Reads and checks the body of a change of options.

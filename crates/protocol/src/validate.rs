@@ -12,6 +12,7 @@ use crate::validate_conversations::{
     check_audience, check_conversation, check_describe, check_notify, check_restrict, check_search,
     check_unread,
 };
+use crate::validate_files::{check_files, check_links, repeated_upload};
 use crate::{
     Command, Commit, Create, Credit, Data, Error, From, Grant, Heartbeat, Hello, History, HoldRef, Join,
     Limits, NewMessage, Only, Page, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Start,
@@ -74,6 +75,7 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Restrict(restrict) => check_restrict(restrict),
         Command::Unread(unread) => check_unread(unread),
         Command::Search(search) => check_search(search),
+        Command::Links(links) => check_links(links),
         // Their fields are names, which parse or do not.
         Command::Leave(_) | Command::Delete(_) | Command::Revoke(_) | Command::Life(_) => Ok(()),
     }
@@ -234,6 +236,9 @@ pub(crate) fn check_publish(publish: &Publish, limits: &Limits) -> Result<(), Er
     if publish.hold_ms.is_some() && publish.messages.iter().any(|message| message.stream().is_some()) {
         return Err(Error::bad_request("hold_ms: not allowed, because streams cannot be held"));
     }
+    if publish.hold_ms.is_some() && publish.has_files() {
+        return Err(Error::bad_request("hold_ms: not allowed, because messages with files cannot be held"));
+    }
     range("timeout_ms", publish.timeout_ms, 1, TIMEOUT_MS_MAX)?;
     let mut refused: Option<Error> = None;
     for (index, message) in publish.messages.iter().enumerate() {
@@ -265,6 +270,7 @@ fn check_message(message: &NewMessage, kind: ItemKind, limits: &Limits) -> Resul
         _ => return Err(Error::bad_request("kind: expected a message, an edit or a redaction")),
     }
     check_audience(message)?;
+    check_files(message)?;
     range("sent", message.sent.map(|sent| sent.millis()), 0, NUMBER_MAX)
 }
 
@@ -309,6 +315,9 @@ fn check_distinct(messages: &[NewMessage], kind: ItemKind) -> Result<(), Error> 
     };
     if let Some(index) = repeated(messages.iter().map(|message| message.id)) {
         return refuse(index, "id: duplicate message id");
+    }
+    if let Some(index) = repeated_upload(messages) {
+        return refuse(index, "files: duplicate upload; each one is a file or a thumbnail of one message");
     }
     // Several replies may refer to one message.
     if kind != ItemKind::Message

@@ -101,7 +101,7 @@ pub(crate) fn check_unread(unread: &Unread) -> Result<(), Error> {
 }
 
 pub(crate) fn check_search(search: &Search) -> Result<(), Error> {
-    length("q", Some(search.q.as_str()), 1, QUERY_MAX)?;
+    length("q", Some(search.q.as_str()), usize::from(search.has.is_none()), QUERY_MAX)?;
     range("limit", search.limit.map(u64::from), 1, HITS_MAX)?;
     length("prefix", search.prefix.as_deref(), 0, NAME_MAX)?;
     length("after", search.after.as_deref(), 1, CURSOR_MAX)?;

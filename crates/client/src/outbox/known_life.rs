@@ -58,7 +58,7 @@ impl KnownLife {
     /// # Errors
     /// `not_found`; [`Error::Recreated`] if the server is too old for its answer to matter.
     pub(super) async fn find_successor(&self, client: &Client, room: &Room) -> Result<Self, Error> {
-        if room.last_join().is_some_and(|join| join.current.is_some()) || has_lineage(&room.connect().await?)
+        if room.last_join().is_some_and(|join| join.current.is_some()) || has_lineage(&room.greeting().await?)
         {
             Ok(room.life().await?.into())
         } else if self.accepts_successor {

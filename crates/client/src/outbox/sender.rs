@@ -105,7 +105,7 @@ impl Sender<'_> {
 
     /// One publish, with what it needs before. An error leaves its result open, and its groups in the queue.
     async fn attempt(&self) -> Result<(), Error> {
-        let hello = match self.connection.connect().await {
+        let hello = match self.connection.greeting().await {
             Ok(hello) => hello,
             Err(error) => {
                 self.check_grant(&error).await;
@@ -121,7 +121,7 @@ impl Sender<'_> {
             }
             // An earlier release may have left such content in the folder.
             state.discard_redacted_content(self.room);
-            let next = state.queue.next_batch(self.room, hello.limits, hello.time);
+            let next = state.queue.next_batch(self.room, hello.limits.requests, hello.time);
             let Some((groups, tried)) = next else { return Ok(()) };
             (groups, tried, self.shared.changed(&mut state, self.room))
         };

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    CommandId, CommitOk, Credit, Data, From, Heartbeat, HelloOk, History, HoldOk, HoldRef, Isolation, Limits,
+    CommandId, CommitOk, Credit, Data, From, Heartbeat, History, HoldOk, HoldRef, Isolation, Limits,
     Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef, Seen, Signal,
     SignalPush, ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
-    AppName, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, Token,
+    AppName, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, Token,
     UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -118,7 +118,31 @@ released! {
         client: Option<String>,
         /// Names of unknown fields that the server found: at most eight, and only in JSON. Never sent.
         unknown: Option<Arc<Vec<String>>>,
-    } + background;
+    } + background + features;
+
+    /// The server and its limits.
+    struct HelloOk {
+        /// The node the client is connected to.
+        node: NodeId,
+        /// The cluster.
+        cluster: ClusterId,
+        /// Who the client is to the server.
+        user: UserId,
+        /// The session's id.
+        session: String,
+        /// The node's clock, for clients whose own is wrong.
+        time: Timestamp,
+        /// Shortest and longest time between two heartbeats, milliseconds.
+        heartbeat_ms: [u32; 2],
+        /// What is refused as too large.
+        limits: Limits => one,
+        /// What this server can do beyond the first version of the protocol.
+        features: Vec<String>,
+        /// When the client's token expires; `None`: it has none, or one that does not expire.
+        expires: Option<Timestamp>,
+        /// For developers, where nobody is asked for a token: what of the `hello` had no effect.
+        hint: Option<String>,
+    };
 
     /// Receive a room's messages.
     #[derive(Default)]

@@ -244,7 +244,7 @@ impl<W> Session<W> {
     /// Whether the server would take a frame of that many bytes. It refuses bigger ones unread, without saying
     /// whose they were.
     pub(crate) fn check_size(&self, bytes: usize) -> Result<(), Error> {
-        let limits = self.greeting.as_ref().map_or_else(Limits::default, |(hello, _)| hello.limits);
+        let limits = self.greeting.as_ref().map_or_else(Limits::default, |(hello, _)| hello.limits.requests);
         if bytes <= limits.max_frame as usize {
             return Ok(());
         }
@@ -478,6 +478,7 @@ impl<W> Session<W> {
             Command::Notify(notify) => &mut notify.room,
             Command::Restrict(restrict) => &mut restrict.room,
             Command::Search(search) => &mut search.room,
+            Command::Links(links) => &mut links.room,
             // These begin a life, or speak of what was joined.
             Command::Hello(_)
             | Command::Join(_)

@@ -12,7 +12,7 @@ use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch,
     decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json,
-    decode_hold_json, decode_notify_json, decode_publish_json, decode_redact_json, decode_restrict_json,
+    decode_hold_json, decode_links_json, decode_notify_json, decode_publish_json, decode_redact_json, decode_restrict_json,
     decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
@@ -140,6 +140,9 @@ fn forms(kind: CommandKind) -> &'static [Form] {
             forms![
                 Form::post("/v1/rooms/{room}/search", |it| decode_search_json(it.body).map(Command::Search))
             ]
+        }
+        CommandKind::Links => {
+            forms![Form::post("/v1/rooms/{room}/links", |it| decode_links_json(it.body).map(Command::Links))]
         }
         // They name no room: see `show::list` and `badges`.
         CommandKind::Rooms | CommandKind::Unread => &[],

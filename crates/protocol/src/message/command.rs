@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, Member, Mentions, MessageId, Offset, RoomName,
+    Access, AppName, Attachment, Attributes, ConsumerId, ItemKind, LifeId, Member, Mentions, MessageId, Offset, RoomName,
     StreamStep, Timestamp, Token, UserId,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Conversation, Data, Describe, Grant, Grants, Notify, Page, Restrict, Revoke, Search, Summaries, Unread,
+    Conversation, Data, Describe, FILES_FEATURE, Grant, Grants, Links, Notify, Page, Restrict, Revoke, Search,
+    Summaries, Unread, content_size,
 };
 use crate::codec::{self, fields};
 
@@ -74,6 +75,8 @@ pub enum Command {
     Unread(Unread),
     /// Find messages by their text. Boxed to keep the other commands small.
     Search(Box<Search>),
+    /// Get links that download files.
+    Links(Links),
 }
 
 /// Names a room, and which life of it the sender means.
@@ -108,10 +111,34 @@ pub struct Hello {
     /// Asks for slower heartbeats and pings, until a `hello` without it.
     #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
     pub background: bool,
+    /// What the client understands.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub features: Features,
     /// Names of unknown fields that the server found: at most eight, and only in JSON. Never sent. Behind a pointer to keep
     /// [`Command`] small.
     #[serde(flatten, skip_serializing, deserialize_with = "fields::unknown_names")]
     pub unknown: Option<Arc<Vec<String>>>,
+}
+
+/// What a client understands beyond the first version of the protocol. On the wire it is a list of names, and unknown ones are ignored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<String>", into = "Vec<String>")]
+pub struct Features {
+    /// It removes a message's files from its copies when the message is redacted. Other JSON clients get `"files": []`.
+    pub files: bool,
+}
+
+// `From` is a type of this module, so the trait is written with its path.
+impl std::convert::From<Vec<String>> for Features {
+    fn from(names: Vec<String>) -> Self {
+        Self { files: names.iter().any(|name| name == FILES_FEATURE) }
+    }
+}
+
+impl std::convert::From<Features> for Vec<String> {
+    fn from(Features { files }: Features) -> Self {
+        files.then(|| FILES_FEATURE.to_owned()).into_iter().collect()
+    }
 }
 
 /// Where a subscriber starts.
@@ -182,8 +209,8 @@ pub struct NewMessage {
     pub data: Data,
     /// When the client says it was written, in its own clock.
     pub sent: Option<Timestamp>,
-    /// Its kind, `ref`, `unread`, `stream`, `part_index`, `mentions` and `thread`; `None` for a plain message. Only servers set the
-    /// other attributes.
+    /// Its kind, `ref`, `unread`, `stream`, `part_index`, `mentions`, `thread` and `files`; `None` for a plain message. Only servers
+    /// set the other attributes.
     #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
@@ -213,10 +240,16 @@ impl NewMessage {
         self.attributes.as_ref()?.mentions.as_ref()
     }
 
-    /// Approximate bytes of its data and its mentions.
+    /// The files that it attaches.
+    #[must_use]
+    pub fn files(&self) -> &[Attachment] {
+        self.attributes.as_deref().map(Attributes::files).unwrap_or_default()
+    }
+
+    /// Approximate bytes of its data, its mentions and the descriptions of its files.
     #[must_use]
     pub fn content_size(&self) -> usize {
-        self.data.bytes().len() + self.mentions().map_or(0, Mentions::size)
+        content_size(&self.data, self.attributes.as_deref())
     }
 
     /// Whether it says `"thread": true`.
@@ -262,6 +295,12 @@ impl Publish {
     #[must_use]
     pub fn kind(&self) -> ItemKind {
         self.messages.first().map_or(ItemKind::Message, NewMessage::kind)
+    }
+
+    /// Whether one of its messages has files.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        self.messages.iter().any(|message| !message.files().is_empty())
     }
 }
 

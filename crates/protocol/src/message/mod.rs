@@ -2,6 +2,7 @@
 
 mod command;
 mod conversations;
+mod files;
 mod grants;
 mod page;
 mod push;
@@ -10,7 +11,7 @@ mod search;
 mod summaries;
 
 use bytes::Bytes;
-use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Attachment, Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -18,6 +19,7 @@ use crate::codec::fields;
 
 pub use command::*;
 pub use conversations::*;
+pub use files::*;
 pub use grants::*;
 pub use page::*;
 pub use push::*;
@@ -115,12 +117,25 @@ impl Item {
         self.attributes.as_ref()?.content_of()
     }
 
-    /// Approximate bytes of its data and its mentions.
+    /// Its files. Empty if it has none, or if they were withheld.
+    #[must_use]
+    pub fn files(&self) -> &[Attachment] {
+        self.attributes.as_deref().map(Attributes::files).unwrap_or_default()
+    }
+
+    /// Approximate bytes of its data, its mentions and the descriptions of its files.
     #[must_use]
     pub fn content_size(&self) -> usize {
-        let mentions = self.attributes.as_ref().and_then(|attributes| attributes.mentions.as_ref());
-        self.data.bytes().len() + mentions.map_or(0, roomkeeper_types::Mentions::size)
+        content_size(&self.data, self.attributes.as_deref())
     }
+}
+
+fn content_size(data: &Data, attributes: Option<&Attributes>) -> usize {
+    let beside_data = attributes.map_or(0, |attributes| {
+        let mentions = attributes.mentions.as_ref().map_or(0, roomkeeper_types::Mentions::size);
+        mentions + attributes.files().iter().map(Attachment::description_bytes).sum::<usize>()
+    });
+    data.bytes().len() + beside_data
 }
 
 /// One member of a room: a user on a device.

@@ -6,7 +6,7 @@ use roomkeeper_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{GrantOk, GrantsOk, Item, Member, PageOk, SearchOk, SummariesOk, UnreadOk};
+use super::{GrantOk, GrantsOk, Item, LinksOk, Member, PageOk, SearchOk, SummariesOk, UnreadOk};
 use crate::codec::fields;
 
 /// What a command returns when it succeeded.
@@ -51,6 +51,7 @@ pub enum Reply {
     Restrict,
     Unread(UnreadOk),
     Search(SearchOk),
+    Links(LinksOk),
 }
 
 /// The server and its limits.
@@ -69,7 +70,7 @@ pub struct HelloOk {
     /// Shortest and longest time between two heartbeats, milliseconds.
     pub heartbeat_ms: [u32; 2],
     /// What is refused as too large.
-    pub limits: Limits,
+    pub limits: HelloLimits,
     /// What this server can do beyond the first version of the protocol.
     #[serde(default)]
     pub features: Vec<String>,
@@ -96,6 +97,29 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self { max_frame: 1 << 20, max_message: 64 << 10, max_batch: 1_000 }
+    }
+}
+
+/// The limits that a server announces.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HelloLimits {
+    /// Those of frames and commands.
+    #[serde(flatten)]
+    pub requests: Limits,
+    /// An upload, bytes. `None` from a server without the feature `files`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_file_bytes: Option<u64>,
+}
+
+impl From<Limits> for HelloLimits {
+    fn from(requests: Limits) -> Self {
+        Self { requests, max_file_bytes: None }
+    }
+}
+
+impl From<HelloLimits> for Limits {
+    fn from(limits: HelloLimits) -> Self {
+        limits.requests
     }
 }
 

@@ -16,7 +16,8 @@ pub struct Search {
     /// The room. Without one, and unless the socket is bound to one: the rooms that `rooms` would list.
     #[serde(flatten, skip_deserializing)]
     pub room: RoomRef,
-    /// The query: 1 to 256 bytes. This crate does not parse its terms.
+    /// The query: 1 to 256 bytes, or empty with `has`. This crate does not parse its terms.
+    #[serde(default, deserialize_with = "fields::or_default")]
     pub q: String,
     /// Only rooms whose names have this prefix. Ignored in a search of one room, as are `granted` and `partial`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,6 +34,9 @@ pub struct Search {
     /// Only the thread of this message.
     #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
     pub thread: Option<MessageId>,
+    /// Only messages that have this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has: Option<Has>,
     /// The start of the period to search.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_time: Option<Timestamp>,
@@ -53,6 +57,14 @@ pub struct Search {
 impl Search {
     /// The limit of a search that names none.
     pub const LIMIT_DEFAULT: u32 = 20;
+}
+
+/// What a message must have to be a hit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Has {
+    /// At least one file.
+    File,
 }
 
 /// A page of hits. It may be short or empty although more follow.

@@ -7,6 +7,7 @@ mod bad_requests;
 mod common;
 mod conversations;
 mod edits;
+mod files;
 mod golden_json;
 mod grants;
 mod heartbeats;

@@ -5,7 +5,7 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::Timestamp;
 
-use crate::common::refusal::{BAD, refused};
+use crate::common::refusal::{BAD, decode, refused};
 use crate::common::{item, json, life, room};
 use crate::conversations::{command_returns, frame};
 
@@ -35,6 +35,12 @@ fn search_returns_with_and_without_a_room() {
 }
 
 #[test]
+fn search_for_files_needs_no_query() {
+    let empty = command_returns("search", r#"{"q":"","has":"file"}"#);
+    assert_eq!(decode(&frame("search", r#"{"has":"file"}"#)).unwrap(), empty);
+}
+
+#[test]
 fn reply_has_the_documented_fields() {
     let expected = concat!(
         r#"{"hits":[{"room":"general","life":"7-12c-1","message":{"offset":4,"epoch":3,"#,
@@ -51,7 +57,8 @@ fn bad_fields_are_refused_on_sockets_and_over_http() {
     let long_query = format!(r#"{{"q":"{}"}}"#, "é".repeat(129));
     let long_cursor = format!(r#"{{"q":"a","after":"{}"}}"#, "x".repeat(513));
     for (fields, says) in [
-        ("{}", "q: expected text, got nothing"),
+        ("{}", "q: expected 1 to 256 bytes of text, got 0"),
+        (r#"{"has":"photo"}"#, "has: expected \"file\""),
         (r#"{"q":""}"#, "q: expected 1 to 256 bytes of text, got 0"),
         (long_query.as_str(), "q: expected 1 to 256 bytes of text, got 258"),
         (long_cursor.as_str(), "after: expected 1 to 512 bytes"),

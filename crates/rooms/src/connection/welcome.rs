@@ -26,7 +26,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         session: format!("{:032x}", client.id),
         time: rooms.access.now(),
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
-        limits: if client.is_relay { rooms.config().limits } else { client.limits() },
+        limits: if client.is_relay { rooms.config().limits.into() } else { client.limits().into() },
         features: ["apps", "views", "grants", "edits"]
             .into_iter()
             .chain(newer)

@@ -257,7 +257,7 @@ impl Story {
             session: "s".into(),
             time: Timestamp(1),
             heartbeat_ms: [3500, 7000],
-            limits: Limits::default(),
+            limits: Limits::default().into(),
             features: vec![LINEAGE.to_owned()],
             expires,
             hint: None,

@@ -256,7 +256,7 @@ impl Connection {
             session: "s".into(),
             time: Timestamp(self.state.time.load(Ordering::SeqCst)),
             heartbeat_ms: [self.state.heartbeat_ms.load(Ordering::SeqCst); 2],
-            limits: Limits::default(),
+            limits: Limits::default().into(),
             features: self.state.features.lock().clone(),
             expires: expires.map(|at| Timestamp(u64::try_from(since_epoch(at)).unwrap())),
             hint: None,

@@ -1,16 +1,20 @@
 //! `edit` and `redact`: commands on the wire, and publishes of such items in the vocabulary.
 
 use bytes::Bytes;
-use roomkeeper_types::{Attributes, ItemKind, LifeId, Mentions, MessageId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{
+    Attachment, Attributes, ItemKind, LifeId, Mentions, MessageId, Offset, RoomName, Timestamp,
+};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::conversations::NewMentions;
 use super::fields;
+use super::files::Files;
 use super::inline::{BOTH_DATA, Base64, Object};
 use crate::{Command, CommandKind, Data, NewMessage, Publish, RoomRef};
 
-/// The fields of an `edit` or a `redact`. Validation decides whether `data` is allowed, and refuses `hold_ms`, `mentions` and `thread`.
+/// The fields of an `edit` or a `redact`. Validation decides whether `data` is allowed, and refuses `hold_ms`, `mentions`, `thread`
+/// and `files`.
 #[derive(Deserialize)]
 pub(crate) struct Changes {
     room: Option<RoomName>,
@@ -25,13 +29,14 @@ pub(crate) struct Changes {
 impl Changes {
     pub(crate) fn into_publish(self, kind: ItemKind) -> Publish {
         let Self { room, life, messages, expect, hold_ms, timeout_ms } = self;
-        let message = |Change { id, target, data, sent, mentions, in_thread }| NewMessage {
+        let message = |Change { id, target, data, sent, mentions, in_thread, files }| NewMessage {
             id,
             data,
             sent,
             attributes: Attributes::of_target(kind, target)
                 .mentioning(mentions)
                 .staying_in_thread(in_thread)
+                .with_files(files)
                 .boxed(),
         };
         let messages = messages.into_iter().map(message).collect();
@@ -46,6 +51,7 @@ struct Change {
     sent: Option<Timestamp>,
     mentions: Option<Mentions>,
     in_thread: bool,
+    files: Vec<Attachment>,
 }
 
 impl<'de> Deserialize<'de> for Change {
@@ -61,8 +67,9 @@ impl<'de> Deserialize<'de> for Change {
             sent: Option<Timestamp>,
             mentions: Option<NewMentions>,
             thread: Option<bool>,
+            files: Option<Files>,
         }
-        let Object(Fields { id, target, data, data_b64, sent, mentions, thread }) =
+        let Object(Fields { id, target, data, data_b64, sent, mentions, thread, files }) =
             Object::deserialize(deserializer)?;
         let data = match (data, data_b64) {
             (Some(text), None) => Data::Json(text),
@@ -71,7 +78,8 @@ impl<'de> Deserialize<'de> for Change {
             (Some(_), Some(_)) => return Err(D::Error::custom(BOTH_DATA)),
         };
         let mentions = mentions.map(|mentions| mentions.0);
-        Ok(Self { id, target, data, sent, mentions, in_thread: thread.unwrap_or_default() })
+        let files = files.map(|files| files.0).unwrap_or_default();
+        Ok(Self { id, target, data, sent, mentions, in_thread: thread.unwrap_or_default(), files })
     }
 }
 

@@ -22,8 +22,9 @@ use serde_json::value::RawValue;
 
 use super::conversations::NewMentions;
 use super::data::slice;
+use super::files::Files;
 use crate::{
-    Commit, Credit, Data, Describe, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Notify,
+    Commit, Credit, Data, Describe, Grant, Grants, History, HoldRef, Item, Join, Links, NewMessage, Notify,
     Presence, Publish, Restrict, Revoke, RoomRef, Search, Signal, SignalPush, Watch,
 };
 
@@ -91,6 +92,9 @@ struct Extension {
     mentions: Option<Option<Mentions>>,
     new_mentions: Option<Option<NewMentions>>,
     thread: Option<Option<bool>>,
+    /// Those of an item, where an empty list stands for withheld ones.
+    files: Option<Option<Files>>,
+    new_files: Option<Option<Files>>,
     redacted: Option<Option<bool>>,
     user: Option<Option<UserId>>,
     actions: Option<Option<Actions>>,
@@ -107,6 +111,8 @@ impl Extension {
         attributes.user = self.user.flatten();
         attributes.actions = self.actions.flatten().unwrap_or_default();
         attributes.in_thread = self.thread.flatten().unwrap_or_default();
+        let new_files = self.new_files.flatten().filter(|files| !files.0.is_empty());
+        attributes.files = self.files.flatten().or(new_files).map(|files| files.0);
         let new_mentions = self.new_mentions.flatten().map(|mentions| mentions.0);
         let mentions = self.mentions.flatten().or(new_mentions);
         attributes.mentioning(mentions).at_part_index(self.part_index.flatten()).boxed()
@@ -118,7 +124,7 @@ pub(crate) trait Inline: Sized {
     /// Whether the fields `room` and `data` are parts.
     const WITH_ROOM: bool = false;
     const WITH_DATA: bool = false;
-    /// Whether `ref`, `unread`, `stream`, `part_index`, `mentions` and `thread` are parts.
+    /// Whether `ref`, `unread`, `stream`, `part_index`, `mentions`, `thread` and `files` are parts.
     const WITH_REF: bool = false;
     /// Whether it is an item: it may lack data, and the attributes that only servers set are parts.
     const IS_ITEM: bool = false;
@@ -191,6 +197,7 @@ inline! {
     Notify { room }
     Restrict { room }
     Search { room }
+    Links { room }
     SignalPush { data }
 }
 
@@ -295,6 +302,8 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
                 "mentions" if T::IS_ITEM => once(&mut parts.extension().mentions, "mentions", map)?,
                 "mentions" if T::WITH_REF => once(&mut parts.extension().new_mentions, "mentions", map)?,
                 "thread" if T::WITH_REF => once(&mut parts.extension().thread, "thread", map)?,
+                "files" if T::IS_ITEM => once(&mut parts.extension().files, "files", map)?,
+                "files" if T::WITH_REF => once(&mut parts.extension().new_files, "files", map)?,
                 "kind" if T::IS_ITEM => once(&mut parts.extension().kind, "kind", map)?,
                 "redacted" if T::IS_ITEM => once(&mut parts.extension().redacted, "redacted", map)?,
                 "user" if T::IS_ITEM => once(&mut parts.extension().user, "user", map)?,

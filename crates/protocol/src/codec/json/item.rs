@@ -39,6 +39,7 @@ impl Serialize for NewMessage {
         write_unless_default(&mut map, "part_index", &self.part_index())?;
         write_unless_default(&mut map, "mentions", &self.mentions())?;
         write_unless_default(&mut map, "thread", &self.in_thread())?;
+        write_unless_default(&mut map, "files", &self.files())?;
         write_data(&mut map, DATA, &self.data)?;
         write_unless_default(&mut map, "sent", &self.sent)?;
         map.end()
@@ -54,6 +55,7 @@ fn write_attributes<M: SerializeMap>(map: &mut M, attributes: &Attributes) -> Re
     write_unless_default(map, "stream", &attributes.stream)?;
     write_unless_default(map, "mentions", &attributes.mentions)?;
     write_unless_default(map, "thread", &attributes.in_thread)?;
+    write_unless_default(map, "files", &attributes.files)?;
     write_unless_default(map, "redacted", &attributes.is_redacted)?;
     write_unless_default(map, "user", &attributes.user)?;
     write_unless_default(map, "actions", &attributes.actions)

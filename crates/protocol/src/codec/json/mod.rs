@@ -11,6 +11,7 @@ mod conversations;
 mod data;
 mod explain;
 pub(crate) mod fields;
+mod files;
 mod frame;
 mod inline;
 mod item;
@@ -52,7 +53,7 @@ pub(crate) fn encode_command(command: &Command) -> Bytes {
 fn command_len(command: &Command) -> usize {
     match command {
         Command::Publish(publish) => {
-            publish.messages.iter().map(|message| MESSAGE_LEN + message.data.bytes().len()).sum()
+            publish.messages.iter().map(|message| MESSAGE_LEN + message.content_size()).sum()
         }
         Command::Signal(signal) => signal.data.bytes().len(),
         _ => 0,
@@ -136,7 +137,7 @@ enum ItemsPush<'a> {
 }
 
 fn items_len(items: &[Item]) -> usize {
-    items.iter().map(|item| MESSAGE_LEN + item.data.bytes().len()).sum()
+    items.iter().map(|item| MESSAGE_LEN + item.content_size()).sum()
 }
 
 /// Writes a value of the vocabulary, whose data take about `len` bytes.
@@ -209,6 +210,7 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Restrict => Ok(Reply::Restrict),
         CommandKind::Unread => read(text).map(Reply::Unread),
         CommandKind::Search => read(text).map(Reply::Search),
+        CommandKind::Links => read(text).map(Reply::Links),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

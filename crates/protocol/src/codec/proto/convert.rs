@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    AppName, ClusterId, ConsumerId, Epoch, LifeId, MessageId, NodeId, Offset, RoomName, ShardId, Timestamp,
+    AppName, ClusterId, ConsumerId, Epoch, FileId, LifeId, MessageId, NodeId, Offset, RoomName, ShardId, Timestamp,
     Token, UserId,
 };
 
@@ -176,7 +176,7 @@ text
 
 same!(bool, u32, u64, String, Bytes);
 numbers!(NodeId(u32), ShardId(u32), Epoch(u64), Offset(u64), Timestamp(u64));
-uuids!(ClusterId, MessageId);
+uuids!(ClusterId, FileId, MessageId);
 texts!(AppName, ConsumerId, LifeId, RoomName, UserId);
 
 fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, Wrong> {

@@ -67,6 +67,7 @@ impl Convert for Item {
             form.stream = attributes.stream.write();
             form.mentions = attributes.mentions.write();
             form.thread = attributes.in_thread;
+            form.files = attributes.files().iter().map(Convert::write).collect();
             form.redacted = attributes.is_redacted;
             form.anchor = attributes.anchor.write();
             form.user = attributes.user.write();
@@ -87,6 +88,7 @@ impl Convert for Item {
         attributes.in_thread = form.thread;
         attributes.user = read("user", form.user)?;
         attributes.actions = read::<Option<Actions>>("actions", form.actions)?.unwrap_or_default();
+        let attributes = attributes.with_files(read("files", form.files)?);
         let content = if attributes.kind == ItemKind::Message { form.data } else { form.content };
         Ok(Self {
             offset: read("offset", form.offset)?,
@@ -159,6 +161,7 @@ impl Convert for NewMessage {
             part_index: self.part_index(),
             mentions: self.mentions().map(Convert::write),
             thread: self.in_thread(),
+            files: self.files().iter().map(Convert::write).collect(),
         }
     }
 
@@ -167,6 +170,7 @@ impl Convert for NewMessage {
         attributes.stream = read("stream", form.stream)?;
         attributes.in_thread = form.thread;
         let attributes = attributes.mentioning(read("mentions", form.mentions)?);
+        let attributes = attributes.with_files(read("files", form.files)?);
         Ok(Self {
             id: read("id", form.id)?,
             data: read("data", form.data)?,
@@ -185,7 +189,7 @@ pub(super) fn read_changes(mut form: pb::Publish, kind: ItemKind) -> Result<Publ
             id: read("id", form.id)?,
             data: if form.data.is_some() { read("data", form.data)? } else { Data::Withheld },
             sent: read("sent", form.sent)?,
-            attributes: attributes.staying_in_thread(form.thread).boxed(),
+            attributes: attributes.staying_in_thread(form.thread).with_files(read("files", form.files)?).boxed(),
         })
     };
     let changes = std::mem::take(&mut form.messages).into_iter().enumerate();

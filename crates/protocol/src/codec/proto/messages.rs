@@ -7,7 +7,7 @@ use super::pb;
 use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
     Badge, Commit, CommitOk, CreateOk, Credit, Describe, Error, ErrorCode, From, GrantOk, Grants, GrantsOk,
-    Heartbeat, Hello, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Member,
+    Heartbeat, Hello, HelloLimits, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Links, Member,
     Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk,
     ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef, RoomSummary, Rooms, RoomsOk, Search,
     SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
@@ -62,7 +62,6 @@ messages! {
     PageOk { items, previous, next, head, life }
     RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last, retain_ms }
     CreateOk { owner, epoch, life, existed }
-    Limits { max_frame, max_message, max_batch }
     Member { user, device, since }
     OwnerHint { room, node, url, epoch, shard, retry_after_ms }
     RefusedItem { id, index, reason }
@@ -93,7 +92,8 @@ commands! {
     Describe = Describe { meta, receipts }
     Notify = Notify { user, level, muted_until }
     Restrict = Restrict { user, until }
-    Search = Search { q, prefix, granted, partial, author, thread, from_time, to_time, fields, limit, after }
+    Search = Search { q, prefix, granted, partial, author, thread, has, from_time, to_time, fields, limit, after }
+    Links = Links { files }
 }
 
 /// Messages of the schema that have the fields of another.
@@ -275,13 +275,28 @@ impl Convert for Hello {
             session: self.session.write(),
             client: self.client.write(),
             background: self.background,
+            features: self.features.into(),
         }
     }
 
     fn read(form: pb::Hello) -> Result<Self, Wrong> {
-        let pb::Hello { token, user, device, session, client, background } = form;
+        let pb::Hello { token, user, device, session, client, background, features } = form;
         let (token, user) = (read("token", token)?, read("user", user)?);
-        Ok(Self { token, user, device, session, client, background, unknown: None })
+        Ok(Self { token, user, device, session, client, background, features: features.into(), unknown: None })
+    }
+}
+
+impl Convert for HelloLimits {
+    type Form = pb::Limits;
+
+    fn write(&self) -> pb::Limits {
+        let Limits { max_frame, max_message, max_batch } = self.requests;
+        pb::Limits { max_frame, max_message, max_batch, max_file_bytes: self.max_file_bytes }
+    }
+
+    fn read(form: pb::Limits) -> Result<Self, Wrong> {
+        let pb::Limits { max_frame, max_message, max_batch, max_file_bytes } = form;
+        Ok(Self { requests: Limits { max_frame, max_message, max_batch }, max_file_bytes })
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod conversations;
 mod convert;
+mod files;
 mod grants;
 mod items;
 mod messages;
@@ -67,6 +68,7 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Restrict(restrict) => WireCommand::Restrict(restrict.write()),
         Command::Unread(unread) => WireCommand::Unread(unread.write()),
         Command::Search(search) => WireCommand::Search(search.write()),
+        Command::Links(links) => WireCommand::Links(links.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -125,6 +127,7 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Restrict(restrict) => Command::Restrict(Convert::read(restrict)?),
         WireCommand::Unread(unread) => Command::Unread(Convert::read(unread)?),
         WireCommand::Search(search) => Command::Search(Convert::read(search)?),
+        WireCommand::Links(links) => Command::Links(Convert::read(links)?),
     })
 }
 
@@ -179,6 +182,7 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Restrict) => Outcome::Restrict(pb::Done {}),
         Ok(Reply::Unread(unread)) => Outcome::Unread(unread.write()),
         Ok(Reply::Search(search)) => Outcome::Search(search.write()),
+        Ok(Reply::Links(links)) => Outcome::Links(links.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -331,6 +335,7 @@ fn read_reply(
         Outcome::Restrict(_) => Reply::Restrict,
         Outcome::Unread(unread) => Reply::Unread(Convert::read(unread)?),
         Outcome::Search(search) => Reply::Search(Convert::read(search)?),
+        Outcome::Links(links) => Reply::Links(Convert::read(links)?),
     };
     let Some(kind) = sent() else { return Ok(None) };
     if reply.kind() != kind {

@@ -4,7 +4,7 @@ use roomkeeper_types::{NotifyLevel, StreamStep};
 
 use super::convert::{Convert, Wrong, read};
 use super::pb;
-use crate::{CurrentMessage, Direction, Hit, Only, Progress, Relations, Start};
+use crate::{CurrentMessage, Direction, Has, Hit, Only, Progress, Relations, Start};
 
 /// Enums that have the same variants in the schema.
 macro_rules! enums {
@@ -30,6 +30,7 @@ macro_rules! enums {
 
 enums! {
     Direction { Forward, Backward, Around }
+    Has { File }
     NotifyLevel { Default, All, Mentions, None }
     Only { Roots, Reactions }
     Progress { Streaming, Ended, Abandoned }

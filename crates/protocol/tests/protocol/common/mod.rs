@@ -81,7 +81,7 @@ pub(crate) fn hello_ok() -> HelloOk {
         session: "s-1".to_owned(),
         time: Timestamp(1_700_000_000_000),
         heartbeat_ms: [3_500, 7_000],
-        limits: Limits::default(),
+        limits: Limits::default().into(),
         features: vec!["sync".to_owned()],
         expires: None,
         hint: None,
@@ -171,6 +171,7 @@ pub(crate) fn small_replies() -> Vec<Reply> {
         Reply::Search(crate::search::search_ok()),
     ];
     replies.extend(crate::conversations::replies());
+    replies.extend(crate::files::replies());
     replies
 }
 
