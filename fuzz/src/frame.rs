@@ -34,6 +34,7 @@ fn parse(input: &Bytes) -> bool {
         rest::decode_restrict_json(input).is_ok(),
         rest::decode_unread_json(input).is_ok(),
         rest::decode_search_json(input).is_ok(),
+        rest::decode_links_json(input).is_ok(),
         // The life in `Last-Event-ID`, and a ticket or a connection's key.
         String::from_utf8_lossy(input).parse::<LifeId>().is_ok(),
         SessionKey::open::<Ticket>(&String::from_utf8_lossy(input), [&SessionKey::new(b"")]).is_ok(),
@@ -42,7 +43,7 @@ fn parse(input: &Bytes) -> bool {
 }
 
 /// Requests of which the protocol's page has no example.
-const MORE_REQUESTS: [&str; 7] = [
+const MORE_REQUESTS: [&str; 11] = [
     r#"{"id":1,"publish":{"messages":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e02","ref":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01","mentions":{"users":["bob"],"all":true},"thread":true,"data":1}]}}"#,
     r#"{"id":1,"create":{"meta":{"title":"T"},"receipts":true,"members":[{"user":"bob"}],"if_missing":true}}"#,
     r#"{"id":1,"describe":{"meta":{"title":"T"},"receipts":false}}"#,
@@ -50,6 +51,10 @@ const MORE_REQUESTS: [&str; 7] = [
     r#"{"id":1,"restrict":{"user":"bob","until":5}}"#,
     r#"{"id":1,"unread":{"users":["bob"],"prefix":"team:"}}"#,
     r#"{"id":1,"search":{"q":"deploy","author":"ann","from_time":1,"fields":["/text"],"limit":5}}"#,
+    r#"{"id":1,"search":{"has":"file"}}"#,
+    r#"{"id":1,"hello":{"features":["files"]}}"#,
+    r#"{"id":1,"links":{"files":["0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01"]}}"#,
+    r#"{"id":1,"publish":{"messages":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e03","files":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01","name":"a.png","type":"image/png","size":9,"width":4,"height":3,"thumbnail":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e02"}],"data":{}}]}}"#,
 ];
 
 /// The valid requests among the protocol's examples and [`MORE_REQUESTS`], in both codecs and as bodies.

@@ -26,7 +26,7 @@ fn parse(input: &Bytes) -> bool {
     [run_search(&text), read_cursor(&text), read_cursor(&URL_SAFE_NO_PAD.encode(input))].contains(&true)
 }
 
-/// The lines are a query, its fields, a message's data, and any number of parts. Returns whether the message matches.
+/// The lines are a query, its fields, a message's data, and any number of parts. Each part is also a file's name. Returns whether the message matches.
 fn run_search(input: &str) -> bool {
     let mut lines = input.lines();
     let typed = lines.next().unwrap_or_default();
@@ -35,6 +35,7 @@ fn run_search(input: &str) -> bool {
     let Ok(query) = Query::parse(typed, &fields) else { return false };
     let mut text = Text::default();
     text.add(lines.next().unwrap_or_default().as_bytes());
+    lines.clone().for_each(|name| text.add_file(name));
     text.add_parts(lines.map(str::as_bytes));
     if !query.matches(&text) {
         return false;

@@ -19,6 +19,9 @@ const GRAMS_MAX: usize = 1 << 20;
 /// The hash of a gram, or of an author's name.
 type Gram = u32;
 
+/// Stands for a message that has files.
+const FILE_GRAM: Gram = 0;
+
 /// The grams and authors of some messages.
 #[derive(Debug)]
 pub struct Filter {
@@ -39,10 +42,13 @@ pub struct Probe {
 }
 
 impl FilterBuilder {
-    /// Adds a message with all its strings, so that the filter serves searches in any field.
+    /// Adds a message with all its strings and the names of its files, so that the filter serves searches in any field.
     pub fn add(&mut self, author: &UserId, text: &Text<'_>) {
         self.grams.push(author_gram(author));
-        for value in &text.values {
+        if !text.file_names.is_empty() {
+            self.grams.push(FILE_GRAM);
+        }
+        for value in text.values.iter().chain(&text.file_names) {
             if self.grams.len() <= GRAMS_MAX {
                 push_grams(value.folded(), true, &mut self.grams);
             }
@@ -75,7 +81,14 @@ impl Probe {
             push_grams(&term.folded, term.starts_word, &mut grams);
         }
         grams.extend(author.map(author_gram));
+        grams.extend(query.needs_file.then_some(FILE_GRAM));
         Self { grams }
+    }
+
+    /// Whether no filter can rule anything out for it.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.grams.is_empty()
     }
 }
 
@@ -182,6 +195,21 @@ mod tests {
         assert!(passes("w77x", "ann"));
         assert!((0..500).filter(|n| passes(&format!("y{n:03}z"), "ann")).count() < 25);
         assert!((0..500).filter(|n| passes("w77x", &format!("user{n}"))).count() < 75);
+    }
+
+    #[test]
+    fn files_and_their_names_are_never_ruled_out_and_their_absence_mostly_is() {
+        let probe = |typed: &str| Probe::new(&Query::parse_with_file(typed, &[]).unwrap(), None);
+        let mut text = Text::default();
+        text.add_file("Budget_2026.xlsx");
+        let mut builder = FilterBuilder::default();
+        builder.add(&"ann".parse().unwrap(), &text);
+        let filter = builder.build().unwrap();
+        for typed in ["", "udget", "xls", "\"2026\""] {
+            assert!(!filter.rules_out(&probe(typed)), "{typed}");
+        }
+        let without_files = (0..100).map(|n| filter_of("ann", &format!("\"word{n}\"")).unwrap());
+        assert!(without_files.filter(|filter| filter.rules_out(&probe(""))).count() > 50);
     }
 
     #[test]

@@ -35,10 +35,12 @@ pub enum QueryError {
 /// The terms of a search, and the fields in which they count.
 #[derive(Debug)]
 pub struct Query {
-    /// At least one.
+    /// At least one, unless it needs a file.
     pub(crate) required: Vec<Term>,
     excluded: Vec<Term>,
     fields: Vec<Field>,
+    /// Whether only messages with files match.
+    pub(crate) needs_file: bool,
 }
 
 /// A word or a phrase.
@@ -57,10 +59,27 @@ impl Query {
     /// # Errors
     /// The query is beyond a limit, or a field is malformed.
     pub fn parse(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
+        let query = Self::parse_terms(typed, fields)?;
+        if !query.required.iter().any(Term::is_selective) {
+            return Err(QueryError::TooShort);
+        }
+        Ok(query)
+    }
+
+    /// The same for a search that finds only messages with files. That is selective by itself, so it needs no term.
+    ///
+    /// # Errors
+    /// The query is beyond a limit, or a field is malformed.
+    pub fn parse_with_file(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
+        Ok(Self { needs_file: true, ..Self::parse_terms(typed, fields)? })
+    }
+
+    fn parse_terms(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
         if typed.len() > BYTES_MAX {
             return Err(QueryError::TooLong);
         }
-        let mut query = Self { required: Vec::new(), excluded: Vec::new(), fields: parse_fields(fields)? };
+        let fields = parse_fields(fields)?;
+        let mut query = Self { required: Vec::new(), excluded: Vec::new(), fields, needs_file: false };
         let folded = fold(typed);
         let mut rest = folded.trim();
         while !rest.is_empty() {
@@ -74,21 +93,21 @@ impl Query {
         if query.required.len() + query.excluded.len() > TERMS_MAX {
             return Err(QueryError::TooManyTerms);
         }
-        if !query.required.iter().any(Term::is_selective) {
-            return Err(QueryError::TooShort);
-        }
         Ok(query)
     }
 
-    /// Whether each required term occurs in one of the query's fields, and no excluded term does.
+    /// Whether each required term occurs in one of the query's fields or in a file's name, and no excluded term does.
     #[must_use]
     pub fn matches(&self, text: &Text<'_>) -> bool {
+        if self.needs_file && text.file_names.is_empty() {
+            return false;
+        }
         let occurs = |term: &Term| self.values(text).any(|value| term.occurs_in(value));
         self.required.iter().all(occurs) && !self.excluded.iter().any(occurs)
     }
 
     pub(crate) fn values<'t, 'j>(&self, text: &'t Text<'j>) -> impl Iterator<Item = &'t Value<'j>> {
-        text.values.iter().filter(move |value| self.fields.contains(&value.field))
+        text.values.iter().filter(move |value| self.fields.contains(&value.field)).chain(&text.file_names)
     }
 }
 
@@ -196,6 +215,28 @@ mod tests {
         assert!(!finds("lunch", &[], json));
         assert!(finds("soup lunch", &["/text", "/card/title"], json));
         assert!(!finds("soup", &["/card/title"], json));
+    }
+
+    #[test]
+    fn names_of_files_count_beside_any_fields() {
+        let mut text = Text::default();
+        text.add(br#"{"title": "soup"}"#);
+        text.add_file("Q3_Résumé.pdf");
+        let matches = |typed: &str| Query::parse(typed, &["/title".to_owned()]).unwrap().matches(&text);
+        assert!(matches("soup resume pdf"));
+        assert!(!matches("soup -pdf"));
+    }
+
+    #[test]
+    fn search_for_files_needs_a_file_and_no_term() {
+        let matches = |typed: &str, text: &Text<'_>| Query::parse_with_file(typed, &[]).unwrap().matches(text);
+        let mut text = Text::default();
+        text.add(br#""soup""#);
+        assert!(!matches("", &text) && !matches("soup", &text));
+        text.add_file("a.png");
+        for (typed, expected) in [("", true), ("s", true), ("-pdf", true), ("-png", false), ("stew", false)] {
+            assert_eq!(matches(typed, &text), expected, "{typed}");
+        }
     }
 
     #[test]

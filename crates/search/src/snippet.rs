@@ -17,11 +17,11 @@ const MARKS_MAX: usize = 16;
 const ELLIPSIS: &str = "…";
 
 impl Query {
-    /// The text around the first match, in the field that has the most terms. Every second string is a match.
+    /// The text around the first match, in the field or the file's name that has the most terms. Every second string is a match.
     #[must_use]
     pub fn snippet(&self, text: &Text<'_>) -> Vec<String> {
         let terms_in = |value: &Value<'_>| self.required.iter().filter(|term| term.occurs_in(value)).count();
-        let best = self.values(text).min_by_key(|value| Reverse(terms_in(value)));
+        let best = self.values(text).filter(|it| !it.original.is_empty()).min_by_key(|it| Reverse(terms_in(it)));
         best.map_or_else(Vec::new, |value| cut(&value.original, &self.folded_matches(value.folded())))
     }
 
@@ -130,6 +130,21 @@ mod tests {
         ];
         for (typed, original, expected) in table {
             assert_eq!(snippet(typed, original), expected);
+        }
+    }
+
+    #[test]
+    fn name_of_a_file_is_shown_if_it_matches_better_or_there_is_no_text() {
+        for (typed, json, expected) in [
+            ("plan", r#""See here""#, "The |Plan|.pdf"),
+            ("plan", r#""My plan""#, "My |plan"),
+            ("", r#""See here""#, "See here"),
+            ("", r#"{"text": ""}"#, "The Plan.pdf"),
+        ] {
+            let mut text = Text::default();
+            text.add(json.as_bytes());
+            text.add_file("The Plan.pdf");
+            assert_eq!(Query::parse_with_file(typed, &[]).unwrap().snippet(&text).join("|"), expected);
         }
     }
 

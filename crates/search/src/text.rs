@@ -11,10 +11,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::fold::fold;
 
-/// The string values of one message.
+/// The string values of one message, and the names of its files.
 #[derive(Debug, Default)]
 pub struct Text<'j> {
     pub(crate) values: Vec<Value<'j>>,
+    /// They belong to no field, and count in every search.
+    pub(crate) file_names: Vec<Value<'j>>,
 }
 
 #[derive(Debug)]
@@ -39,6 +41,11 @@ impl<'j> Text<'j> {
         for (field, original) in joined {
             self.push(field, Cow::Owned(original));
         }
+    }
+
+    /// Adds one of the message's files.
+    pub fn add_file(&mut self, name: &'j str) {
+        self.file_names.push(Value { field: Field::ROOT, original: name.into(), folded: OnceCell::new() });
     }
 
     fn push(&mut self, field: Field, original: Cow<'j, str>) {

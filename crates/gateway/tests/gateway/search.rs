@@ -289,6 +289,23 @@ async fn hits_of_several_nodes_merge_by_time_and_a_cursor_outlasts_a_failover() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn short_terms_across_rooms_read_little_beyond_the_end_of_each_page() {
+    let (_cluster, node) = one_node().await;
+    // A page reads about 70 of the 240 messages. In whole spans, that would not reach each of the rooms.
+    node.rooms.searches.configure(SearchConfig { page_bytes: 80_000, ..SearchConfig::default() });
+    let mut ann = socket(&node, "ann").await;
+    for _ in 0..30 {
+        for room in 0..8 {
+            send_all(&mut ann, &format!("r{room}"), vec![format!("ok {}", "x".repeat(1_000))]).await;
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    let empty_pages = pages(&node, "ann", ACROSS, json!({ "q": "zz" })).await.len();
+    assert!(empty_pages <= 12, "{empty_pages}");
+    assert_eq!(hits(&node, "ann", ACROSS, json!({ "q": "ok", "limit": 100 })).await.len(), 240);
+}
+
+#[tokio::test(start_paused = true)]
 async fn imported_rooms_with_equal_and_unordered_times_give_each_hit_once() {
     let (_cluster, node) = one_node().await;
     fill(&mut socket(&node, "ann").await, "equal", 150).await;

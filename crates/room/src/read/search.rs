@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use roomkeeper_types::{ItemKind, ItemRole, MessageId, Offset, StreamStep, Timestamp, Via};
+use roomkeeper_types::{Attachment, ItemKind, ItemRole, MessageId, Offset, StreamStep, Timestamp, Via};
 
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail, Related};
@@ -36,6 +36,8 @@ pub struct Version {
     pub values: Vec<Bytes>,
     /// The JSON of a stream's parts, in order.
     pub parts: Vec<Bytes>,
+    /// The message's files, which edits keep.
+    pub files: Vec<Attachment>,
     /// Approximate bytes of the other items that were read for it.
     pub cost: usize,
 }
@@ -93,8 +95,10 @@ impl<R: Rows> SearchReader<'_, R> {
             return Ok(None);
         };
         let cost = if edited.is_some() { message.size() } else { 0 };
-        let mut version = Version { offset, time, message, values, parts: Vec::new(), cost };
-        if version.message.attributes().stream.is_some() {
+        let published = message.attributes();
+        let files = published.files.unwrap_or_default();
+        let mut version = Version { offset, time, message, values, parts: Vec::new(), files, cost };
+        if published.stream.is_some() {
             self.read_parts(&mut version)?;
         }
         Ok(Some(version))

@@ -60,7 +60,7 @@ impl Admitted {
         life: LifeId,
     ) -> Result<SearchPage, RowsError> {
         let room = searchable(&self.shards[0], reader, life)?;
-        rooms.searches.scan(plan, room.as_slice())
+        rooms.searches.scan(plan, room.as_slice(), Instant::now())
     }
 
     /// Searches the rooms that a list would show. `None`: they are too many, and the search is not partial.
@@ -71,6 +71,7 @@ impl Admitted {
         plan: &Plan,
         list: &ListRooms,
     ) -> Result<Option<SearchPage>, RowsError> {
+        let begun = Instant::now();
         let mut searched: Vec<Searched> = Vec::new();
         let mut is_cut = false;
         for shard in &self.shards {
@@ -87,7 +88,7 @@ impl Admitted {
             return Ok(None);
         }
         searched.truncate(ROOMS_MAX);
-        let mut found = rooms.searches.scan(plan, &searched)?;
+        let mut found = rooms.searches.scan(plan, &searched, begun)?;
         found.incomplete = is_cut;
         Ok(Some(found))
     }

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use roomkeeper_protocol::{Error, Search};
+use roomkeeper_protocol::{Error, Has, Search};
 use roomkeeper_room::read::{RoomInfo, Version};
 use roomkeeper_search::{Position, Probe, Query, Text};
 use roomkeeper_types::{MessageId, Offset, Timestamp, UserId};
@@ -26,8 +26,11 @@ impl Plan {
     /// # Errors
     /// `bad_request`: the query or the cursor is malformed.
     pub(crate) fn new(search: &Search) -> Result<Self, Error> {
-        let query =
-            Query::parse(&search.q, &search.fields).map_err(|error| Error::bad_request(error.to_string()))?;
+        let query = match search.has {
+            Some(Has::File) => Query::parse_with_file(&search.q, &search.fields),
+            None => Query::parse(&search.q, &search.fields),
+        };
+        let query = query.map_err(|error| Error::bad_request(error.to_string()))?;
         let start = search.after.as_deref().map(str::parse::<Position>).transpose();
         Ok(Self {
             probe: Probe::new(&query, search.author.as_ref()),

@@ -16,6 +16,8 @@ use crate::host::View;
 
 /// A step stops inside its span after reading this much. That span gets no filter.
 const STEP_BYTES: usize = 1 << 20;
+/// The items of a room's first step, if steps start short. Each further step doubles them, up to a span.
+const SHORT_STEP_ITEMS: u64 = 4;
 /// Most new items that one step examines for their effect on the filters.
 const CATCH_UP_ITEMS: usize = 1_024;
 
@@ -49,12 +51,19 @@ pub(super) struct RoomScan<'a> {
     filters: RoomFilters<'a>,
     /// The stored times that were read for positions.
     times: HashMap<Offset, Timestamp>,
+    /// Most items that the next step reads.
+    step_items: u64,
 }
 
 impl<'a> RoomScan<'a> {
     pub(super) fn new(room: &'a Searched, plan: &'a Plan, filters: RoomFilters<'a>) -> Self {
         let reader = SearchReader { rows: &room.rows, room: &room.info };
-        Self { room, plan, reader, filters, times: HashMap::new() }
+        Self { room, plan, reader, filters, times: HashMap::new(), step_items: SPAN_ITEMS }
+    }
+
+    /// Makes the first steps shorter than a span. They build no filters.
+    pub(super) fn start_with_short_steps(&mut self) {
+        self.step_items = SHORT_STEP_ITEMS;
     }
 
     /// The first item that the page has to read here.
@@ -101,7 +110,7 @@ impl<'a> RoomScan<'a> {
     }
 
     /// Covers the item at `newest` and some before it: the spans that the filters rule out, or else the rest of one span.
-    pub(super) fn step(&self, newest: Offset) -> Result<Step, RowsError> {
+    pub(super) fn step(&mut self, newest: Offset) -> Result<Step, RowsError> {
         let caught_up = self.catch_up()?;
         let end = newest.next();
         let reached = self.filters.skip(self.room.first..end, &self.plan.probe);
@@ -110,6 +119,7 @@ impl<'a> RoomScan<'a> {
         } else {
             self.read_span(newest)?
         };
+        self.step_items = SPAN_ITEMS.min(2 * self.step_items);
         Ok(Step { bytes: step.bytes + caught_up, ..step })
     }
 
@@ -127,12 +137,13 @@ impl<'a> RoomScan<'a> {
         let Searched { info, first, .. } = self.room;
         let end = newest.next();
         let start = span_start(newest).max(info.first);
-        let is_whole = end == info.next || end.get().is_multiple_of(SPAN_ITEMS);
+        let lowest = Offset(end.get().saturating_sub(self.step_items));
+        let is_whole = lowest <= start && (end == info.next || end.get().is_multiple_of(SPAN_ITEMS));
         let mut builder = (is_whole && self.filters.lacks(newest)).then(FilterBuilder::default);
         let mut oldest = start;
         let mut step = Step { reached: end, matches: Vec::new(), bytes: 0 };
 
-        let items = self.reader.newest_items(start.max(*first)..end, STEP_BYTES)?;
+        let items = self.reader.newest_items(start.max(*first).max(lowest)..end, STEP_BYTES)?;
         let time = items.first().map(|item| item.time);
         for item in items {
             if step.bytes >= STEP_BYTES {
@@ -174,6 +185,9 @@ fn text_of(version: &Version) -> Text<'_> {
     text.add_parts(version.parts.iter().map(|part| &part[..]));
     for value in &version.values {
         text.add(value);
+    }
+    for file in &version.files {
+        text.add_file(&file.name);
     }
     text
 }

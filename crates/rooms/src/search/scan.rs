@@ -18,20 +18,26 @@ const PAGE_TIME: Duration = Duration::from_millis(100);
 type Candidates = BTreeMap<Position, (usize, Version)>;
 
 impl Searches {
-    /// Blocks. Takes at least one step, so every page advances.
-    pub(crate) fn scan(&self, plan: &Plan, rooms: &[Searched]) -> Result<SearchPage, RowsError> {
+    /// Blocks. Takes at least one step, so every page advances. The page's time counts from `begun`, before its rooms were listed.
+    pub(crate) fn scan(&self, plan: &Plan, rooms: &[Searched], begun: Instant) -> Result<SearchPage, RowsError> {
+        // The next page reads again what this one has read beyond its end, which can be most of a step in each room. Usually that
+        // step has built a filter, which spares the repetition.
+        let needs_short_steps = rooms.len() > 1 && plan.probe.is_empty();
         let config = *self.config.lock();
         let mut scans = Vec::with_capacity(rooms.len());
         let mut unread: BinaryHeap<(Position, usize)> = BinaryHeap::new();
         for (index, room) in rooms.iter().enumerate() {
             let filters = self.cache.open(&room.info, room.epoch, config.memory, Instant::now());
             let mut scan = RoomScan::new(room, plan, filters);
+            if needs_short_steps {
+                scan.start_with_short_steps();
+            }
             unread.extend(scan.start()?.map(|position| (position, index)));
             scans.push(scan);
         }
 
-        // Finding the starts does not count, or a search of many rooms would take one step for each page.
-        let deadline = Instant::now() + PAGE_TIME;
+        let prepared = Instant::now();
+        let deadline = prepared + scan_time(prepared.duration_since(begun));
         let mut candidates = Candidates::new();
         let mut bytes = 0;
         while let Some((position, index)) = unread.pop() {
@@ -58,6 +64,12 @@ impl Searches {
     }
 }
 
+/// How long a page scans after listing its rooms and finding its starts: the rest of [`PAGE_TIME`]. Every page repeats that
+/// preparation, so after a slow one it scans equally long, up to `PAGE_TIME`. Otherwise it would hardly advance.
+fn scan_time(preparation: Duration) -> Duration {
+    PAGE_TIME.saturating_sub(preparation).max(preparation.min(PAGE_TIME))
+}
+
 /// Adds a room's matches, which are newest first. Keeps one hit more than a page holds, because the next page starts there.
 fn keep_greatest(
     candidates: &mut Candidates,
@@ -76,4 +88,16 @@ fn keep_greatest(
         candidates.insert(position, (index, version));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preparation_counts_against_the_page_but_leaves_time_to_scan() {
+        for (preparation_ms, scan_ms) in [(0, 100), (30, 70), (50, 50), (80, 80), (500, 100)] {
+            assert_eq!(scan_time(Duration::from_millis(preparation_ms)), Duration::from_millis(scan_ms));
+        }
+    }
 }
