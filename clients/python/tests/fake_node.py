@@ -2,7 +2,7 @@
 
 import json
 import threading
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
@@ -14,6 +14,7 @@ class Answer:
     body: str = ""
     content_type: str = "application/json"
     stays_open: bool = False
+    headers: dict[str, object] = field(default_factory=dict)
 
 
 @dataclass
@@ -22,6 +23,9 @@ class Received:
     query: dict[str, str]
     authorization: str | None
     body: bytes
+    method: str
+    path: str
+    headers: dict[str, str]
 
 
 CUT = Answer(None)
@@ -46,14 +50,21 @@ class FakeNodes:
             def answer(self) -> None:
                 body = self.rfile.read(int(self.headers.get("content-length", 0)))
                 query = dict(parse_qsl(urlsplit(self.path).query))
-                fake.received.append(Received(self.server.server_port, query, self.headers["authorization"], body))
+                headers = {name.lower(): value for name, value in self.headers.items()}
+                path = urlsplit(self.path).path
+                fake.received.append(
+                    Received(self.server.server_port, query, self.headers["authorization"], body, self.command, path, headers)
+                )
                 answer = fake.answers.pop(0) if fake.answers else error("script_ended")
                 if answer.status:
-                    self.wfile.write(f"HTTP/1.0 {answer.status} X\r\ncontent-type: {answer.content_type}\r\n\r\n{answer.body}".encode())
+                    head = "".join(
+                        f"{name}: {value}\r\n" for name, value in {"content-type": answer.content_type, **answer.headers}.items()
+                    )
+                    self.wfile.write(f"HTTP/1.0 {answer.status} X\r\n{head}\r\n{answer.body}".encode())
                 if answer.stays_open:
                     self.rfile.read()
 
-            do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = answer
+            do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = answer
 
         self._servers = [ThreadingHTTPServer(("127.0.0.1", 0), Handler) for _ in range(2)]
         self.urls = [f"http://127.0.0.1:{server.server_port}" for server in self._servers]

@@ -26,6 +26,10 @@ Use = Callable[[Client], object]
         lambda client: client.describe("room", meta={}),
         lambda client: client.unread(),
         lambda client: next(client.search("tea")),
+        lambda client: client.publish("room", 1, files=[__file__]),
+        lambda client: client.publish("room", 1, files=[{"id": "id", "name": "a", "type": "a/b", "size": 0}]),
+        lambda client: client.links("room", ["id"]),
+        lambda client: next(client.iter_file("room", "id")),
     ],
 )
 def test_older_cluster_gets_nothing_that_it_would_ignore(fake: FakeNodes, client: Client, use: Use) -> None:
@@ -94,6 +98,7 @@ def test_search_passes_empty_pages_and_resumes_after_an_error(fake: FakeNodes, c
         ("mentions.users", lambda client: client.publish("room", 1, mentions={"users": "bob"})),
         ("members", lambda client: client.create("room", members="bob")),
         ("members", lambda client: client.create("room", members={"user": "bob"})),
+        ("ids", lambda client: client.links("room", "id")),
         ("users", lambda client: client.unread("bob")),
         ("fields", lambda client: client.search("tea", fields="/text")),
     ],

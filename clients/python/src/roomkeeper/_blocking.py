@@ -5,6 +5,7 @@ from functools import update_wrapper
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._client import AsyncClient
+from ._download import AsyncDownload
 from ._follower import AsyncFollower
 from ._io import BlockingIo, run_blocking
 from ._nodes import Authority
@@ -108,6 +109,48 @@ def _searching(method: Callable[Concatenate[Any, P], AsyncSearch]) -> Callable[C
     return call
 
 
+class Download:
+    """The bytes of a file in chunks, for one thread. See `AsyncDownload`."""
+
+    def __init__(self, inner: AsyncDownload) -> None:
+        self._inner = inner
+
+    @property
+    def position(self) -> int:
+        """The offset in the file of the next chunk."""
+        return self._inner.position
+
+    @property
+    def size(self) -> int | None:
+        """The length of the whole file, once a node has stated it."""
+        return self._inner.size
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> bytes:
+        try:
+            return run_blocking(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    close = _blocking(AsyncDownload.close)
+
+
+def _downloading(method: Callable[Concatenate[Any, P], AsyncDownload]) -> Callable[Concatenate[Any, P], Download]:
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Download:
+        return Download(method(self._inner, *args, **kwargs))
+
+    update_wrapper(call, method)
+    return call
+
+
 class _Commands(AsyncClient):
     _io = BlockingIo
 
@@ -134,6 +177,7 @@ class Client:
 
     follow = _following(AsyncClient.follow)
     search = _searching(AsyncClient.search)
+    iter_file = _downloading(AsyncClient.iter_file)
     close = _blocking(AsyncClient.close)
     publish = _blocking(AsyncClient.publish)
     publish_batch = _blocking(AsyncClient.publish_batch)
@@ -163,6 +207,9 @@ class Client:
     summary = _blocking(AsyncClient.summary)
     mark_read = _blocking(AsyncClient.mark_read)
     unread = _blocking(AsyncClient.unread)
+    upload = _blocking(AsyncClient.upload)
+    download = _blocking(AsyncClient.download)
+    links = _blocking(AsyncClient.links)
     start_session = _blocking(AsyncClient.start_session)
     send_to_session = _blocking(AsyncClient.send_to_session)
     end_session = _blocking(AsyncClient.end_session)

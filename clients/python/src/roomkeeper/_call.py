@@ -55,12 +55,15 @@ class Call:
                 await self._require_feature(token)
                 if self._may_have_run:
                     await self._prevent_creation(token)
-                return await self._send(self._request, token)
+                return await self._attempt(token)
             except RefusedError as error:
                 pause = self._handle_refusal(error)
             except (AttemptError, httpx.RequestError) as error:
                 pause = self._handle_failure(error)
             await self._nodes.io.sleep(pause)
+
+    async def _attempt(self, token: str | None) -> Any:
+        return await self._send(self._request, token)
 
     async def _send(self, request: Request, token: str | None) -> Any:
         # With a short timeout, a silent node must leave time for another.

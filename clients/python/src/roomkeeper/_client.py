@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import IO, Any, ClassVar, Literal, Self, cast
 from uuid import UUID
 
@@ -10,16 +11,19 @@ import httpx
 from . import types
 from ._conversations import ConversationCommands
 from ._errors import UnavailableError
+from ._file import CheckedFile, NewFile, check_files
+from ._files import FileCommands
 from ._follower import AsyncFollower, Start
 from ._io import AsyncIo, Io, Response
 from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
+from ._upload import Uploads
 from ._wire import Request, encode_fields, encode_json, encode_list, read_body
 
 TRANSFER_SILENCE_SECONDS = 120.0
 
 
-class AsyncClient(ConversationCommands):
+class AsyncClient(ConversationCommands, FileCommands):
     """A client for asyncio, which event loops and forked processes may share. Cancelling a write leaves its outcome unknown.
 
     A command with `life` applies only to that life of the room. `start` is the protocol's `from`.
@@ -68,6 +72,7 @@ class AsyncClient(ConversationCommands):
         unread: bool | None = None,
         mentions: types.Mentions | None = None,
         thread: bool = False,
+        files: Sequence[NewFile | types.Attachment] | None = None,
         stream: types.StreamRole | None = None,
         part_index: int | None = None,
         expect: int | None = None,
@@ -77,9 +82,18 @@ class AsyncClient(ConversationCommands):
         """Stores a JSON value or bytes. Without `life`, the first attempt may create the room.
 
         With `thread`, a reply to `ref` stays out of the room's unread count and preview.
+        Each of up to 10 `files` is a path, a binary file, a `File`, or a result of `upload`.
         """
         message = Message(
-            data, id=choose_id(id), ref=ref, unread=unread, mentions=mentions, thread=thread, stream=stream, part_index=part_index
+            data,
+            id=choose_id(id),
+            ref=ref,
+            unread=unread,
+            mentions=mentions,
+            thread=thread,
+            stream=stream,
+            part_index=part_index,
+            files=files,
         )
         return await self.publish_batch(room, [message], expect=expect, hold_ms=hold_ms, life=life)
 
@@ -87,7 +101,21 @@ class AsyncClient(ConversationCommands):
         self, room: str, messages: Iterable[Message], *, expect: int | None = None, hold_ms: int | None = None, life: str | None = None
     ) -> types.Published:
         """Stores up to 1,000 messages at consecutive offsets, or none."""
-        return await self._append(room, "messages", [encode_message(each) for each in messages], life, expect=expect, hold_ms=hold_ms)
+        listed = list(messages)
+        encoded = [encode_message(each) for each in listed]
+        checked = [await self._nodes.io.run(partial(check_files, each.files)) if each.files else [] for each in listed]
+        if any(checked):
+            # Data that is not JSON must fail before the uploads.
+            encode_json(encoded)
+        async with Uploads(self._nodes, room, life) as uploads:
+            for message, files in zip(encoded, checked, strict=True):
+                if files:
+                    message["files"] = [await uploads.send(file) if isinstance(file, CheckedFile) else file for file in files]
+            published = await self._append(room, "messages", encoded, life, expect=expect, hold_ms=hold_ms)
+        # A duplicate keeps the files of its first publish. Nodes refuse to delete those.
+        if any(checked) and any(published["duplicates"]):
+            await uploads.discard()
+        return published
 
     async def edit(
         self, room: str, ref: str | UUID, data: object, *, id: str | UUID | None = None, expect: int | None = None, life: str | None = None
@@ -371,6 +399,8 @@ class AsyncClient(ConversationCommands):
         request = Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=True, creates=creates, ids=ids)
         if any("mentions" in message or "thread" in message for message in messages):
             request = replace(request, feature="conversations")
+        if any("files" in message for message in messages):
+            request = replace(request, feature="files")
         return cast(types.Published, await self._call(request) | {"ids": ids})
 
     async def _post(

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import Any, cast
+from typing import Any, Literal, cast
 from uuid import UUID
 
 from . import types
@@ -62,7 +62,7 @@ class ConversationCommands:
 
     def search(
         self,
-        q: str,
+        q: str = "",
         *,
         room: str | None = None,
         prefix: str | None = None,
@@ -70,6 +70,7 @@ class ConversationCommands:
         partial: bool | None = None,
         author: str | None = None,
         ref: str | UUID | None = None,
+        has: Literal["file"] | None = None,
         from_time: int | datetime | None = None,
         to_time: int | datetime | None = None,
         fields: Iterable[str] | None = None,
@@ -80,7 +81,8 @@ class ConversationCommands:
         """Iterates over the messages that match, newest first: in `room`, or in those that `rooms` lists for `prefix` and `granted`.
 
         Args:
-            q: Parts of words, `"phrases"` and `-exclusions`.
+            q: Parts of words, `"phrases"` and `-exclusions`. The names of files match too.
+            has: Keeps only messages with files. Then `q` may be empty.
             fields: The JSON pointers of the texts in a message's data. The default is `["", "/text"]`.
             page_size: The protocol's `limit`: at most this many hits in one request, up to 100.
             after: The `next` of an earlier search with the same arguments.
@@ -94,6 +96,7 @@ class ConversationCommands:
             "partial": partial,
             "author": author,
             "ref": None if ref is None else str(ref),
+            "has": has,
             "from_time": encode_time(from_time),
             "to_time": encode_time(to_time),
             "fields": encode_list("fields", fields),

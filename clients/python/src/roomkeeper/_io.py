@@ -9,9 +9,9 @@ import inspect
 import socket
 import ssl
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import IO, Any, Protocol, TypeVar, cast
 
@@ -35,6 +35,7 @@ class Response:
     read: Callable[[], Awaitable[bytes]]
     # Call it once: it passes the connection on to the next request.
     close: Callable[[], Awaitable[None]]
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 class Io(Protocol):
@@ -48,6 +49,9 @@ class Io(Protocol):
     def read_chunks(self, file: IO[bytes]) -> Iterator[bytes] | AsyncIterator[bytes]: ...
 
     async def write(self, file: IO[bytes], chunk: bytes) -> None: ...
+
+    async def run(self, work: Callable[[], T]) -> T:
+        """Calls a function that waits for a disk."""
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         """Completes the call of an application's callback."""
@@ -84,7 +88,7 @@ class AsyncIo:
             if not pool.give_back(http):
                 await http.aclose()
 
-        return Response(response.status_code, response.headers.get("content-type", ""), read, close)
+        return Response(response.status_code, response.headers.get("content-type", ""), read, close, response.headers)
 
     async def _find_pool(self) -> Pool[httpx.AsyncClient]:
         scope = self.scope()
@@ -116,6 +120,9 @@ class AsyncIo:
 
     async def write(self, file: IO[bytes], chunk: bytes) -> None:
         await asyncio.to_thread(file.write, chunk)
+
+    async def run(self, work: Callable[[], T]) -> T:
+        return await asyncio.to_thread(work)
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         return cast(T, await result if inspect.isawaitable(result) else result)
@@ -166,7 +173,7 @@ class BlockingIo:
             if not pool.give_back(http):
                 http.close()
 
-        return Response(response.status_code, response.headers.get("content-type", ""), read, close)
+        return Response(response.status_code, response.headers.get("content-type", ""), read, close, response.headers)
 
     def _find_pool(self) -> Pool[httpx.Client]:
         scope = self.scope()
@@ -178,6 +185,9 @@ class BlockingIo:
 
     async def write(self, file: IO[bytes], chunk: bytes) -> None:
         file.write(chunk)
+
+    async def run(self, work: Callable[[], T]) -> T:
+        return work()
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         if inspect.isawaitable(result):

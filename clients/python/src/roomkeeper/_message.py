@@ -3,13 +3,14 @@
 import base64
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 from uuid import UUID
 
+from ._file import NewFile
 from ._wire import encode_list
-from .types import Mentions, StreamRole
+from .types import Attachment, Mentions, StreamRole
 
 
 def choose_id(given: str | UUID | None = None) -> str:
@@ -40,6 +41,7 @@ class Message:
     sent: int | None = None
     mentions: Mentions | None = None
     thread: bool = False
+    files: Sequence[NewFile | Attachment] | None = None
 
 
 def _encode_mentions(mentions: Mentions | None) -> dict[str, Any] | None:

@@ -11,7 +11,7 @@ import httpx
 
 from ._io import Io
 from ._pem import decode_text, find_blocks, read_file
-from ._wire import Request, encode_path, omit_none, read_error
+from ._wire import Request, encode_path, omit_none, read_error, read_head_error
 
 Token = str | Callable[[], str | Awaitable[str]]
 Authority = str | PathLike[str] | ssl.SSLContext
@@ -65,7 +65,7 @@ class Nodes:
         response = await self.io.send(encoded)
         try:
             if not 200 <= response.status < 300:
-                raise await read_error(response)
+                raise read_head_error(response) if request.method == "HEAD" else await read_error(response)
             if request.decode is None:
                 return response
             reply = await request.decode(response)
@@ -91,6 +91,7 @@ class Nodes:
             headers["content-type"] = b"application/x-ndjson"
             content.seek(0)
             content = self.io.read_chunks(content)
+        headers |= {name: value.encode() for name, value in request.headers.items()}
         return httpx.Request(
             request.method,
             url + encode_path(request.path),

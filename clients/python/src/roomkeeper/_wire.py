@@ -14,6 +14,8 @@ from ._io import Response
 T = TypeVar("T")
 # Far above a node's usual replies, because operators can raise `max_message`.
 REPLY_BYTES_MAX = 64 << 20
+# A node may wait 20 s for S3, and then 10 s for a commit.
+FILE_SILENCE_SECONDS = 35.0
 
 
 class AttemptError(Exception):
@@ -61,7 +63,17 @@ async def read_error(response: Response) -> Exception:
         error = (await read_object(response)).get("error")
         if isinstance(error, dict) and "code" in error and "retry" in error:
             return classify_error(error)
-    message = f"status {response.status} from a proxy, or from a server that is not a node"
+    return _classify_status(response, f"status {response.status} from a proxy, or from a server that is not a node")
+
+
+def read_head_error(response: Response) -> Exception:
+    """The response to `HEAD` has no body, so only its status tells the code."""
+    message = f"status {response.status} for the offset of an upload"
+    code = {403: "forbidden", 404: "not_found"}.get(response.status)
+    return _classify_status(response, message) if code is None else RefusedError({"code": code, "message": message})
+
+
+def _classify_status(response: Response, message: str) -> Exception:
     if response.status >= 500 or response.status in (408, 499):
         return AttemptError(message)
     if response.status == 429:
@@ -105,12 +117,14 @@ class Request:
     path: Sequence[str]
     query: Mapping[str, object] = field(default_factory=dict)
     body: bytes | IO[bytes] | None = None
+    # With names in lower case. They replace the defaults.
+    headers: Mapping[str, str] = field(default_factory=dict)
     # Whether a write may be sent again after an unknown outcome. Reads always may.
     is_idempotent: bool = False
-    # A `POST` that changes nothing.
+    # Changes nothing that others can see, whatever its method, and may be repeated.
     is_read: bool = False
     # A feature of format 5 that the request uses. Older nodes would ignore its fields.
-    feature: Literal["conversations", "search"] | None = None
+    feature: Literal["conversations", "search", "files"] | None = None
     # The room that the request creates if it is missing, unless the query names a life.
     creates: str | None = None
     ids: Sequence[str] = ()

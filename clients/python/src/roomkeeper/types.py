@@ -16,6 +16,18 @@ class Mentions(TypedDict, total=False):
     all: bool
 
 
+class Attachment(TypedDict):
+    """A message's file. The sender chose all but `size`. `thumbnail` is the id of a small picture, which downloads like a file."""
+
+    id: str
+    name: str
+    type: str
+    size: int
+    width: NotRequired[int]
+    height: NotRequired[int]
+    thumbnail: NotRequired[str]
+
+
 class Item(_Sender, total=False):
     """An entry of a room's log. It has no `data` if it has a `kind`, or is binary, redacted or private."""
 
@@ -30,6 +42,7 @@ class Item(_Sender, total=False):
     ref: str
     unread: bool
     mentions: Mentions
+    files: list[Attachment]
     thread: bool
     stream: StreamRole
     redacted: bool
@@ -179,6 +192,13 @@ class Cursor(TypedDict):
 
 class Ticket(TypedDict):
     ticket: str
+    expires: int
+
+
+class Links(TypedDict):
+    """For each file's id, a path relative to the cluster's base URL. It needs no credentials until `expires`."""
+
+    links: dict[str, str]
     expires: int
 
 
@@ -349,6 +369,7 @@ class CheckedMessage(TypedDict, total=False):
     data: Any
     data_b64: str
     mentions: Mentions
+    files: list[Attachment]
     thread: bool
     unread: bool
     stream: StreamRole

@@ -1,0 +1,214 @@
+"""What the client itself does for files, against the fake node."""
+
+import asyncio
+import base64
+import io
+import json
+import os
+from pathlib import Path
+from typing import Any
+
+import pytest
+from fake_node import CUT, Answer, FakeNodes, error, ok
+from roomkeeper import AsyncClient, Client, File, Message, RefusedError, UnavailableError, UnknownOutcomeError
+from roomkeeper._file import clean_name
+
+FORMAT_5 = ok(format=5)
+CREATED = Answer(201)
+DELETED = Answer(204)
+PUBLISHED = ok(duplicates=[False])
+DIGITS = File(b"0123456789", "digits.txt")
+
+
+@pytest.fixture(autouse=True)
+def small_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("roomkeeper._upload.PIECE_BYTES_MAX", 4)
+
+
+def at(offset: int) -> Answer:
+    return Answer(204, headers={"upload-offset": offset})
+
+
+def whole(body: str, etag: str = "a") -> Answer:
+    """The start of a file of ten bytes."""
+    return Answer(200, body, "text/plain", headers={"content-length": 10, "etag": etag})
+
+
+def rest(start: int, body: str, etag: str = "a") -> Answer:
+    return Answer(206, body, "text/plain", headers={"content-length": 10 - start, "content-range": f"bytes {start}-9/10", "etag": etag})
+
+
+def pieces(fake: FakeNodes) -> list[tuple[int, bytes]]:
+    return [(int(each.headers["upload-offset"]), each.body) for each in fake.received if each.method == "PATCH"]
+
+
+def methods(fake: FakeNodes) -> str:
+    return " ".join(each.method for each in fake.received[1:])
+
+
+def test_publish_uploads_in_pieces_and_describes_its_files(fake: FakeNodes, client: Client, tmp_path: Path) -> None:
+    (tmp_path / "a.PNG").write_bytes(b"012345")
+    fake.answers = [FORMAT_5, CREATED, at(4), at(6), CREATED, at(1), CREATED, PUBLISHED]
+    picture = File(tmp_path / "a.PNG", width=3, height=2, thumbnail=b"t")
+    client.publish("room", {}, files=[picture, io.BytesIO()], life="l")
+    assert pieces(fake) == [(0, b"0123"), (4, b"45"), (0, b"t")]
+    creations = [each.headers for each in fake.received if "upload-length" in each.headers]
+    id, thumbnail, empty = (base64.b64decode(each["upload-metadata"].removeprefix("id ")).decode() for each in creations)
+    assert json.loads(fake.received[-1].body)["messages"][0]["files"] == [
+        {"id": id, "name": "a.PNG", "type": "image/png", "size": 6, "width": 3, "height": 2, "thumbnail": thumbnail},
+        {"id": empty, "name": "file", "type": "application/octet-stream", "size": 0},
+    ]
+    patch = fake.received[2]
+    assert (patch.path, patch.query["life"]) == (f"/v1/rooms/room/uploads/{id}", "l")
+    assert (patch.headers["content-type"], patch.headers["tus-resumable"]) == ("application/offset+octet-stream", "1.0.0")
+
+
+@pytest.mark.parametrize("failure", [CUT, error("unavailable", True), error("conflict"), at(4), at(11)])
+def test_upload_asks_another_node_and_resends_no_stored_byte(fake: FakeNodes, client: Client, failure: Answer) -> None:
+    fake.answers = [FORMAT_5, CREATED, at(4), failure, at(7), at(10)]
+    client.upload("room", DIGITS)
+    assert methods(fake) == "POST PATCH PATCH HEAD PATCH"
+    assert pieces(fake) == [(0, b"0123"), (4, b"4567"), (7, b"789")]
+    assert fake.received[3].port != fake.received[4].port
+
+
+def test_upload_repeats_its_creation_and_renews_its_token(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, CUT, CREATED, CUT, Answer(401), at(0), at(1)]
+    assert client.upload("room", File(b"x", "a", type="Text/Plain; charset=utf-8"))["type"] == "text/plain"
+    assert fake.received[1].headers["upload-metadata"] == fake.received[2].headers["upload-metadata"]
+    assert (methods(fake), fake.received[-1].authorization) == ("POST POST PATCH HEAD HEAD PATCH", "Bearer token1")
+
+
+def test_failed_upload_is_a_definite_failure_of_the_publish(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, CREATED, CUT, Answer(404), error("not_found")]
+    with pytest.raises(RefusedError, match="not_found: status 404"):
+        client.publish("room", {}, files=[DIGITS])
+
+
+def test_only_uploads_that_will_stay_unused_are_deleted(fake: FakeNodes, client: Client) -> None:
+    files = [File(b"", "empty"), {"id": "earlier", "name": "a", "type": "a/b", "size": 0}]
+    fake.answers = [
+        FORMAT_5,
+        CREATED,
+        error("forbidden"),
+        DELETED,
+        CREATED,
+        ok(duplicates=[True]),
+        DELETED,
+        CREATED,
+        CUT,
+        error("forbidden"),
+    ]
+    with pytest.raises(RefusedError, match="forbidden"):
+        client.publish("room", {}, files=files, life="l")
+    client.publish("room", {}, files=files, life="l")
+    with pytest.raises(UnknownOutcomeError):
+        client.publish("room", {}, files=files, life="l")
+    assert methods(fake) == "POST POST DELETE POST POST DELETE POST POST POST"
+
+
+def test_file_that_shrinks_is_not_published(fake: FakeNodes, client: Client) -> None:
+    class Shrinking(io.BytesIO):
+        def tell(self) -> int:
+            return 3
+
+    fake.answers = [FORMAT_5, CREATED, DELETED]
+    with pytest.raises(ValueError, match="shorter"):
+        client.publish("room", {}, files=[Shrinking(b"x")])
+
+
+@pytest.mark.parametrize(
+    ("message", "text"),
+    [
+        (Message({}, files="a.txt"), "expected a list"),
+        (Message({}, files=[DIGITS] * 11), "at most 10"),
+        (Message({}, files=[b"bytes"]), "need a name"),
+        (Message({}, files=[io.StringIO("text")]), "binary mode"),
+        (Message({}, files=[Path(__file__).parent]), "not a regular file"),
+        (Message({}, files=[Path(__file__).with_name("missing")]), "No such file"),
+        (Message({}, files=[File(b"", "a", type="png")]), "^type:"),
+        (Message({}, files=[File(b"", "a", width=-1)]), "^width:"),
+        (Message({}, files=[File(b"", "a", thumbnail=bytes(256 * 1024 + 1))]), "^thumbnail:"),
+        (Message(object()), "JSON"),
+    ],
+)
+def test_bad_message_fails_before_any_upload(fake: FakeNodes, client: Client, message: Message, text: str) -> None:
+    with pytest.raises((TypeError, ValueError, OSError), match=text):
+        client.publish_batch("room", [Message({}, files=[DIGITS]), message])
+    assert not fake.received
+
+
+def test_pipe_is_refused(client: Client) -> None:
+    reader, writer = os.pipe()
+    with open(reader, "rb") as pipe, open(writer, "wb"), pytest.raises(ValueError, match="temporary file"):
+        client.upload("room", pipe)
+
+
+@pytest.mark.parametrize(
+    ("name", "cleaned"),
+    [
+        ("../a/b\\c.txt", "c.txt"),
+        ("a/..", "file"),
+        ("a/", "file"),
+        ('"a"\r\n\x85\u2028\u202e\u2066\udcff.exe', '"a"_______.exe'),
+        ("é" * 200 + ".jpg", "é" * 125 + ".jpg"),
+        ("a." + "b" * 300, "a." + "b" * 253),
+    ],
+)
+def test_name_is_cleaned(name: str, cleaned: str) -> None:
+    assert clean_name(name) == cleaned
+
+
+@pytest.mark.parametrize("resumed", [rest(4, "456789"), whole("0123456789")])
+def test_download_resumes_on_another_node(fake: FakeNodes, client: Client, resumed: Answer) -> None:
+    fake.answers = [FORMAT_5, whole("0123"), resumed]
+    file = io.BytesIO()
+    assert (client.download("room", "id", file), file.getvalue()) == (10, b"0123456789")
+    _, first, second = fake.received
+    assert (first.headers.get("range"), second.headers["range"]) == (None, "bytes=4-")
+    assert first.port != second.port
+
+
+@pytest.mark.parametrize(("answer", "code"), [(error("not_found"), "not_found"), (rest(4, "xxxxxx", etag="b"), "conflict")])
+def test_path_is_replaced_only_by_a_whole_file(fake: FakeNodes, client: Client, tmp_path: Path, answer: Answer, code: str) -> None:
+    path = tmp_path / "copy"
+    path.write_bytes(b"old")
+    fake.answers = [FORMAT_5, whole("0123"), answer, Answer(200, headers={"content-length": 0})]
+    with pytest.raises(RefusedError, match=code):
+        client.download("room", "id", path)
+    assert (list(tmp_path.iterdir()), path.read_bytes()) == ([path], b"old")
+    assert (client.download("room", "id", str(path)), path.read_bytes()) == (0, b"")
+
+
+def test_download_without_progress_ends_and_can_go_on(fake: FakeNodes, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The second pause would exceed the timeout, so each node gets one attempt.
+    monkeypatch.setattr("roomkeeper._call.backoff_seconds", lambda failures: 0 if failures < 2 else 60)
+    fake.answers = [FORMAT_5, rest(2, "23"), rest(4, ""), rest(5, "56789"), rest(4, "456789")]
+    with client.iter_file("room", "id", start=2) as chunks:
+        received = bytearray()
+        with pytest.raises(UnavailableError):
+            for chunk in chunks:
+                received += chunk
+        assert (received, chunks.position, chunks.size) == (b"23", 4, 10)
+        assert b"".join(chunks) == b"456789"
+
+
+def test_async_client_resumes_both_ways(fake: FakeNodes, tmp_path: Path) -> None:
+    fake.answers = [FORMAT_5, CREATED, CUT, at(3), at(7), at(10), PUBLISHED, whole("0123"), rest(4, "456789")]
+
+    async def transfer() -> None:
+        async with AsyncClient(fake.urls) as client:
+            await client.publish("room", {}, files=[DIGITS])
+            await client.download("room", "id", tmp_path / "copy")
+
+    asyncio.run(transfer())
+    assert pieces(fake) == [(0, b"0123"), (3, b"3456"), (7, b"789")]
+    assert (tmp_path / "copy").read_bytes() == b"0123456789"
+
+
+def test_links_and_search_send_their_fields(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, CUT, ok(links={}), ok(hits=[])]
+    client.links("room", ["id"], token="reader")
+    assert list(client.search(has="file")) == []
+    bodies: list[Any] = [json.loads(each.body) for each in fake.received[2:]]
+    assert (bodies, fake.received[2].authorization) == ([{"files": ["id"]}, {"q": "", "has": "file"}], "Bearer reader")
