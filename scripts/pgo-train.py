@@ -1,25 +1,26 @@
 #!/usr/bin/env python3
-"""Runs typical loads on an instrumented binary, for scripts/pgo.sh. The compiler optimises code that none of them reaches for size."""
+"""Runs a typical load on an instrumented binary, for scripts/pgo.sh. The compiler optimises code that no load reaches for size."""
 
 import argparse
 import json
 import os
-import shutil
 import socket
 import subprocess
+import sys
 from contextlib import ExitStack
 from pathlib import Path
 
 from local_nodes import children, message_id, publish, serving, wait_until_ready
 from raw_clients import SETTINGS, TRANSPORTS, Transport, read_until, subscribe, text_frame
 
-BENCHMARKS = (
-    "publish --connections=4 --window=128 --size=300",
-    "publish --connections=200 --window=1 --codec=json",
-    "fanout --subscribers=40 --window=32",
-    "latency",
-    "pages --small=1000 --large=5000",
-)
+BENCHMARKS = {
+    "pipelined": "publish --connections=4 --window=128 --size=300",
+    "connections": "publish --connections=200 --window=1 --codec=json",
+    "fanout": "fanout --subscribers=40 --window=32",
+    "latency": "latency",
+    "pages": "pages --small=1000 --large=5000",
+}
+LOADS = ("chat", "broadcast", *BENCHMARKS)
 
 
 def chat(ports: list[int]) -> None:
@@ -50,14 +51,22 @@ def broadcast(url: str, ports: list[int]) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    if sys.argv[1:] == ["--list"]:
+        print(*LOADS)
+        return
+    parser = argparse.ArgumentParser(description=__doc__, epilog="--list alone prints the names of the loads.")
+    parser.add_argument("load", choices=LOADS)
     parser.add_argument("binary")
-    parser.add_argument("profiles", type=Path, help="folder for the nodes' raw profiles, and their data and logs after a failure")
+    parser.add_argument("profiles", type=Path, help="folder for the nodes' raw profiles, data and logs")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of every node; repeatable")
     parser.add_argument("--port", type=int, default=7940)
     args = parser.parse_args()
     ports = [args.port + 10 * node for node in range(3)]
     url = f"http://127.0.0.1:{args.port}"
     os.environ.update(SETTINGS, LLVM_PROFILE_FILE=str(args.profiles / "%p.profraw"))
+    for setting in args.set:
+        name, value = setting.split("=", 1)
+        os.environ[f"ROOMKEEPER_{name.replace('.', '_').upper()}"] = value
     # Fails if another cluster runs there, which would otherwise get the load.
     for port in ports:
         socket.create_server(("127.0.0.1", port)).close()
@@ -67,14 +76,15 @@ def main() -> None:
         for port in ports:
             wait_until_ready(f"http://127.0.0.1:{port}", cluster)
         nodes = children(cluster.pid)
-        chat(ports)
-        broadcast(url, ports)
-        for benchmark in BENCHMARKS:
+        if args.load == "chat":
+            chat(ports)
+        elif args.load == "broadcast":
+            broadcast(url, ports)
+        else:
             flags = (f"--url={url}", "--warmup=1s", "--duration=4s")
-            subprocess.run((args.binary, "bench", *benchmark.split(), *flags), check=True, stdout=subprocess.DEVNULL)
+            subprocess.run((args.binary, "bench", *BENCHMARKS[args.load].split(), *flags), check=True, stdout=subprocess.DEVNULL)
     if not all((args.profiles / f"{pid}.profraw").stat().st_size for pid in nodes):
         raise SystemExit("a node ended without writing its profile")
-    shutil.rmtree(data)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes everything that a release publishes to a folder, in place of earlier packages: scripts/dist/all.sh BINARY OUT. `make dist`
-# passes the release build. docs/install.md lists the files.
+# passes the release build. docs/install.md lists the files. Each package stays in target/dist-steps until its inputs change.
 set -euo pipefail
 umask 022
 fail() {
@@ -24,38 +24,63 @@ done
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-out=$work/out
+steps=$PWD/target/dist-steps
+source scripts/steps.sh
 name=roomkeeper-$version-linux-$(uname -m)
-mkdir "$out"
+tree=$steps/tree/$name
+# Packages contain these facts besides their files.
+facts=("$name" "$SOURCE_DATE_EPOCH")
 
 # archive PARENT FOLDER: the same files give the same bytes.
 archive() {
     tar --create --directory "$1" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=u-w "$2" | gzip -n
 }
 
-echo "Packing the tarball …"
-scripts/sbom.py "$binary" >"$out/$name.cdx.json"
-scripts/dist/tree.sh "$binary" "$out/$name.cdx.json" "$work/$name"
-archive "$work" "$name" >"$out/$name.tar.gz"
+make_tree() {
+    scripts/sbom.py "$binary" >"$out/$name.cdx.json"
+    scripts/dist/tree.sh "$binary" "$out/$name.cdx.json" "$tree"
+}
 
-echo "Packing the Debian package …"
-scripts/dist/deb.sh "$work/$name" "$version" "$out"
+pack_tarball() {
+    cp "$steps/tree/$name.cdx.json" "$out"
+    archive "$steps/tree" "$name" >"$out/$name.tar.gz"
+}
 
-echo "Building the image …"
-sudo=()
-[ "$(id -u)" = 0 ] || sudo=(sudo --preserve-env=SOURCE_DATE_EPOCH)
-"${sudo[@]}" scripts/dist/image.sh "$work/$name" "$version" "${commit%,}" >"$out/$name.oci.tar"
+pack_deb() {
+    scripts/dist/deb.sh "$tree" "$version" "$out"
+}
 
-echo "Packing the Helm chart, the npm packages and the wheel …"
-archive deploy/helm roomkeeper >"$out/roomkeeper-chart-$version.tgz"
-scripts/dist/npm.sh "$out" >/dev/null
-scripts/dist/wheel.sh "$out"
+pack_image() {
+    local sudo=()
+    [ "$(id -u)" = 0 ] || sudo=(sudo --preserve-env=SOURCE_DATE_EPOCH)
+    "${sudo[@]}" scripts/dist/image.sh "$tree" "$version" "${commit%,}" >"$out/$name.oci.tar"
+}
 
-(cd "$out" && sha256sum -- *) >"$work/SHA256SUMS"
-mv "$work/SHA256SUMS" "$out"
+pack_chart() {
+    archive deploy/helm roomkeeper >"$out/roomkeeper-chart-$version.tgz"
+}
+
+pack_npm() {
+    scripts/dist/npm.sh "$out"
+}
+
+pack_wheel() {
+    scripts/dist/wheel.sh "$out"
+}
+
+step tree "$binary" scripts/{sbom.py,dist/tree.sh,dist/notices.py} Cargo.lock '*Cargo.toml' LICENSE console/dist/licenses.json \
+    crates/sandbox/src/typescript deploy/{roomkeeper.service,roomkeeper.sysusers,prometheus,grafana} -- make_tree "$name"
+step tarball "$steps/tree" scripts/dist/all.sh -- pack_tarball "${facts[@]}"
+step deb "$tree" scripts/dist/deb.sh deploy/debian -- pack_deb "${facts[@]}" "${DEBFULLNAME:-}" "${DEBEMAIL:-}"
+step image "$tree" scripts/dist/image.sh deploy/Dockerfile -- pack_image "${facts[@]}"
+step chart deploy/helm scripts/dist/all.sh -- pack_chart "${facts[@]}"
+step npm clients/{typescript,react,app,ai} package{,-lock}.json tsconfig.base.json scripts/dist/npm.sh -- pack_npm
+step wheel clients/python scripts/{python,dist/wheel}.sh -- pack_wheel "${facts[@]}"
+
+# The checksums are last, so a folder that has them is complete.
 mkdir -p "$destination"
-rm -f "$destination"/roomkeeper[-_]*
-mv "$out"/* "$destination"
+rm -f "$destination"/SHA256SUMS "$destination"/roomkeeper[-_]*
+cp "$steps"/{tarball,deb,image,chart,npm,wheel}/* "$destination"
+(cd "$destination" && sha256sum -- *) >"$steps/SHA256SUMS"
+mv "$steps/SHA256SUMS" "$destination"
 du -h "$destination"/*

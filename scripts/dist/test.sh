@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Tests the output of all.sh with the files in deploy/test: scripts/dist/test.sh FOLDER [FILTER]
+# Without a filter, it skips each file that has passed with the same packages and inputs.
 set -euo pipefail
 fail() {
     echo "scripts/dist/test.sh: $*" >&2
@@ -17,6 +18,22 @@ tools=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}/helm-4.2.0
 PATH=$tools/bin:$PATH
 if ! command -v helm >/dev/null || ! command -v weed >/dev/null || ! docker-compose config --help 2>/dev/null | grep -e --format >/dev/null; then
     command -v micromamba >/dev/null || fail "please install helm, SeaweedFS and docker-compose 2 or later, or micromamba to fetch them"
+    rm -rf "$tools"
     micromamba create --quiet --yes --prefix "$tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 seaweedfs=4.18
 fi
-exec scripts/npm.sh exec --no -- vitest run --root deploy/test "${@:2}"
+
+run_tests() {
+    scripts/npm.sh exec --no -- vitest run --root deploy/test "$@"
+}
+if [ $# -gt 1 ]; then
+    run_tests "${@:2}"
+    exit
+fi
+
+steps=$PWD/target/dist-steps
+source scripts/steps.sh
+# The tests follow the commands of documents, and borrow from other tests and the examples.
+shared=(deploy ':!deploy/test/*.test.ts' docs/{install,backup,tutorial}.md examples clients console/test LICENSE package-lock.json)
+for file in deploy/test/*.test.ts; do
+    step "test-$(basename "$file" .test.ts)" "$DIST" "$PWD/$file" "${shared[@]}" -- run_tests "$PWD/$file"
+done

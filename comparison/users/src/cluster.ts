@@ -135,7 +135,7 @@ export class Cluster {
 
 /** Keeps the developer's settings out, and the developer's profile safe from `init`. */
 function environment(folder: string): NodeJS.ProcessEnv {
-  return { HOME: folder, PATH: process.env["PATH"] };
+  return { HOME: folder, PATH: process.env["PATH"], LLVM_PROFILE_FILE: process.env["LLVM_PROFILE_FILE"] };
 }
 
 async function runCommand({ binary }: Options, folder: string, args: string[]): Promise<string> {

@@ -28,5 +28,7 @@ try {
   process.exitCode = fail(error);
   console.error(cluster.nodes.flatMap((node) => node.logTail()).join("\n"));
 }
-await Promise.all(cluster.nodes.map((node) => node.stop("SIGKILL")));
+// An instrumented node writes its profile only when it exits by itself.
+const signal = process.env["LLVM_PROFILE_FILE"] === undefined ? "SIGKILL" : "SIGTERM";
+await Promise.all(cluster.nodes.map((node) => node.stop(signal)));
 process.exit();
