@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
 import { render } from "./support/chart.js";
-import { expectAppRuns, expectConsole, expectHealthy, expectMessage, publish } from "./support/checks.js";
+import { expectAppRuns, expectConsole, expectFileFound, expectHealthy, expectMessage, publish } from "./support/checks.js";
 import { Container, type Image, unpackImage } from "./support/container.js";
 import { repository, run, scratchFolder } from "./support/dist.js";
 import { Network } from "./support/network.js";
@@ -52,6 +52,7 @@ test("the Compose file runs a cluster that survives a restart", async () => {
   await run(...network.enter, "ip", "route", "replace", "local", address, "dev", "lo", "table", "local", "src", "127.0.0.1");
   await second.exec(...services["node2"]!.healthcheck.test.slice(1).map((word) => word.replace("127.0.0.1", address)));
   await publish(first, "hello from Compose");
+  await expectFileFound(first);
   await expectAppRuns(first);
   await expectConsole(network, "https://node1:7700", join(folder, "keys/ca.crt"));
 
@@ -145,6 +146,7 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
   for (const pod of pods) await passProbes(pod);
   await expectHealthy(first, 3);
   await publish(first, "hello from the chart");
+  await expectFileFound(first);
   await expectAppRuns(first);
   await expectConsole(network, "https://chat-roomkeeper.apps.svc:7700", join(root, firstName, "authority/ca.crt"));
 

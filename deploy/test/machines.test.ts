@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
-import { expectAppRuns, expectConsole, expectHealthy, expectMessage, publish } from "./support/checks.js";
+import { expectAppRuns, expectConsole, expectFileFound, expectHealthy, expectMessage, publish } from "./support/checks.js";
 import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.js";
 import { installDebian, Machine } from "./support/machine.js";
 import { Network } from "./support/network.js";
@@ -22,7 +22,7 @@ function documented(heading: string, name = "install"): string {
   return commands;
 }
 
-/** Installs three machines as that section of the page says, and checks that they take a message and serve the console. */
+/** Installs three machines as that section of the page says, and checks that they take a message and a file, and serve the console. */
 async function installCluster(heading: string): Promise<[Machine, Machine, Machine]> {
   const network = await Network.create(folder, ["node1", "node2", "node3"]);
   const boot = async () => {
@@ -38,6 +38,7 @@ async function installCluster(heading: string): Promise<[Machine, Machine, Machi
   await expectHealthy(first, 3);
   await publish(first, MESSAGE);
   await expectMessage(second, MESSAGE);
+  await expectFileFound(third);
   await expectConsole(network, "https://node3:7700", first.path("/etc/roomkeeper/ca.crt"));
   return [first, second, third];
 }

@@ -1,6 +1,9 @@
 /** What every kind of installation must do. */
+import { statSync } from "node:fs";
+import { join } from "node:path";
 import { expect } from "vitest";
 
+import { repository } from "./dist.js";
 import type { Network } from "./network.js";
 
 /** Runs the command line where a node runs, as its operator would. The repository's examples are in /mnt/examples. */
@@ -19,6 +22,14 @@ export async function publish(operator: Operator, text: string): Promise<void> {
 
 export async function expectMessage(operator: Operator, text: string): Promise<void> {
   expect(await operator.roomkeeper("room", "tail", "lobby", "--from", "beginning", "--count", "1")).toContain(text);
+}
+
+/** Only the file's name matches the query. */
+export async function expectFileFound(operator: Operator): Promise<void> {
+  await operator.roomkeeper("room", "publish", "shared", "the source", "--file", "/mnt/examples/apps/clock.ts");
+  const { size } = statSync(join(repository, "examples/apps/clock.ts"));
+  const hit = JSON.parse(await operator.roomkeeper("room", "--json", "search", "shared", "clock"));
+  expect(hit.message).toMatchObject({ data: "the source", files: [{ name: "clock.ts", size }] });
 }
 
 /** Apps run in a child process, which a sandbox could prevent. */

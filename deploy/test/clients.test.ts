@@ -1,0 +1,51 @@
+/** Each client package, installed outside the checkout, sends a file to the tarball's node, finds it by its name and downloads it. */
+import { cpSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+
+import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { launch } from "../../console/test/chromium.js";
+import { artifact, DIST, Program, run, scratchFolder } from "./support/dist.js";
+
+const project = scratchFolder();
+const inProject = (...command: string[]) => run("env", "-C", project, ...command);
+const packaged = (pattern: RegExp) => join(DIST, artifact(pattern));
+let url: string;
+
+beforeAll(async () => {
+  cpSync(join(import.meta.dirname, "programs"), project, { recursive: true });
+  writeFileSync(join(project, "package.json"), "{}");
+  await inProject("npm", "install", packaged(/^roomkeeper-client-/), packaged(/^roomkeeper-react-/), "react@19", "react-dom@19", "vite@8");
+  await inProject("tar", "-xf", packaged(/\.tar\.gz$/), "--strip-components=1", "--one-top-level=server");
+  const port = await freePorts();
+  url = `http://127.0.0.1:${port}`;
+  const node = new Program(`exec server/bin/roomkeeper dev --nodes 1 --port ${port}`, project);
+  await node.says(/Ready: /);
+  return () => node.stop();
+});
+
+test("@roomkeeper/client in Node.js", async () => {
+  expect(await inProject("node", "file.mjs", url)).toBe("minutes.txt: sent by Node.js\n");
+});
+
+test("@roomkeeper/react in a browser", async () => {
+  writeFileSync(join(project, "index.html"), '<div id="root"></div><script type="module" src="/page.mjs"></script>');
+  await inProject("npx", "vite", "build");
+  const server = new Program("npx vite preview", project);
+  onTestFinished(() => server.stop());
+  const browser = await launch();
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(180_000);
+  await page.goto(`${await server.says(/Local: +(\S+)/)}?url=${url}`);
+  await page.getByRole("button", { name: "Send" }).click();
+  const link = await page.getByRole("link", { name: "minutes.txt" }).getAttribute("href");
+  const response = await fetch(link ?? "no link");
+  expect(await response.text()).toBe("sent by React");
+});
+
+test("the Python wheel", async () => {
+  await inProject("python3", "-m", "venv", "venv");
+  await inProject("venv/bin/pip", "install", packaged(/\.whl$/));
+  expect(await inProject("venv/bin/python", "file.py", url)).toBe("minutes.txt: sent by Python\n");
+});
