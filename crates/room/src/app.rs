@@ -47,6 +47,9 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, Stop> {
         self.check_upon(slot, (&publish, &ran), stamp)?;
         self.overlay.run().check_refusals(&publish)?;
+        if publish.messages.iter().zip(&ran.handled).any(|(new, it)| it.is_private && new.payload.has_files()) {
+            return Err(Refusal::Malformed("files: the room's app keeps this message private, so it cannot have any").into());
+        }
         let change = self.change(slot, &publish.room, &ran)?;
         self.check_grants(slot, &ran, options)?;
         if self.overlay.room(slot).is_none() {
@@ -77,6 +80,7 @@ impl<R: Rows> Applier<'_, R> {
         let seen = Stamp { time: ran.time.min(stamp.time), ..stamp };
         let answer = |place: usize| ran.handled[place].answer.clone();
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, seen, answer)?;
+        room.attach_files(run, &items)?;
         room.tell(run, &name, &ran, (&items[..], stamp));
         let sent = room.send(run, &name, &ran, seen)?;
         let keys = room.change(&ran, change);

@@ -104,7 +104,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// The decisions of a command fall in this order, and the first that refuses ends it: it is well formed;
     /// its room's name belongs to this shard, or was placed here; the room exists (or is created); it is the
     /// life that was named; the ids are known (all with the same sender and content: answered as stored or held,
-    /// whatever `expect` says); the sender's grant, restriction and mentions; the targets of edits, redactions and parts; `expect`; the room's app has handled the messages, upon what the room is now; the app's
+    /// whatever `expect` says); the sender's grant, restriction and mentions; the targets of edits, redactions and parts; the uploads that it attaches; `expect`; the room's app has handled the messages, upon what the room is now; the app's
     /// limits; the user's quotas.
     ///
     /// Invariants:
@@ -121,7 +121,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
     ///   per message and per cursor, one per message trimmed and per author of those, one per publish that a check refused, per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
-    ///   import two per record, up to three per grant that is checked or changed, four per notification setting, one per restriction, and a few per reply, reaction or part, and per item that is redacted.
+    ///   import two per record, up to three per grant that is checked or changed, four per notification setting, one per restriction, and a few per file, reply, reaction or part, and per item that is redacted.
     ///
     /// # Errors
     /// The rows could not be read. The run must be dropped as a whole, its outcomes and effects too.
@@ -205,12 +205,13 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Notify(notify) => self.notify(stamp.time, &notify, effects),
             Command::Restrict(restrict) => self.restrict(stamp.time, &restrict, effects),
             Command::Refuse(refuse) => self.overlay.run().refuse(&refuse, stamp).map_err(Stop::Failed),
+            Command::Upload(upload) => self.upload(stamp, &upload),
             Command::Forward(forward) => self.forward(stamp, &forward),
             Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
         }
     }
 
-    /// The keys from which the entries since the last call removed content without an effect, because it belonged to no room.
+    /// The keys from which the entries since the last call removed content without an effect, because it belonged to no room, or to a file.
     pub fn take_discarded(&mut self) -> Vec<KeyRange> {
         std::mem::take(&mut self.overlay.run().discarded)
     }
@@ -312,6 +313,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             }
         };
         check_parts(self.overlay.open(slot), &publish, &part_indexes, stamp.time)?;
+        self.check_files(slot, &publish)?;
         if let Some(expected) = publish.expect.filter(|expected| *expected != next) {
             return Err(Refusal::Expected { expected, next }.into());
         }
@@ -331,6 +333,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         let Publish { room: name, from, via, messages, .. } = publish;
         let (room, run) = self.overlay.open_or_create(slot, (&name, &from, via), options, stamp);
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, stamp, |_| None)?;
+        room.attach_files(run, &items)?;
         let redacted = room.redact_targets(run, &items, stamp.time)?;
         let trimmed = room.retain(run, items.len(), stamp.time)?;
         let (life, epoch) = (room.life, stamp.epoch);

@@ -42,7 +42,7 @@ impl<R: Rows> Applier<'_, R> {
         let present = self.overlay.open(slot).map(|(present, run)| present.describe(run)).transpose()?;
         let present = present.as_ref().map(Lineage::from);
         let (staging, run) = self.staged(&import.room, life)?;
-        staging.check_leaves()?;
+        staging.check_complete()?;
         let Some(tail) = tail.filter(|_| redactions.len() <= CATCH_UP_MAX) else { return Ok(false) };
         let room = &mut staging.room;
         let ancestors = room.describe(run)?.lineage.unwrap_or_default();

@@ -32,6 +32,7 @@
 //!           27 │ room │ see `conversation_codec.rs`                                         notify
 //!           28 │ room │ see `conversation_codec.rs`                                         restrict
 //!           29 │ room │ count u32 │ (publish id (16) │ index u32) …                          refuse
+//!           30 │ room │ see `file_codec.rs`                                                 upload
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -39,7 +40,7 @@
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
 //!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)      or 13 │ message id (16)
-//!                                       or 14 │ user, 00
+//!                                       or 14 │ user, 00      or 15 │ user, 00 │ file id (16)
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -56,7 +57,7 @@ use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_le
 use crate::{
     Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind, Erase,
     Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran, Refuse,
-    Restrict, RoomOptions, Rules, SetOptions, TellId, Trim,
+    Restrict, RoomOptions, Rules, SetOptions, TellId, Trim, Upload,
 };
 
 const V1: u8 = 1;
@@ -91,6 +92,7 @@ const DESCRIBE: u8 = 26;
 const NOTIFY: u8 = 27;
 const RESTRICT: u8 = 28;
 const REFUSE: u8 = 29;
+const UPLOAD: u8 = 30;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -105,6 +107,7 @@ const DUE_REFUSAL: u8 = 10;
 const DUE_TOMBSTONE: u8 = 12;
 const DUE_PARTS: u8 = 13;
 const DUE_RESTRICTION: u8 = 14;
+const DUE_UPLOAD: u8 = 15;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -186,6 +189,7 @@ impl Command {
             Self::Describe(describe) => describe.encoded_len(),
             Self::Notify(notify) => notify.encoded_len(),
             Self::Restrict(restrict) => restrict.encoded_len(),
+            Self::Upload(upload) => upload.encoded_len(),
             Self::Publish(publish) => {
                 let create = if is_of_app(publish) {
                     let ran = publish.ran.as_ref().map_or(0, |ran| ran.encoded_len());
@@ -279,6 +283,7 @@ impl Command {
             Self::Describe(describe) => describe.put(out),
             Self::Notify(notify) => notify.put(out),
             Self::Restrict(restrict) => restrict.put(out),
+            Self::Upload(upload) => upload.put(out),
             Self::Hold(hold) => {
                 out.put_option(hold.life, WriteExt::put_life);
                 out.put_name(hold.from.as_str());
@@ -346,6 +351,7 @@ impl Command {
             Self::Notify(_) => NOTIFY,
             Self::Restrict(_) => RESTRICT,
             Self::Refuse(_) => REFUSE,
+            Self::Upload(_) => UPLOAD,
         }
     }
 }
@@ -491,6 +497,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             room: entry.room()?,
             publishes: entry.list(REFUSED_LEN, |entry| Ok((PublishId(entry.array()?), entry.u32()?)))?,
         })),
+        UPLOAD => Ok(Command::Upload(Box::new(Upload::read(entry, bytes)?))),
         _ => Err("unknown command number"),
     }
 }
@@ -598,6 +605,11 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_RESTRICTION);
             out.put_ended(user.as_str());
         }
+        DueKind::Upload(user, id) => {
+            out.put_u8(DUE_UPLOAD);
+            out.put_ended(user.as_str());
+            out.put_slice(&id.0);
+        }
     }
 }
 
@@ -619,6 +631,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_TOMBSTONE => DueKind::Tombstone(TombstoneId(bytes.array()?)),
         DUE_REFUSAL => DueKind::Refusal(PublishId(bytes.array()?)),
         DUE_RESTRICTION => DueKind::Restriction(bytes.ended_user()?),
+        DUE_UPLOAD => DueKind::Upload(bytes.ended_user()?, bytes.file_id()?),
         _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
@@ -634,6 +647,7 @@ pub(crate) fn due_len(due: &Due) -> usize {
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,
         DueKind::Tell(_) => 12,
         DueKind::Restriction(user) => user.as_str().len() + 1,
+        DueKind::Upload(user, _) => user.as_str().len() + 1 + 16,
     };
     DUE_MIN + what
 }

@@ -9,6 +9,7 @@ use roomkeeper_types::{
 use crate::PublishId;
 use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 use crate::due::{Due, HoldId};
+use crate::file_commands::Upload;
 use crate::quotas::Quotas;
 use crate::ran::Ran;
 
@@ -80,6 +81,8 @@ pub enum Command {
     Restrict(Restrict),
     /// Remember the publishes that a room's checks have refused. Needs format 5.
     Refuse(Refuse),
+    /// Begin, continue or drop an upload. Needs format 5.
+    Upload(Box<Upload>),
 }
 
 impl Command {
@@ -104,6 +107,7 @@ impl Command {
             Self::Notify(notify) => Some(&notify.room),
             Self::Restrict(restrict) => Some(&restrict.room),
             Self::Refuse(refuse) => Some(&refuse.room),
+            Self::Upload(upload) => Some(&upload.room),
             Self::Sweep(_) | Self::Index(_) => None,
         }
     }
@@ -232,7 +236,7 @@ pub struct GrantChange {
     pub since: Option<Since>,
 }
 
-/// A step of erasing a user from a room. Each step removes the user's grant, notification setting and restriction, and may be repeated. Each list has at most 1,000 entries.
+/// A step of erasing a user from a room. Each step removes the user's grant, notification setting, restriction and unattached uploads, and may be repeated. Each list has at most 1,000 entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Erase {
     /// The room.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
+use roomkeeper_types::{ConsumerId, FileId, LifeId, MessageId, Offset, Timestamp, UserId};
 
 use crate::{CursorId, PublishId};
 
@@ -89,4 +89,6 @@ pub enum DueKind {
     Parts(MessageId),
     /// Remove this user's restriction, which has ended. A restriction has one of these. Needs format 5.
     Restriction(UserId),
+    /// Remove this user's upload if it has expired. An unattached upload has one of these. Needs format 5.
+    Upload(UserId, FileId),
 }

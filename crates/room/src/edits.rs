@@ -7,7 +7,7 @@
 
 use bytes::BufMut;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Attachment, Attributes, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
 use crate::hash::Digest;
@@ -21,7 +21,7 @@ use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Rules, Sender, T
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const EDITS_MAX: usize = 100;
 
-/// What the targets of one command may cost its shard: their bytes, and [`EDIT_COST`] for each of their edits and redacted parts. The first target is
+/// What the targets of one command may cost its shard: their bytes, and [`EDIT_COST`] for each of their edits, redacted parts and redacted files. The first target is
 /// always allowed. Replicas agree on both: never change them.
 const TARGETS_COST_MAX: usize = 4 << 20;
 const EDIT_COST: usize = 4 << 10;
@@ -112,6 +112,9 @@ impl OpenRoom {
             Target::Kept(item) => {
                 let attributes = item.payload.attributes().unwrap_or_default();
                 *cost += item.payload.bytes.len();
+                if !is_edit {
+                    *cost += attributes.files().iter().flat_map(Attachment::ids).count() * EDIT_COST;
+                }
                 match check_author(&item.from, item.via) {
                     _ if attributes.kind != ItemKind::Message || (is_edit && attributes.is_part()) => {
                         Err(TargetError::NotMessage)
@@ -184,6 +187,7 @@ impl OpenRoom {
             if !attributes.is_part() {
                 self.unrelate(run, &item)?;
             }
+            self.remove_files(run, offset, &attributes)?;
             self.log.redact(&mut run.writes, &mut self.row, item);
             (self.changed, count) = (true, count + 1);
         }

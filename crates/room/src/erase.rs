@@ -39,6 +39,7 @@ impl<R: Rows> Applier<'_, R> {
         )?;
         effects.extend(room.put_setting(run, user, NotifySetting::default())?);
         effects.extend(room.put_restriction(run, user, None)?);
+        room.remove_uploads(run, user)?;
 
         let mut messages = 0;
         let mut offsets = offsets.iter();

@@ -18,10 +18,11 @@ use crate::{Effect, Item, Rows, RowsError, Write};
 pub type KeyRange = Range<Vec<u8>>;
 
 /// The tables in which a room can take much space. Their keys begin with a life, and their rows are deleted with the room.
-pub const BULK_TABLES: [Table; 7] =
-    [Table::Message, Table::Id, Table::Cursor, Table::Hold, Table::App, Table::Tree, Table::Sender];
+pub const BULK_TABLES: [Table; 9] =
+    [Table::Message, Table::Id, Table::Cursor, Table::Hold, Table::App, Table::Tree, Table::Sender, Table::File, Table::Piece];
 
 /// The keys that have held content which a run redacted, or deleted with its room. The ranges are unordered and may overlap.
+/// Those of files come from [`Applier::take_discarded`](crate::Applier::take_discarded) instead.
 ///
 /// # Errors
 /// A row that the run wrote is unreadable.
@@ -36,6 +37,8 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
             ranges.extend([Table::Hold, Table::App, Table::Staging].map(|table| table.of_life(*life)));
         } else if let Effect::Deleted { room, life } = effect {
             ranges.extend(Table::ALL.into_iter().filter_map(|table| match table.deletion() {
+                // Most rooms have no files, and their deletion must not rewrite those of other rooms.
+                _ if matches!(table, Table::File | Table::Piece | Table::Uploads) => None,
                 Deletion::Range | Deletion::Rows => Some(table.of_life(*life)),
                 Deletion::Index if table == Table::Name => Some(single(&keys::name(room))),
                 Deletion::Index => Some(table.range()),

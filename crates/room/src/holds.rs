@@ -30,6 +30,9 @@ impl<R: Rows> Applier<'_, R> {
         if self.scratch.check_messages(&hold.messages)? != ItemKind::Message {
             return Err(Refusal::Malformed("edits and redactions cannot be held").into());
         }
+        if hold.messages.iter().any(|new| new.payload.has_files()) {
+            return Err(Refusal::Malformed("messages with files cannot be held").into());
+        }
         if hold.hold_ms == 0 {
             return Err(Refusal::Malformed("messages are held for at least 1 ms").into());
         }

@@ -35,12 +35,17 @@
 //! meta      20 │ life (16)                                                               see `row/conversation.rs`
 //! notify    21 │ life (16)                 │ level u8 │ user, 1 to 128 bytes             see `row/conversation.rs`
 //! restrict  22 │ life (16)                 │ user, 1 to 128 bytes                        see `row/conversation.rs`
+//! file      23 │ life (16)                 │ file id (16)                              → FileRow
+//! piece     24 │ life (16)                 │ file number u64    │ index u32     │        see `row/file.rs`
+//! uploads   25 │ user, 1 to 128 bytes                                                    see `row/file.rs`
+//! bytes     26 │ alone                                                                   see `row/file.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
 //!                             10 │ publish id (16)                 12 │ tombstone id (16)             14 │ user, 00
+//!                             15 │ user, 00 │ file id (16)
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -51,7 +56,7 @@
 
 use std::ops::RangeInclusive;
 
-use roomkeeper_types::{LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{FileId, LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId};
 use smallvec::SmallVec;
 
 use crate::codec::{due_len, put_due, read_due};
@@ -61,6 +66,9 @@ use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
 
 pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
+
+/// Key of the sum of the shard's embedded files.
+pub(crate) const FILE_BYTES: &[u8] = &[Table::FileBytes.byte()];
 
 /// Key of the row that says where a room of this name is.
 #[must_use]
@@ -192,6 +200,20 @@ pub(crate) fn read_notify_key(key: &[u8]) -> Result<(NotifyLevel, UserId), RowsE
 
 pub(crate) fn restriction(life: LifeId, user: &UserId) -> Vec<u8> {
     named(Table::Restriction, life, user.as_str())
+}
+
+pub(crate) fn file(life: LifeId, id: FileId) -> Vec<u8> {
+    under(Table::File, life, &id.0)
+}
+
+/// Key of a piece of the file with this [number](crate::row::FileRow::number).
+pub(crate) fn piece(life: LifeId, number: u64, index: u32) -> Vec<u8> {
+    under(Table::Piece, life, &[&number.to_be_bytes()[..], &index.to_be_bytes()].concat())
+}
+
+/// Key of the list of a user's unattached uploads.
+pub(crate) fn uploads(user: &UserId) -> Vec<u8> {
+    [&[Table::Uploads.byte()], user.as_str().as_bytes()].concat()
 }
 
 pub(crate) fn tombstone(id: TombstoneId) -> Vec<u8> {

@@ -10,6 +10,8 @@ pub mod command;
 mod conversation_codec;
 mod conversation_commands;
 pub mod due;
+mod file_codec;
+mod file_commands;
 mod payload;
 pub mod quotas;
 mod ran;
@@ -35,6 +37,7 @@ mod cursors;
 mod description;
 mod edits;
 mod erase;
+mod files;
 pub mod garbage;
 mod grants;
 mod holds;
@@ -79,6 +82,10 @@ pub use conversation_commands::{Authority, CreateConversation, Describe, Notify,
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};
 pub use edits::EDITS_MAX;
+pub use file_commands::{
+    APPEND_BYTES_MAX, FileKey, NewUpload, OBJECT_BYTES_MAX, PIECE_BYTES, PIECES_MAX, Piece, PieceContent,
+    UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep,
+};
 pub use grants::{GRANTS_MAX, is_notice_room, notice_room};
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};

@@ -1,4 +1,4 @@
-//! Finds the **orphans** of deleted rooms: timers, which hold an app's data, and the dues of cursors and restrictions, which name users. Both are keyed
+//! Finds the **orphans** of deleted rooms: timers, which hold an app's data, and the dues of cursors, restrictions and uploads, which name users. Both are keyed
 //! by time, so a deletion cannot find them. The shard's owner searches outside the log, and sweeps them before they are due.
 
 use bytes::Bytes;
@@ -59,7 +59,7 @@ impl DueKind {
     /// Whether its row holds names or data of the room.
     pub(crate) fn has_content(&self) -> bool {
         match self {
-            Self::Cursor(_) | Self::FormerCursor(_) | Self::Tell(_) | Self::Restriction(_) => true,
+            Self::Cursor(_) | Self::FormerCursor(_) | Self::Tell(_) | Self::Restriction(_) | Self::Upload(..) => true,
             Self::Hold(_)
             | Self::Id(_)
             | Self::Parts(_)

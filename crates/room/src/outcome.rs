@@ -9,7 +9,8 @@ use roomkeeper_types::{
     SMALL_ROOM_GRANTS, ShardId, Timestamp, UserId,
 };
 
-use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RESTRICTIONS_MAX, RoomOptions, SETTINGS_MAX};
+use crate::row::FileRow;
+use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RESTRICTIONS_MAX, RoomOptions, SETTINGS_MAX, UploadError};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +35,20 @@ pub enum Outcome {
     NotifySet(NotifySetting),
     /// The user has the restriction, or none, since now or since before.
     RestrictionSet,
+    /// The upload exists, after a step that begins or continues it.
+    Uploaded {
+        /// The life it is in.
+        life: LifeId,
+        /// Its state now.
+        file: Box<FileRow>,
+        /// Whether the step changed nothing: the upload existed, or had bytes at the piece's position.
+        duplicate: bool,
+    },
+    /// The sender has no such upload now.
+    UploadDropped {
+        /// Whether it had one before.
+        existed: bool,
+    },
     /// A step of trimming is done.
     Trimmed {
         /// The first offset that is still kept.
@@ -270,6 +285,19 @@ pub enum Refusal {
         target: MessageId,
         /// Why.
         error: TargetError,
+    },
+    /// A step of an upload is not possible.
+    #[error(transparent)]
+    Upload(UploadError),
+    /// A message cannot attach an upload.
+    #[error("{error}")]
+    Attachment {
+        /// The message's place in the publish, from 0.
+        index: u32,
+        /// Its id.
+        id: MessageId,
+        /// Why.
+        error: UploadError,
     },
     /// The user has as much as one user may (rate limited).
     #[error(transparent)]

@@ -221,6 +221,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
         self.run.writes.delete(keys::name(name));
         self.run.writes.delete(keys::room(life));
         self.run.release_name(&row)?;
+        self.run.release_files(life, &row)?;
         if self.run.get(&keys::lineage(life))?.is_some() {
             self.run.delete(keys::lineage(life));
         }

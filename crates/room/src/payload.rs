@@ -2,20 +2,21 @@
 //!
 //! ```text
 //! kind u8 │ flags u8 │ ref? (16) │ user? │ actions u8 │ the part's index u32, if indexed │ mentions, if it has any
-//!   │ the content's kind u8 │ content …
+//!   │ files, if it has any │ the content's kind u8 │ content …
 //!
-//! flags       1 quiet + 2 redacted + 4 × step of a stream + 16 indexed + 32 in its thread + 64 has mentions
+//! flags       1 quiet + 2 redacted + 4 × step of a stream + 16 indexed + 32 in its thread + 64 has mentions + 128 has files
 //! mentions    all flag │ count u32 │ user …
+//! files       count u32 │ attachment …      see `file_codec.rs`
 //! ```
 //!
-//! The flags from 16 on need format 5. Applying removes a part's index. The flag 128 is free for one more optional field, which would
-//! follow the mentions.
+//! The flags from 16 on need format 5. Applying removes a part's index.
 //!
 //! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
 
 use bytes::BufMut;
-use roomkeeper_types::{Attributes, ItemKind, MENTIONS_MAX, Mentions, StreamStep};
+use roomkeeper_types::{Attachment, Attributes, FileId, ItemKind, ItemRole, MENTIONS_MAX, Mentions, StreamStep, Via};
 
+use crate::file_codec::{put_attachments, read_attachments};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Payload, PayloadKind};
 
@@ -26,7 +27,7 @@ const STEP_BITS: u8 = 3 * STEP;
 const INDEXED: u8 = 16;
 const IN_THREAD: u8 = 32;
 const HAS_MENTIONS: u8 = 64;
-const FREE: u8 = 128;
+const HAS_FILES: u8 = 128;
 
 /// Bytes of the shortest mentioned user.
 const USER_MIN: usize = 2;
@@ -47,7 +48,8 @@ impl Payload {
             + u8::from(attributes.is_redacted) * REDACTED
             + u8::from(attributes.part_index.is_some()) * INDEXED
             + u8::from(attributes.in_thread) * IN_THREAD
-            + u8::from(attributes.mentions.is_some()) * HAS_MENTIONS;
+            + u8::from(attributes.mentions.is_some()) * HAS_MENTIONS
+            + u8::from(attributes.files.is_some()) * HAS_FILES;
         out.put_u8(flags + step * STEP);
         out.put_option(attributes.reference, |out, id| out.put_slice(&id.0));
         out.put_option(attributes.user.as_ref(), |out, user| out.put_name(user.as_str()));
@@ -58,6 +60,9 @@ impl Payload {
         if let Some(mentions) = &attributes.mentions {
             out.put_flag(mentions.all);
             out.put_list(&mentions.users, |out, user| out.put_name(user.as_str()));
+        }
+        if let Some(files) = &attributes.files {
+            put_attachments(&mut out, files);
         }
         out.put_u8(content.kind.code());
         out.put_slice(&content.bytes);
@@ -91,12 +96,31 @@ impl Payload {
             && self.bytes.get(1).is_some_and(|flags| flags & (HAS_MENTIONS | IN_THREAD) != 0)
     }
 
-    /// The same attributes without the content. Mentions count as content.
+    /// Whether it describes files. Reads only the flags.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        self.kind == PayloadKind::Extended && self.bytes.get(1).is_some_and(|flags| flags & HAS_FILES != 0)
+    }
+
+    /// The files that it describes.
+    #[must_use]
+    pub fn files(&self) -> Vec<Attachment> {
+        let attributes = if self.has_files() { self.attributes() } else { None };
+        attributes.and_then(|attributes| attributes.files).unwrap_or_default()
+    }
+
+    /// The attachment that has this file or thumbnail.
+    pub(crate) fn attachment(&self, id: FileId) -> Option<Attachment> {
+        self.files().into_iter().find(|attachment| attachment.ids().any(|named| named == id))
+    }
+
+    /// The same attributes without the content. Mentions and files count as content.
     #[must_use]
     pub fn without_content(&self, is_redacted: bool) -> Self {
         let mut attributes = self.attributes().map(|boxed| *boxed).unwrap_or_default();
         attributes.is_redacted |= is_redacted;
         attributes.mentions = None;
+        attributes.files = None;
         Self::with(&attributes, Self::withheld())
     }
 
@@ -113,9 +137,6 @@ impl Payload {
         read.kind = *ItemKind::STORED.get(usize::from(parts.u8()?)).ok_or("the item's kind is unknown")?;
         let flags = parts.u8()?;
         (read.is_quiet, read.is_redacted) = (flags & QUIET != 0, flags & REDACTED != 0);
-        if flags & FREE != 0 {
-            return Err("the item's flags are unknown");
-        }
         read.in_thread = flags & IN_THREAD != 0;
         read.stream =
             usize::from((flags & STEP_BITS) / STEP).checked_sub(1).map(|step| StreamStep::ALL[step]);
@@ -123,6 +144,7 @@ impl Payload {
         read.actions = parts.actions()?;
         read.part_index = (flags & INDEXED != 0).then(|| parts.u32()).transpose()?;
         read.mentions = (flags & HAS_MENTIONS != 0).then(|| read_mentions(&mut parts)).transpose()?;
+        read.files = (flags & HAS_FILES != 0).then(|| read_attachments(&mut parts)).transpose()?;
         let content = Self { kind: parts.kind()?, bytes: self.bytes.slice_ref(parts.bytes(parts.left())?) };
 
         let has_content = content.kind != PayloadKind::Withheld;
@@ -135,6 +157,7 @@ impl Payload {
         let may_notify = read.kind == ItemKind::Message && !read.is_quiet && !read.is_part();
         let is_valid = fits_kind
             && (read.mentions.is_none() || (may_notify && !read.is_redacted))
+            && (read.files.is_none() || (read.role(Via::Client, true) == ItemRole::Message && !read.is_redacted))
             && (!read.in_thread || (may_notify && read.reference.is_some()))
             && (read.stream.is_none() || read.kind == ItemKind::Message)
             && (!read.is_part() || (read.reference.is_some() && content.kind != PayloadKind::Binary))

@@ -80,6 +80,12 @@ pub enum QuotaError {
          quotas.held_bytes_per_user"
     )]
     HeldBytes(UserId, u64),
+    /// See [`UploadLimits::uploads_per_user`](crate::UploadLimits::uploads_per_user).
+    #[error("user {0} has {1} unsent uploads in this shard, the limit per user: send or delete some")]
+    Uploads(UserId, u32),
+    /// See [`UploadLimits::embedded_bytes_per_user`](crate::UploadLimits::embedded_bytes_per_user).
+    #[error("user {0} would have more than {1} bytes of unsent uploads in this shard: send or delete some")]
+    UploadBytes(UserId, u64),
 }
 
 #[cfg(test)]

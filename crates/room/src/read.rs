@@ -2,6 +2,7 @@
 
 mod conversation;
 mod current;
+mod files;
 mod grants;
 mod items;
 mod mentions;
@@ -18,6 +19,8 @@ use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Times
 pub use conversation::{first_members, meta, notify_setting, restriction, seen, users_at_level};
 pub(crate) use current::Related;
 pub use current::{CurrentMessage, PageReader};
+pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
+pub(crate) use files::{file_row, piece};
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};
@@ -48,7 +51,7 @@ pub struct RoomInfo {
     pub next: Offset,
     /// Messages kept.
     pub messages: u64,
-    /// Bytes of their payloads.
+    /// Bytes of their payloads and files.
     pub bytes: u64,
     /// Rolling hash of the log up to `next`, trimmed messages included.
     pub hash: RoomHash,
@@ -75,6 +78,10 @@ pub struct RoomInfo {
     pub settings: SettingCounts,
     /// How many restrictions it stores.
     pub restrictions: u32,
+    /// Whether it has ever had an upload, or a message with files.
+    pub has_files: bool,
+    /// The sizes of its unattached uploads, which `bytes` does not include.
+    pub upload_bytes: u64,
 }
 
 /// Messages that are neither confirmed nor dropped.
@@ -509,6 +516,8 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         has_mentions_or_threads: row.conversation.has_mentions_or_threads,
         settings: row.conversation.settings,
         restrictions: row.conversation.restrictions,
+        has_files: row.files.is_some(),
+        upload_bytes: row.files.map_or(0, |files| files.upload_bytes),
         relations: row.relations.unwrap_or(RelationIndex { from: row.next, items: 0, parts: 0 }),
     }
 }

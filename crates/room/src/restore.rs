@@ -7,7 +7,7 @@ use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ClusterId, LifeId};
 
 use crate::lineage::{LineageRow, ORDINAL_BITS, untagged};
-use crate::row::{NameRow, RoomRow};
+use crate::row::{NameRow, RoomRow, decode_uploads, encode_uploads};
 use crate::scan::{Order, scan_while};
 use crate::wire::Reader;
 use crate::{Rows, RowsError, Table, Write, keys};
@@ -87,7 +87,15 @@ impl RestoreTag {
                 };
                 return Ok((key, row.encode()));
             }
+            Table::Uploads => {
+                let mut uploads = decode_uploads(&key, Some(value))?;
+                for upload in &mut uploads {
+                    upload.life = self.life(upload.life);
+                }
+                return Ok((key, encode_uploads(&uploads)));
+            }
             Table::Stamp
+            | Table::FileBytes
             | Table::Rooms
             | Table::Granted
             | Table::Refusal
@@ -115,6 +123,8 @@ impl RestoreTag {
             | Table::Meta
             | Table::Notify
             | Table::Restriction
+            | Table::File
+            | Table::Piece
             | Table::Lineage => 1,
             Table::Due | Table::Tell => 9,
         };

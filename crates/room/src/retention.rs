@@ -174,6 +174,7 @@ impl OpenRoom {
             if let Some(attributes) = &attributes {
                 self.unindex(run, offset, attributes)?;
                 self.unrelate(run, &oldest)?;
+                self.remove_files(run, offset, attributes)?;
                 streams.extend((attributes.stream == Some(StreamStep::Open)).then_some(oldest.id));
             }
             self.remember_sender(run, &oldest, attributes.as_deref())?;

@@ -4,6 +4,7 @@
 
 mod app;
 mod conversation;
+mod file;
 mod grant;
 mod hold;
 mod reactions;
@@ -19,6 +20,11 @@ pub use conversation::{Conversation, SettingCounts};
 pub(crate) use conversation::{
     decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting,
     level_code, read_level,
+};
+pub use file::{FileRow, FileState, FileTallies};
+pub(crate) use file::{
+    ListedUpload, decode_file_bytes, decode_piece, decode_uploads, encode_file_bytes, encode_piece,
+    encode_uploads,
 };
 pub use grant::{GrantRow, SlotRow};
 pub(crate) use grant::{put_start, read_start, version_for};
@@ -40,6 +46,7 @@ pub(crate) const V3: u8 = 3;
 pub(crate) const V4: u8 = 4;
 pub(crate) const V5: u8 = 5;
 pub(crate) const V6: u8 = 6;
+pub(crate) const V7: u8 = 7;
 
 /// Where a consumer is.
 ///

@@ -111,10 +111,14 @@ impl Staging {
             }
             Record::Notify(user, setting) => self.add_setting(run, &user, setting),
             Record::Restriction(user, until) => self.add_restriction(run, &user, until, stamp.time),
+            Record::File(file) => self.room.import_file(run, file),
+            Record::Piece(id, piece) => self.room.import_piece(run, id, &piece),
         }
     }
 
-    pub(crate) fn check_leaves(&self) -> Result<(), Refusal> {
+    /// Checks that the records so far lack no leaf, and no piece of a file.
+    pub(crate) fn check_complete(&self) -> Result<(), Refusal> {
+        self.room.check_files_complete()?;
         require(!self.lacks_leaves(), "a room with proofs needs a leaf for each trimmed message first")
     }
 
@@ -127,7 +131,7 @@ impl Staging {
     }
 
     fn add_message<R: Rows>(&mut self, run: &mut Run<'_, R>, item: Item, now: Timestamp) -> Result<(), Stop> {
-        self.check_leaves()?;
+        self.check_complete()?;
         require(item.offset == self.room.row.next, "its offset does not follow the one before")?;
         check_times(item.sent.into_iter().chain([item.time]))?;
         self.check_unused(run, item.id)?;
@@ -210,6 +214,7 @@ impl Staging {
         let is_streamed =
             |new: &crate::NewMessage| new.payload.attributes().is_some_and(|it| it.stream.is_some());
         require(!hold.messages.iter().any(is_streamed), "streams cannot be held")?;
+        require(!hold.messages.iter().any(|new| new.payload.has_files()), "messages with files cannot be held")?;
         let mut ids: Vec<_> = hold.messages.iter().map(|new| new.id).collect();
         ids.sort_unstable();
         require(ids.windows(2).all(|pair| pair[0] != pair[1]), "two of its messages have the same id")?;

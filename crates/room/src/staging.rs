@@ -95,7 +95,7 @@ impl<'r, R: Rows> Applier<'r, R> {
                 if self.catch_up(stamp, import, life, removals, effects)? {
                     return self.finish(stamp.time, import, life, replace, effects);
                 }
-                self.discard(life);
+                self.discard(life)?;
                 Ok(Outcome::Discarded {
                     index: 0,
                     reason: "it lacks a removal of the replaced room".to_owned(),
@@ -103,7 +103,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             }
             Step::Abort(life) => {
                 self.staged(&import.room, life)?;
-                self.discard(life);
+                self.discard(life)?;
                 Ok(Outcome::Staged { life })
             }
         }
@@ -152,7 +152,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             match staging.add(run, record, stamp) {
                 Ok(()) => staging.records += 1,
                 Err(Stop::Refused(refusal)) => {
-                    self.discard(life);
+                    self.discard(life)?;
                     return Ok(Outcome::Discarded { index, reason: refusal.to_string() });
                 }
                 Err(failed) => return Err(failed),
@@ -176,7 +176,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         if former == Some(life) {
             return Ok(Outcome::Staged { life });
         }
-        self.staged(&import.room, life)?.0.check_leaves()?;
+        self.staged(&import.room, life)?.0.check_complete()?;
         if former.is_some() && !replace {
             return Err(Refusal::AlreadyExists.into());
         }
@@ -228,10 +228,12 @@ impl<'r, R: Rows> Applier<'r, R> {
         Ok(self.staging(life)?.filter(|(staging, _)| staging.room.row.name == *name).ok_or(OVER)?)
     }
 
-    /// Deletes a staged room. Its dues find it gone.
-    fn discard(&mut self, life: LifeId) {
-        self.stagings.insert(life, None);
+    /// Deletes a staged room that the run has met. Its dues find it gone.
+    fn discard(&mut self, life: LifeId) -> Result<(), RowsError> {
         let run = self.overlay.run();
+        if let Some(staging) = self.stagings.insert(life, None).flatten() {
+            run.release_files(life, &staging.room.row)?;
+        }
         for table in Table::ALL {
             match table.deletion() {
                 Deletion::Range | Deletion::Rows => {
@@ -242,6 +244,7 @@ impl<'r, R: Rows> Applier<'r, R> {
                 Deletion::Index | Deletion::Search | Deletion::Never => {}
             }
         }
+        Ok(())
     }
 
     /// Carries out a due whose life has no room. A staged room's due is put off, unless the import was abandoned.
@@ -250,13 +253,14 @@ impl<'r, R: Rows> Applier<'r, R> {
         let idle_at = self.staging(due.life)?.map(|(staging, _)| after(staging.touched, IMPORT_IDLE_MS));
         let run = self.overlay.run();
         match (&due.what, idle_at) {
-            (DueKind::Import, Some(time)) if time <= now => self.discard(due.life),
+            (DueKind::Import, Some(time)) if time <= now => self.discard(due.life)?,
             (DueKind::Import, Some(time)) => run.put_due(Due { time, ..due.clone() }),
             (_, Some(_)) => run.put_due(Due { time: after(now, POSTPONE_MS), ..due.clone() }),
             (DueKind::Timers(_), None) => {
                 run.discarded.push(Table::Staging.of_life(due.life));
                 run.writes.delete_range(keys::life_range(Table::Staging, due.life))
             }
+            (DueKind::Upload(user, id), None) => run.forget_upload(user, due.life, *id)?,
             (_, None) => {}
         }
         Ok(())

@@ -31,6 +31,7 @@ impl<R: Rows> Applier<'_, R> {
                         | DueKind::Timers(_)
                         | DueKind::Grants(_)
                         | DueKind::Parts(_)
+                        | DueKind::Upload(..)
                 );
             if waits || (due.time > now && !self.is_orphan(due)?) {
                 continue;
@@ -134,6 +135,11 @@ fn carry_out<R: Rows>(
         DueKind::Restriction(user) => {
             run.delete_due(due.clone());
             return Ok((0, room.expire_restriction(run, user, now)?));
+        }
+        DueKind::Upload(_, id) => {
+            run.delete_due(due.clone());
+            room.expire_upload(run, *id, now)?;
+            return Ok((0, None));
         }
         // A tell was delivered, or refused for good. An import has finished.
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}

@@ -87,6 +87,14 @@ tables! {
     Notify = 0x21,
     /// Life and user → the end of the user's restriction.
     Restriction = 0x22,
+    /// Life and file id → an upload, or an attached file.
+    File = 0x23,
+    /// Life, file number and index → bytes of the file, or the object that has them.
+    Piece = 0x24,
+    /// User → its unattached uploads in the shard.
+    Uploads = 0x25,
+    /// The sum of the shard's embedded files.
+    FileBytes = 0x26,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -149,12 +157,14 @@ impl Table {
             | Self::Meta
             | Self::Notify
             | Self::Restriction
+            | Self::File
+            | Self::Piece
             | Self::Sender
             | Self::Author => Deletion::Range,
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
-            Self::Name | Self::Rooms | Self::Granted => Deletion::Index,
+            Self::Name | Self::Rooms | Self::Granted | Self::Uploads => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
-            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName => Deletion::Never,
+            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName | Self::FileBytes => Deletion::Never,
         }
     }
 
@@ -169,6 +179,7 @@ impl Table {
             Self::Meta => !room.conversation.has_meta,
             Self::Notify => room.conversation.settings.total() == 0,
             Self::Restriction => room.conversation.restrictions == 0,
+            Self::File | Self::Piece => room.files.is_none(),
             _ => false,
         }
     }

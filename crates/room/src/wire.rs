@@ -14,7 +14,7 @@
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{
-    Access, Actions, AppName, ConsumerId, LifeId, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+    Access, Actions, AppName, ConsumerId, FileId, LifeId, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
 
 use crate::{HoldId, NewMessage, Payload, PayloadKind, RoomOptions};
@@ -148,6 +148,11 @@ impl<'a> Reader<'a> {
         Ok(whole.slice_ref(self.long_bytes()?))
     }
 
+    /// Long bytes that are text.
+    pub(crate) fn string(&mut self) -> Result<String, Reason> {
+        str::from_utf8(self.long_bytes()?).map(str::to_owned).map_err(|_| "a text is not UTF-8")
+    }
+
     pub(crate) fn via(&mut self) -> Result<Via, Reason> {
         match self.u8()? {
             0 => Ok(Via::Client),
@@ -173,6 +178,10 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn message_id(&mut self) -> Result<MessageId, Reason> {
         self.array().map(MessageId)
+    }
+
+    pub(crate) fn file_id(&mut self) -> Result<FileId, Reason> {
+        self.array().map(FileId)
     }
 
     pub(crate) fn offset(&mut self) -> Result<Offset, Reason> {

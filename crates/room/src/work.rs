@@ -116,6 +116,7 @@ impl Payer {
             Command::Describe(describe) => (Some(&describe.from), &[][..]),
             Command::Notify(notify) => (Some(&notify.from), &[][..]),
             Command::Restrict(restrict) => (Some(&restrict.from), &[][..]),
+            Command::Upload(upload) => (Some(&upload.from), &[][..]),
             Command::Commit(commit) => (Some(&commit.cursor.user), &[][..]),
             Command::Delete(_)
             | Command::SetOptions(_)

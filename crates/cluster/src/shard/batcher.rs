@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
 use roomkeeper_meta::{Format, MetaState};
-use roomkeeper_room::{Batch, Command, Outcome, Rules};
+use roomkeeper_room::{Batch, Command, Outcome, Rules, UploadStep};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -436,7 +436,7 @@ fn makes_room(command: &Command) -> bool {
             | Command::Trim(_)
             | Command::Rollback(_)
             | Command::Sweep(_)
-    )
+    ) || matches!(command, Command::Upload(upload) if upload.step == UploadStep::Drop)
 }
 
 /// Returns when the outcome of a batch is not waited for any more.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use roomkeeper_types::{Attributes, ItemKind, LifeId, Mentions, Offset, RoomName, UserId, Via};
+use roomkeeper_types::{Attachment, Attributes, ItemKind, LifeId, Mentions, Offset, RoomName, UserId, Via};
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
@@ -74,6 +74,7 @@ fn attribute_fields(attributes: &Attributes) -> String {
         (!names.is_empty()).then(|| format!(r#","actions":[{}]"#, names.join(","))),
         mentions.as_ref().map(mentions_field),
         in_thread.then(|| r#","thread":true"#.to_owned()),
+        attributes.files.as_deref().map(files_field),
     ];
     fields.into_iter().flatten().collect()
 }
@@ -86,6 +87,21 @@ fn mentions_field(mentions: &Mentions) -> String {
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     format!(r#","mentions":{{{}}}"#, parts.join(","))
+}
+
+fn files_field(files: &[Attachment]) -> String {
+    let object = |file: &Attachment| {
+        let Attachment { id, name, media_type, size, width, height, thumbnail } = file;
+        let name = serde_json::Value::from(name.as_str());
+        let fields = [
+            Some(format!(r#""id":"{id}","name":{name},"type":"{media_type}","size":{size}"#)),
+            width.map(|width| format!(r#","width":{width}"#)),
+            height.map(|height| format!(r#","height":{height}"#)),
+            thumbnail.map(|id| format!(r#","thumbnail":"{id}""#)),
+        ];
+        format!("{{{}}}", fields.into_iter().flatten().collect::<String>())
+    };
+    format!(r#","files":[{}]"#, files.iter().map(object).collect::<Vec<_>>().join(","))
 }
 
 /// A name as JSON text. Names have no control characters.

@@ -136,6 +136,7 @@ impl RoomRow {
                 relations: None,
                 tallies: Tallies::default(),
                 conversation: Conversation::default(),
+                files: None,
             };
             if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })

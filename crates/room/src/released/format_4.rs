@@ -1,13 +1,13 @@
 //! Detects commands and records that nodes of format 4 cannot read.
 
 use crate::transfer::Record;
-use crate::{Command, NewMessage};
+use crate::{Command, NewMessage, Payload};
 
 /// The refusal of those commands and records while the cluster has an earlier format than 5.
-pub const CONVERSATIONS_NEED_FORMAT_5: &str = "mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
+pub const CONVERSATIONS_NEED_FORMAT_5: &str = "files, mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
 
 impl Command {
-    /// Whether it uses a feature of conversations, or belongs to a check. Applying checks the records of an import itself.
+    /// Whether it uses files or a feature of conversations, or belongs to a check. Applying checks the records of an import itself.
     #[must_use]
     pub fn needs_format_5(&self) -> bool {
         match self {
@@ -15,7 +15,8 @@ impl Command {
             | Self::Describe(_)
             | Self::Notify(_)
             | Self::Restrict(_)
-            | Self::Refuse(_) => true,
+            | Self::Refuse(_)
+            | Self::Upload(_) => true,
             Self::Publish(publish) => any_needs_format_5(&publish.messages),
             Self::Hold(hold) => any_needs_format_5(&hold.messages),
             Self::Create(_)
@@ -37,12 +38,13 @@ impl Command {
 }
 
 impl Record {
-    /// Whether it uses a feature of conversations.
+    /// Whether it uses files or a feature of conversations.
     #[must_use]
     pub fn needs_format_5(&self) -> bool {
         match self {
             Self::Description { .. } | Self::Notify(..) | Self::Restriction(..) => true,
-            Self::Message(item) => item.payload.has_mentions_or_thread(),
+            Self::File(_) | Self::Piece(..) => true,
+            Self::Message(item) => needs_format_5(&item.payload),
             Self::Hold(hold) => any_needs_format_5(&hold.messages),
             Self::Leaf(_)
             | Self::Id(..)
@@ -59,5 +61,9 @@ impl Record {
 }
 
 fn any_needs_format_5(messages: &[NewMessage]) -> bool {
-    messages.iter().any(|new| new.payload.has_mentions_or_thread())
+    messages.iter().any(|new| needs_format_5(&new.payload))
+}
+
+fn needs_format_5(payload: &Payload) -> bool {
+    payload.has_mentions_or_thread() || payload.has_files()
 }

@@ -10,7 +10,7 @@
 //! **Format 2** has the present layouts and needs no reader, but it allows fewer room names, cannot change a room's options or
 //! import a room, and has neither grants nor items with attributes.
 //!
-//! **Format 4** has no mentions, thread replies, descriptions, notification settings or restrictions.
+//! **Format 4** has no files, mentions, thread replies, descriptions, notification settings or restrictions.
 
 mod format_1_entries;
 mod format_1_rows;

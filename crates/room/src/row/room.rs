@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{Conversation, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, read, read_v1};
+use super::{Conversation, FileTallies, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, V7, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Item, RoomHash, RoomOptions, RowsError};
 
@@ -71,6 +71,7 @@ impl NameRow {
 ///                │ admin items u64
 /// version u8 = 5 │ as version 4 │ relations: from u64, items u64, parts u64
 /// version u8 = 6 │ as version 4 │ relations: 0, or 1 and as in version 5 │ conversation
+/// version u8 = 7 │ as version 6 │ files
 /// ```
 ///
 /// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, versions 1 to 3 have no tallies, and such rows are written so. A room
@@ -89,7 +90,7 @@ pub struct RoomRow {
     pub next: Offset,
     /// Messages kept.
     pub messages: u64,
-    /// Bytes of their payloads.
+    /// Bytes of their payloads and files.
     pub bytes: u64,
     /// Rolling hash of all messages below `next`, kept or trimmed.
     pub hash: RoomHash,
@@ -107,6 +108,8 @@ pub struct RoomRow {
     pub relations: Option<RelationIndex>,
     /// Its receipts, and which rows of its description and its users' settings exist.
     pub conversation: Conversation,
+    /// `None` until the room first has an upload, or a message with files.
+    pub files: Option<FileTallies>,
 }
 
 /// Counts that are zero in a room of plain messages without grants.
@@ -142,6 +145,7 @@ impl RoomRow {
             tallies: Tallies::default(),
             relations: None,
             conversation: Conversation::default(),
+            files: None,
         }
     }
 
@@ -163,6 +167,9 @@ impl RoomRow {
         self.messages += 1;
         self.bytes += item.payload.bytes.len() as u64;
         self.conversation.has_mentions_or_threads |= item.payload.has_mentions_or_thread();
+        if item.payload.has_files() {
+            self.files.get_or_insert_default();
+        }
     }
 
     /// Removes the first message, which has `bytes` bytes. The hash does not change: it covers removed messages too.
@@ -184,20 +191,23 @@ impl RoomRow {
     /// Enough for the value, unless the room has an app or many options.
     pub(crate) fn encoded_len_hint(&self) -> usize {
         let conversation = if self.conversation == Conversation::default() { 0 } else { 24 };
+        let files = if self.files.is_some() { 48 } else { 0 };
         168 + conversation
+            + files
             + self.name.as_str().len()
             + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
     }
 
     /// Writes the row's value.
     pub(crate) fn put(&self, out: &mut impl BufMut) {
-        let has_conversation = self.conversation != Conversation::default();
+        let has_conversation = self.conversation != Conversation::default() || self.files.is_some();
         let has_tallies = self.tallies != Tallies::default() || self.relations.is_some() || has_conversation;
         if !has_tallies && let Some(value) = self.encode_format_1() {
             return out.put_slice(&value);
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
         out.put_u8(match self.app {
+            _ if self.files.is_some() => V7,
             _ if has_conversation => V6,
             _ if self.relations.is_some() => V5,
             _ if has_tallies => V4,
@@ -243,6 +253,9 @@ impl RoomRow {
         if has_conversation {
             self.conversation.put(out);
         }
+        if let Some(files) = self.files {
+            files.put(out);
+        }
     }
 
     /// Whether the first layout says all of it.
@@ -258,7 +271,7 @@ impl RoomRow {
         if Self::has_format_1_layout(value) {
             return Self::decode_format_1(key, value);
         }
-        read(key, value, V6, |version, row| {
+        read(key, value, V7, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
             if first < Offset::FIRST || first > next {
                 return Err("its offsets are out of order");
@@ -282,6 +295,7 @@ impl RoomRow {
                 tallies: Tallies::default(),
                 relations: None,
                 conversation: Conversation::default(),
+                files: None,
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);
@@ -298,12 +312,15 @@ impl RoomRow {
                     admin_items: row.u64()?,
                 };
             }
-            if version == V5 || (version == V6 && row.flag()?) {
+            if version == V5 || (version >= V6 && row.flag()?) {
                 read.relations =
                     Some(RelationIndex { from: row.offset()?, items: row.u64()?, parts: row.u64()? });
             }
-            if version == V6 {
+            if version >= V6 {
                 read.conversation = Conversation::read(row)?;
+            }
+            if version == V7 {
+                read.files = Some(FileTallies::read(row)?);
             }
             let fits_older = (version == V2 && read.is_plain())
                 || (version == V4 && read.tallies == Tallies::default())

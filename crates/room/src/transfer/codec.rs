@@ -21,6 +21,8 @@
 //!         20 │ JSON? │ receipts flag                      description
 //!         21 │ user │ level u8 │ muted_until?             notification setting
 //!         22 │ user │ until u64                           restriction
+//!         23 │ file id (16) │ offset u64 │ size u64 │ key (32) │ folder?    file
+//!         24 │ file id (16) │ piece                       piece: see `file_codec.rs`
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -28,13 +30,14 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::AppVersion;
 
-use super::{CatchUp, Header, Position, Record, Step};
+use super::{CatchUp, FileRecord, Header, Position, Record, Step};
 use crate::conversation_codec::{put_setting, read_setting};
+use crate::file_codec::put_folder;
 use crate::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 use crate::message_log::KnownId;
 use crate::row::{HoldRow, V1, V2, put_start, read_start};
 use crate::wire::{Reader, Reason, WriteExt, messages_len};
-use crate::{Item, RowsError, Sender};
+use crate::{FileKey, Item, Piece, RowsError, Sender};
 
 /// Bytes of the smallest record.
 const RECORD_MIN: usize = 2;
@@ -151,6 +154,8 @@ impl Record {
                 Self::Timer { event, .. } => event.len(),
                 Self::Lineage(ancestors) => ancestors.len() * ANCESTOR_LEN,
                 Self::Description { meta, .. } => meta.as_ref().map_or(0, Bytes::len),
+                Self::File(file) => size_of::<FileKey>() + file.folder.as_ref().map_or(0, String::len),
+                Self::Piece(_, piece) => piece.encoded_len(),
             }
     }
 }
@@ -226,6 +231,19 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_name(user.as_str());
             out.put_time(*until);
         }
+        Record::File(file) => {
+            out.put_u8(23);
+            out.put_slice(&file.id.0);
+            out.put_u64(file.offset.get());
+            out.put_u64(file.size);
+            out.put_slice(&file.key.0);
+            put_folder(out, file.folder.as_deref());
+        }
+        Record::Piece(id, piece) => {
+            out.put_u8(24);
+            out.put_slice(&id.0);
+            piece.put(out);
+        }
     }
 }
 
@@ -253,6 +271,14 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         20 => Record::Description { meta: step.option(|step| step.text(whole))?, receipts: step.flag()? },
         21 => Record::Notify(step.user()?, read_setting(step)?),
         22 => Record::Restriction(step.user()?, step.time()?),
+        23 => Record::File(FileRecord {
+            id: step.file_id()?,
+            offset: step.offset()?,
+            size: step.u64()?,
+            key: FileKey(step.array()?),
+            folder: step.option(Reader::string)?,
+        }),
+        24 => Record::Piece(step.file_id()?, Piece::read(step, whole)?),
         _ => return Err("unknown kind of record"),
     })
 }

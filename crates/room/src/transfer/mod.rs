@@ -8,19 +8,21 @@
 //! or leave rows that contradict each other.
 
 mod codec;
+mod files;
 mod read;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, Ancestor, AppName, AppVersion, ConsumerId, GrantStart, LifeId, MessageId, NotifySetting, Offset,
+    Actions, Ancestor, AppName, AppVersion, ConsumerId, FileId, GrantStart, LifeId, MessageId, NotifySetting, Offset,
     Timestamp, UserId,
 };
 
+pub use files::FileRecords;
 pub use read::Records;
 
 use crate::message_log::KnownId;
 use crate::row::HoldRow;
-use crate::{Item, RoomOptions, Sender, TreeHash};
+use crate::{FileKey, Item, Piece, RoomOptions, Sender, TreeHash};
 
 /// A staged room is discarded after so long without a step: 5 minutes.
 pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;
@@ -137,6 +139,26 @@ pub enum Record {
     Notify(UserId, NotifySetting),
     /// The end of a user's restriction. From format 5 on.
     Restriction(UserId, Timestamp),
+    /// A file or thumbnail, which follows its message. An import may leave one out: the message then keeps only the description. From
+    /// format 5 on.
+    File(FileRecord),
+    /// The next bytes of a file. All its pieces precede the next file or message. From format 5 on.
+    Piece(FileId, Piece),
+}
+
+/// An attached file, without its bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileRecord {
+    /// The id by which its message names it.
+    pub id: FileId,
+    /// The offset of that message.
+    pub offset: Offset,
+    /// Its bytes.
+    pub size: u64,
+    /// [`Records`] reads the stored key, which opens the file's objects and must stay out of exports. An import supplies a new one.
+    pub key: FileKey,
+    /// The folder with its objects. An import supplies a new one. `None`: its pieces are embedded.
+    pub folder: Option<String>,
 }
 
 /// One command of an import. Each may be repeated after an unknown outcome.

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ConsumerId, GrantStart, LifeId, Offset, Origin, RoomName, Via};
 
-use super::{Header, Record};
+use super::{FileRecords, Header, Record};
 use crate::keys::{self, LIFE_END};
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
@@ -30,6 +30,8 @@ pub struct Records {
     messages: u64,
     /// Whether the record of its description is still to come.
     owes_description: bool,
+    /// The files of the last message, while some are still to come.
+    files: Option<FileRecords>,
 }
 
 impl Records {
@@ -58,7 +60,7 @@ impl Records {
         }
         ranges.retain(|(from, to)| from < to);
         let owes_description = room.conversation.has_meta || room.conversation.receipts;
-        Ok(Some(Self { life, room, ranges, messages: 0, owes_description }))
+        Ok(Some(Self { life, room, ranges, messages: 0, owes_description, files: None }))
     }
 
     /// The room's header.
@@ -72,6 +74,12 @@ impl Records {
     #[must_use]
     pub fn have_settings(&self) -> bool {
         self.room.conversation.has_user_rows()
+    }
+
+    /// Whether some records may be files, or messages that describe files.
+    #[must_use]
+    pub fn have_files(&self) -> bool {
+        self.room.files.is_some()
     }
 
     /// Whether some records need format 4.
@@ -89,12 +97,12 @@ impl Records {
         Ok(has_row)
     }
 
-    /// Whether some records may need format 5: those of a conversation, or a grant with an origin.
+    /// Whether some records may need format 5: those of a conversation or of files, or a grant with an origin.
     ///
     /// # Errors
     /// The rows could not be read.
     pub fn need_format_5<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
-        if self.room.conversation != Conversation::default() {
+        if self.room.conversation != Conversation::default() || self.have_files() {
             return Ok(true);
         }
         let grants = Table::Grant.of_life(self.life);
@@ -136,6 +144,13 @@ impl Records {
         if std::mem::take(&mut self.owes_description) {
             return Ok(Some(vec![self.description(rows)?]));
         }
+        if let Some(files) = &mut self.files {
+            let records = files.page(rows, max_bytes)?;
+            if !records.is_empty() {
+                return Ok(Some(records));
+            }
+            self.files = None;
+        }
         let Some((from, to)) = self.ranges.pop_front() else {
             let is_whole = self.messages == self.room.next.get() - self.room.first.get();
             let missing = || RowsError::corrupt(&keys::room(self.life), "some of its messages are missing");
@@ -143,7 +158,7 @@ impl Records {
         };
         let (mut records, mut bytes) = (Vec::new(), 0);
         scan_while(rows, (&from, &to), Order::Forward, |key, value| {
-            if bytes > max_bytes {
+            if bytes > max_bytes || self.files.is_some() {
                 self.ranges.push_front((key.to_vec(), to.clone()));
                 return Ok(false);
             }
@@ -168,7 +183,9 @@ impl Records {
             Table::Tree => TreeRow::decode(key, offset()?, value)?.0.first().copied().map(Record::Leaf),
             Table::Message => {
                 self.messages += 1;
-                Some(Record::Message(Item::decode(key, offset()?, value)?))
+                let item = Item::decode(key, offset()?, value)?;
+                self.files = FileRecords::of(self.life, &item);
+                Some(Record::Message(item))
             }
             Table::Hold => Some(Record::Hold(HoldRow::decode(key, value)?)),
             Table::Id => {
@@ -239,6 +256,8 @@ fn rank(table: Table) -> Option<u8> {
         Table::Restriction => Some(11),
         // The description is read first, together with the room's receipts.
         Table::Meta => None,
+        // These follow their messages. Unattached uploads are no records.
+        Table::File | Table::Piece | Table::Uploads => None,
         // The header has these.
         Table::Name | Table::Room | Table::Lineage => None,
         // An import derives these.
@@ -252,7 +271,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Related
         | Table::Uncounted => None,
         // These belong to the shard.
-        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone | Table::PrivateName => None,
+        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone | Table::PrivateName | Table::FileBytes => None,
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod conversations;
 mod edits;
+mod files;
 mod grants;
 mod lives;
 mod mentions;
@@ -75,6 +76,7 @@ impl Shard {
                 applier.apply(at, Batch::decode(batch.encode()).unwrap(), &mut self.effects).unwrap(),
             );
         }
+        self.removed.extend(applier.take_discarded());
         let writes = applier.into_writes();
         self.rows.apply_writes(&writes);
         self.removed.extend(removed_ranges(&self.effects[earlier..], &writes).unwrap());

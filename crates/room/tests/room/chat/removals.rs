@@ -30,7 +30,7 @@ impl Shard {
         authorship(&self.rows, self.info().life, self.info().first, &user(name)).unwrap()
     }
 
-    fn count(&self, table: Table) -> usize {
+    pub(super) fn count(&self, table: Table) -> usize {
         self.rows.iter().filter(|(key, _)| key[0] == table.byte()).count()
     }
 

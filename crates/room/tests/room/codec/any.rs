@@ -8,15 +8,16 @@ use proptest::sample::select;
 use roomkeeper_room::GrantChange;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
-use roomkeeper_room::row::{Conversation, SettingCounts, Tallies};
+use roomkeeper_room::row::{Conversation, FileTallies, SettingCounts, Tallies};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Authority, Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind,
     Forward, Hold, HoldId, HoldRef, Item, NewMessage, Notify, Payload, PayloadKind, Publish, PublishId,
     Quotas, Ran, Refuse, Restrict, RoomHash, RoomOptions, Rules, SetOptions, TellId, Trim,
 };
+use roomkeeper_room::{FileKey, NewUpload, Piece, PieceContent, Upload, UploadLimits, UploadStep};
 use roomkeeper_types::{
-    Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, Member, MessageId, NotifyLevel,
+    Access, Actions, AppLimits, AppName, AppVersion, Epoch, FileId, Handled, LifeId, Member, MessageId, NotifyLevel,
     NotifySetting, Offset, OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp, UserId, Via,
 };
 
@@ -84,6 +85,7 @@ pub(crate) fn any_due() -> impl Strategy<Value = Due> {
         any_cursor().prop_map(DueKind::Cursor),
         any_tell_id().prop_map(DueKind::Tell),
         any_user().prop_map(DueKind::Restriction),
+        (any_user(), any_id()).prop_map(|(user, id)| DueKind::Upload(user, FileId(id.0))),
     ];
     (any_time(), any_life(), what).prop_map(|(time, life, what)| Due { time, life, what })
 }
@@ -159,8 +161,36 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
            1 => commit,
            1 => forward,
            3 => any_conversation_command(),
+           2 => any_upload(),
            2 => vec(any_due(), 0..5).prop_map(Command::Sweep),
        ]
+}
+
+fn any_upload() -> impl Strategy<Value = Command> {
+    let limits = any::<(u64, u32, u64, u64)>().prop_map(|limits| UploadLimits {
+        file_bytes: limits.0,
+        uploads_per_user: limits.1,
+        embedded_bytes_per_user: limits.2,
+        embedded_bytes_per_shard: limits.3,
+    });
+    let room = (option::of(any_options()), any::<bool>(), option::of(any_app()));
+    let begin = (any::<(u64, [u8; 32])>(), option::of("[a-z/]{0,9}"), limits, room).prop_map(
+        |((size, key), folder, limits, (create, placed, app))| {
+            UploadStep::Begin(NewUpload { size, key: FileKey(key), folder, limits, create, placed, app })
+        },
+    );
+    let content = prop_oneof![
+        any_text().prop_map(PieceContent::Embedded),
+        ("[a-z/]{0,9}", any::<u32>()).prop_map(|(name, size)| PieceContent::Object { name, size }),
+    ];
+    let append =
+        (any::<u64>(), content).prop_map(|(position, content)| UploadStep::Append(Piece { position, content }));
+    let step = prop_oneof![begin, append, Just(UploadStep::Drop)];
+    (any_room(), option::of(any_life()), any_user(), any::<bool>(), any_id(), step)
+        .prop_map(|(room, life, from, is_exempt, id, step)| {
+            Command::Upload(Box::new(Upload { room, life, from, is_exempt, id: FileId(id.0), step }))
+        })
+        .boxed()
 }
 
 fn any_conversation_command() -> impl Strategy<Value = Command> {
@@ -277,6 +307,11 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
             age_due,
             app,
             tallies,
+            files: (bytes % 5 == 0).then_some(FileTallies {
+                next_number: kept,
+                upload_bytes: messages,
+                embedded_bytes: bytes,
+            }),
             conversation: match bytes % 2 {
                 0 => Conversation::default(),
                 _ => Conversation {

@@ -5,6 +5,7 @@ mod any;
 mod app;
 mod conversation;
 mod creating;
+mod files;
 mod frozen;
 
 use bytes::Bytes;
@@ -136,7 +137,7 @@ proptest! {
         cut_or_longer_is_corrupt(&share.encode(), 1, ShareRow::decode);
         cut_or_longer_is_corrupt(&CountRow(share.holds).encode(), 1, CountRow::decode);
         cut_or_longer_is_corrupt(&name.encode(), 1, NameRow::decode);
-        cut_or_longer_is_corrupt(&room.encode(), 6, RoomRow::decode);
+        cut_or_longer_is_corrupt(&room.encode(), 7, RoomRow::decode);
         cut_or_longer_is_corrupt(&known.encode(), 3, KnownId::decode);
         cut_or_longer_is_corrupt(&cursor.encode(), 2, CursorRow::decode);
         cut_or_longer_is_corrupt(&hold.encode(), 1, decode_hold);

@@ -393,6 +393,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::Notify(_)
         | Command::Restrict(_)
         | Command::Refuse(_)
+        | Command::Upload(_)
         | Command::Import(_)
         | Command::Grant(_)
         | Command::Erase(_)

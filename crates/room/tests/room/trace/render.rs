@@ -48,6 +48,8 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         | Outcome::Described
         | Outcome::NotifySet(_)
         | Outcome::RestrictionSet
+        | Outcome::Uploaded { .. }
+        | Outcome::UploadDropped { .. }
         | Outcome::Deferred => format!("{outcome:?}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
@@ -166,6 +168,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Grants(below) => format!("grants-{below}"),
         DueKind::Tombstone(_) => "tombstone".to_owned(),
         DueKind::Restriction(user) => format!("restriction-{user}"),
+        DueKind::Upload(user, id) => format!("upload-{user}-{id}"),
         DueKind::Parts(_) => "parts".to_owned(),
         DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),

@@ -106,6 +106,7 @@ impl Model {
             | Command::Restrict(_) => {
                 unreachable!("`chat/conversations.rs` and `chat/settings.rs` test them")
             }
+            Command::Upload(_) => unreachable!("`chat/files.rs` tests it"),
             Command::Refuse(_) => unreachable!("`chat/refusals.rs` tests it"),
             Command::Trim(_) => unreachable!("the gateway's tests of `history_remove` cover it"),
             Command::SetOptions(set) => {
@@ -267,6 +268,7 @@ impl Model {
             | DueKind::Refusal(_)
             | DueKind::Parts(_)
             | DueKind::Restriction(_)
+            | DueKind::Upload(..)
             | DueKind::Tombstone(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
