@@ -11,6 +11,8 @@ use roomkeeper_room::RoomOptions;
 use roomkeeper_types::{Access, RoomName};
 use serde::{Deserialize, Serialize};
 
+use crate::files::FileSettings;
+
 /// The settings of the section `gateway`. Durations are written as `"250ms"`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -94,6 +96,9 @@ pub struct GatewayConfig {
     pub room_defaults: RoomDefaults,
     /// How much clients may ask for.
     pub rates: RateLimits,
+    /// Comes from the section `files`.
+    #[serde(skip)]
+    pub files: FileSettings,
 }
 
 /// How much clients may ask for in a second, 0: without a limit. A second's worth may come at once.
@@ -175,6 +180,7 @@ impl Default for GatewayConfig {
             retention: Vec::new(),
             room_defaults: RoomDefaults::default(),
             rates: RateLimits::default(),
+            files: FileSettings::default(),
         }
     }
 }

@@ -35,6 +35,7 @@ pub mod customers;
 mod draining;
 pub mod errors;
 mod fanout;
+mod files;
 pub mod host;
 pub mod limits;
 pub mod metrics;
@@ -55,6 +56,7 @@ pub use connection::{
 };
 pub use draining::Draining;
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
+pub use files::{FilePlace, FileSettings, folder_prefix};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};

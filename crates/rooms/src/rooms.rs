@@ -1,7 +1,7 @@
 //! The state that all clients of a node share.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
@@ -9,11 +9,12 @@ use futures::stream::BoxStream;
 use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
+use roomkeeper_objects::FileStore;
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_relay::{Carrier, FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, ShardId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -27,6 +28,7 @@ use crate::customers::{Customers, Exchange, LocalNode, Nodes};
 use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
+use crate::files::{FilePlace, folder_prefix};
 use crate::host::{Host, Owned, Route, Tenure};
 use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
@@ -85,6 +87,7 @@ pub struct Rooms {
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
+    file_store: OnceLock<FileStore>,
 }
 
 impl Rooms {
@@ -162,7 +165,31 @@ impl Rooms {
             mirrors,
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
+            file_store: OnceLock::new(),
         })
+    }
+
+    /// Keeps new files in S3. Call it before the node serves.
+    ///
+    /// # Panics
+    /// At the second call.
+    pub fn use_file_store(&self, store: FileStore) {
+        self.file_store.set(store).expect("a node has one place for files");
+    }
+
+    /// The place of files in S3, if this node has one.
+    pub fn file_store(&self) -> Option<&FileStore> {
+        self.file_store.get()
+    }
+
+    /// Draws the key of a new file in `shard`, and its folder if new files go to S3.
+    pub fn new_file_place(&self, shard: ShardId) -> FilePlace {
+        FilePlace::new(self.file_store().map(|_| folder_prefix(self.host.identity().cluster, shard)))
+    }
+
+    /// The most bytes that a new file may have.
+    pub fn max_file_bytes(&self) -> u64 {
+        self.config().files.file_bytes(self.file_store().is_some())
     }
 
     /// The questions about customers between this node and `nodes`.
