@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints the path of a server that `make compare` measures: scripts/peer.sh nats-server|redis-server. NATS_SERVER and REDIS_SERVER name
-# your own. Where the machine has none, unpacks Debian's into the cache: installing the package would start a server.
+# Prints the path of a server that `make compare` needs: scripts/peer.sh nats-server|redis-server|weed. NATS_SERVER, REDIS_SERVER and
+# WEED name your own. Where the machine has none, unpacks Debian's into the cache: installing the package would start a server.
+# Debian 12 lacks SeaweedFS, so weed comes from conda-forge.
 set -euo pipefail
 nats_series=2.15
 name=${1:-}
@@ -16,8 +17,13 @@ redis-server)
     dir=redis-server
     installed=$(command -v redis-server) || installed=
     ;;
+weed)
+    variable=WEED
+    dir=seaweedfs-4.18
+    installed=$(command -v weed) || installed=
+    ;;
 *)
-    echo "peer.sh: \"$name\" is not a peer; name nats-server or redis-server" >&2
+    echo "peer.sh: \"$name\" is not a peer; name nats-server, redis-server or weed" >&2
     exit 2
     ;;
 esac
@@ -29,6 +35,14 @@ mkdir -p "$dir"
 cd "$dir"
 exec 9>lock
 flock 9
+if [ "$name" = weed ]; then
+    [ -x env/bin/weed ] || micromamba create --quiet --yes --prefix "$dir/env" --channel conda-forge seaweedfs=4.18 >&2 || {
+        echo "peer.sh: cannot fetch SeaweedFS with micromamba; install it, and set WEED to the path of weed" >&2
+        exit 1
+    }
+    echo "$dir/env/bin/weed"
+    exit
+fi
 if [ ! -x "$name" ]; then
     trap 'echo "peer.sh: cannot fetch $name from Debian; install it, and set $variable to its path" >&2' EXIT
     echo "Fetching $name once, into $dir …" >&2

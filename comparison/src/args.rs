@@ -3,17 +3,19 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Parser;
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
+use clap::{Parser, ValueEnum};
 
 use crate::growth::Series;
 use crate::rows::{ROWS, Row};
 use crate::trials::Trial;
 
-/// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints a Markdown table. docs/benchmarks.md has the method.
+pub(crate) const NOISY_CONNECTIONS: usize = 1_000;
+
+/// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints and saves the figures. docs/benchmarks.md has the method.
 #[derive(Debug, Parser)]
 pub(crate) struct Args {
-    /// Rows to run, comma-separated [default: all]
+    /// Rows to run, comma-separated [default: all, unless --trials is given]
     #[arg(long, value_name = "ROW,…", value_delimiter = ',', value_parser = row_names())]
     rows: Vec<String>,
     /// Length of each measurement
@@ -29,19 +31,22 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     pub(crate) against: Option<PathBuf>,
     /// Keep the load of this row running on Roomkeeper until Ctrl-C, and print the nodes' pids for a profiler
-    #[arg(long, value_name = "ROW", value_parser = row_names(), conflicts_with_all = ["rows", "against", "json", "turns", "duration"])]
+    #[arg(long, value_name = "ROW", value_parser = row_names(), conflicts_with_all = ["rows", "against", "turns", "duration"])]
     pub(crate) hold: Option<String>,
     /// Instead of the table, plot how Roomkeeper's cost grows with these, comma-separated
-    #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold"])]
+    #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "hold"])]
     pub(crate) growth: Vec<Series>,
-    /// Instead of the table, measure how Roomkeeper recovers and scales in these trials, comma-separated
-    #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold", "growth"])]
-    pub(crate) trials: Vec<Trial>,
+    /// Trials of Roomkeeper alone, comma-separated [default: all, unless --rows or --against is given]
+    #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["against", "hold", "growth"])]
+    trials: Vec<Trial>,
+    /// Divide the stored data of the row files and of the trials search…, s3…, backup, erasure and rebuild… by this, for a short run
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = RangedU64ValueParser::<usize>::new().range(1..=10_000))]
+    pub(crate) shrink: usize,
     /// The connections that the user of the trial noisy-neighbour may open to each node, and does
-    #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=16_384))]
+    #[arg(long, value_name = "N", default_value_t = NOISY_CONNECTIONS, value_parser = RangedU64ValueParser::<usize>::new().range(1..=16_384))]
     pub(crate) noisy_connections: usize,
     /// Instead of the table, measure the users of a team chat with the TypeScript SDK, TLS and tokens
-    #[arg(long, conflicts_with_all = ["rows", "json", "hold", "growth", "trials", "text"])]
+    #[arg(long, conflicts_with_all = ["rows", "hold", "growth", "trials", "text"])]
     pub(crate) real_users: bool,
     /// Flags for --real-users, such as `--users 200`; `--real-users -- --help` lists them
     #[arg(last = true, value_name = "FLAGS")]
@@ -50,17 +55,23 @@ pub(crate) struct Args {
     #[arg(long, hide = true)]
     pub(crate) members: Option<String>,
     /// The sizes for --growth, instead of each series' own
-    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "json", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
+    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) sizes: Vec<usize>,
     /// Folder for the plots of --growth
     #[arg(long, value_name = "DIR", default_value = "docs/growth")]
     pub(crate) plots: PathBuf,
-    /// Chat logs with one message per line
-    #[arg(long, value_name = "FILE", num_args = 1.., default_value = "examples/logs/ubuntu-2008-04-20.txt")]
+    /// Chat logs with one message per line [default: generated text]
+    #[arg(long, value_name = "FILE", num_args = 1..)]
     pub(crate) text: Vec<PathBuf>,
-    /// Append each run to this file, as a line of JSON
+    /// The result file [default: docs/benchmarks.jsonl; with --shrink, --against, or a debug or unknown build: results.jsonl in --data]
     #[arg(long, value_name = "FILE")]
-    pub(crate) json: Option<PathBuf>,
+    pub(crate) results: Option<PathBuf>,
+    /// Skip the rows and trials that the result file has with the same commit, build, machine, load and text
+    #[arg(long, conflicts_with_all = ["against", "hold", "growth"])]
+    pub(crate) resume: bool,
+    /// How the binary was built [default: from the name of its folder]
+    #[arg(long, value_parser = ["profile-guided", "release", "profiling", "debug"])]
+    pub(crate) build: Option<String>,
     /// Folder for the servers' data, on the disk to measure; each run removes its own
     #[arg(long, value_name = "DIR", default_value = "target/comparison")]
     pub(crate) data: PathBuf,
@@ -79,7 +90,13 @@ impl Args {
     /// The chosen rows, in the table's order.
     pub(crate) fn rows(&self) -> Vec<&'static Row> {
         let chosen: Vec<&str> = self.rows.iter().chain(&self.hold).map(String::as_str).collect();
-        ROWS.iter().filter(|row| chosen.is_empty() || chosen.contains(&row.name)).collect()
+        let takes_all = chosen.is_empty() && self.trials.is_empty();
+        ROWS.iter().filter(|row| takes_all || chosen.contains(&row.name)).collect()
+    }
+
+    pub(crate) fn trials(&self) -> &[Trial] {
+        let takes_all = self.trials.is_empty() && self.rows.is_empty() && self.against.is_none();
+        if takes_all { Trial::value_variants() } else { &self.trials }
     }
 }
 

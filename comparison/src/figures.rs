@@ -69,6 +69,37 @@ pub(crate) enum Figure {
     RejoinSeconds,
     /// The load of the busiest node, divided by the mean.
     PeakToMean,
+    /// The size of all files.
+    FileMib,
+    UploadMibPerSecond,
+    DownloadMibPerSecond,
+    /// The time to the first page for a common and an absent word, before any filter exists.
+    ColdCommonMillis,
+    ColdAbsentMillis,
+    /// The same with all filters, and also for a rare word.
+    CommonMillis,
+    RareMillis,
+    AbsentMillis,
+    SqliteCommonMillis,
+    SqliteRareMillis,
+    SqliteAbsentMillis,
+    /// The CPU time of indexing all messages.
+    SqliteIndexSeconds,
+    /// Per stored message: SQLite's index, the servers' filters, and the growth of their resident memory during the first searches.
+    SqliteIndexBytes,
+    FilterBytes,
+    ResidentBytes,
+    /// The time of a trial's command, and the CPU time that all servers need for it or for a cold search.
+    Seconds,
+    CpuSeconds,
+    BackupMegabytes,
+    /// The growth of a backup's folder after 1% more messages.
+    GrowthPercent,
+    RestoreSeconds,
+    /// The result of a `roomkeeper bench` that compares two cases.
+    Ratio,
+    /// The CPU use that heartbeats add over all nodes, in percent of a core.
+    HeartbeatPercent,
     /// Messages that were sent and acknowledged, including the warm-up's.
     Messages,
     ServerCores,

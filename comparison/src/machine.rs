@@ -56,6 +56,19 @@ pub(crate) fn resident_kib(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|pid| read_kib(&format!("{}/status", proc_name(*pid)?), "VmRSS")).sum()
 }
 
+/// The most resident memory that any of these processes has had.
+pub(crate) fn peak_mib(pids: &[u32]) -> Result<f64> {
+    pids.iter().try_fold(0.0, |largest: f64, pid| {
+        Ok(largest.max(read_kib(&format!("{}/status", proc_name(*pid)?), "VmHWM")? / 1_024.0))
+    })
+}
+
+/// The machine's runnable threads, on average over the last minute.
+pub(crate) fn load_average() -> Result<f64> {
+    let average = read("loadavg")?.split(' ').next().and_then(|first| first.parse().ok());
+    average.context("/proc/loadavg has an unknown format")
+}
+
 /// The bytes that processes have caused to be written to disk, in whole pages.
 #[derive(Debug, Default)]
 pub(crate) struct Written {

@@ -3,10 +3,16 @@
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
 //! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
 //! alone, at several sizes of a load, and the [`trials`] its [`recovery`], its [`scale`] and a noisy [`neighbour`].
-//! [`real_users`] measures the load of a chat, through the TypeScript SDK.
+//! [`real_users`] measures the load of a chat, through the TypeScript SDK. Further trials measure [`files`], and the [`search`] and
+//! the [`commands`] of a cluster with [`stored`] messages. Each finished measurement goes into the [`results`].
+
+// The futures of the trials nest deeply.
+#![recursion_limit = "256"]
 
 mod args;
+mod commands;
 mod figures;
+mod files;
 mod growth;
 mod load;
 mod machine;
@@ -14,10 +20,13 @@ mod neighbour;
 mod perf;
 mod real_users;
 mod recovery;
+mod results;
 mod rows;
 mod run;
 mod scale;
+mod search;
 mod servers;
+mod stored;
 mod systems;
 mod table;
 mod text;

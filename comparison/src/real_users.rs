@@ -5,16 +5,20 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
 use crate::args::Args;
 use crate::figures::Summary;
 use crate::machine;
+use crate::results::Results;
 use crate::servers::{Servers, bound_command};
 use crate::systems::{Kind, System};
 use crate::table::{format_number, format_summary, markdown};
 
 const SCRIPT: &str = "comparison/users/dist/main.js";
+/// Its name in the result file.
+const NAME: &str = "real-users";
 
 /// A line of the program's output.
 #[derive(Debug, Deserialize)]
@@ -24,11 +28,16 @@ struct Measured {
 }
 
 /// Runs the binaries in turns, and prints the medians and their ratios.
-pub(crate) async fn measure(args: &Args, ours: System) -> Result<()> {
+pub(crate) async fn measure(args: &Args, ours: System, results: &Results) -> Result<()> {
     ensure!(Path::new(SCRIPT).exists(), "{SCRIPT} is missing; `make compare ARGS=--real-users` builds it");
     if args.load_flags.iter().any(|flag| flag == "--help") {
         return run(args, &ours).await.map(drop);
     }
+    if results.keeps(NAME)? {
+        return Ok(());
+    }
+    let mut our_runs: Vec<Map<String, Value>> = Vec::new();
+    let our_name = ours.name;
     let mut systems = vec![ours];
     if let Some(other) = &args.against {
         systems.push(System::new("Baseline", Kind::Roomkeeper, other).context("--against")?);
@@ -43,6 +52,9 @@ pub(crate) async fn measure(args: &Args, ours: System) -> Result<()> {
             for Measured { label, value } in &figures {
                 eprintln!("  {label}: {}", format_number(*value));
             }
+            if system.name == our_name {
+                our_runs.push(figures.iter().map(|one| (one.label.clone(), json!(one.value))).collect());
+            }
             measured.extend(figures);
         }
         order.reverse();
@@ -55,7 +67,7 @@ pub(crate) async fn measure(args: &Args, ours: System) -> Result<()> {
     for system in &systems {
         println!("- {}: {}.", system.name, system.version);
     }
-    Ok(())
+    results.save(NAME, &json!({"Roomkeeper": our_runs}), None)
 }
 
 async fn run(args: &Args, system: &System) -> Result<Vec<Measured>> {

@@ -130,7 +130,7 @@ pub(crate) async fn overload(program: &Path, servers: &mut Servers, settings: &S
 }
 
 impl Run<'_, Roomkeeper> {
-    async fn begin(&self, group: &str, load: Load) -> Result<Running> {
+    pub(crate) async fn begin(&self, group: &str, load: Load) -> Result<Running> {
         self.start(load, self.cluster.create(group, load).await?).await
     }
 
@@ -144,7 +144,7 @@ impl Run<'_, Roomkeeper> {
     }
 }
 
-async fn wait_until_idle(pids: &[u32]) -> Result<()> {
+pub(crate) async fn wait_until_idle(pids: &[u32]) -> Result<()> {
     let began = Instant::now();
     loop {
         ensure!(began.elapsed() < IDLE_WAIT_MAX, "the servers are still busy after {IDLE_WAIT_MAX:?}");

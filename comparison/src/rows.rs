@@ -21,6 +21,10 @@ pub(crate) type Line = (&'static str, Figure);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Scenario {
     Steady(Load),
+    /// A steady load of sessions, with TLS on all its connections, and tokens.
+    Secure(Load),
+    /// Uploads files, and downloads them.
+    Files,
     /// Runs `flood`, deletes its rooms, and measures the first seconds of `probe` in other rooms.
     AfterFlood {
         flood: Load,
@@ -78,6 +82,18 @@ pub(crate) static ROWS: &[Row] = &[
     steady("sessions-republish", REPUBLISHED, JetStream, &[
         ("chat with subscribers, against republishing: messages/s", PerSecond),
     ]),
+    Row {
+        name: "sessions-secure",
+        scenario: Scenario::Secure(REPUBLISHED),
+        peer: Some(JetStream),
+        lines: &[("the same with TLS and tokens: messages/s", PerSecond)],
+    },
+    Row {
+        name: "files",
+        scenario: Scenario::Files,
+        peer: Some(JetStream),
+        lines: &[("uploads: MiB/s", UploadMibPerSecond), ("downloads: MiB/s", DownloadMibPerSecond)],
+    },
     steady("latency", PACED, JetStream, &[
         ("publish to ack at 500/s: p50, ms", P50Millis),
         ("publish to ack at 500/s: p99, ms", P99Millis),

@@ -10,12 +10,13 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use crate::figures::{Figure, Figures, percentile};
+use crate::files;
 use crate::load::{Counts, Load, Running};
 use crate::machine::{CpuTimes, CpuUse, Written, resident_kib};
 use crate::perf::Perf;
 use crate::rows::Scenario;
-use crate::servers::{Servers, bound_command};
-use crate::systems::{Cluster, JetStream, Kind, Redis, Roomkeeper, System};
+use crate::servers::{Servers, output_of};
+use crate::systems::{Cluster, JetStream, Kind, Redis, Roomkeeper, Secrets, System};
 use crate::text::Text;
 use crate::wire::Endpoint;
 
@@ -31,6 +32,10 @@ const HOLD_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) duration: Duration,
+    /// Divides the sizes of stored data.
+    pub(crate) shrink: usize,
+    /// Roomkeeper's binary, which makes the certificates of any system.
+    pub(crate) binary: PathBuf,
     pub(crate) data: PathBuf,
     pub(crate) text: Arc<Text>,
     /// Whether to keep the scenario's load running until interrupted.
@@ -68,17 +73,25 @@ impl<'a, C: Cluster> Run<'a, C> {
         scenario: Scenario,
         settings: &'a Settings,
     ) -> Result<Figures> {
-        let run = Self::new(program, servers, settings).await?;
+        let run = if matches!(scenario, Scenario::Secure(_)) {
+            let secrets = Secrets::create(&settings.binary, servers).await?;
+            let cluster = C::start_secure(program, servers, secrets).await?;
+            Self { cluster, pids: servers.pids(), settings }
+        } else {
+            Self::new(program, servers, settings).await?
+        };
         let figures = match scenario {
             Scenario::IdleNodes(load) if settings.is_held => run.hold(Load { listeners: 0, ..load }).await,
             Scenario::Steady(load)
+            | Scenario::Secure(load)
             | Scenario::AfterFlood { flood: load, .. }
             | Scenario::IdleClients(load)
                 if settings.is_held =>
             {
                 run.hold(load).await
             }
-            Scenario::Steady(load) => run.steady("rooms", load).await,
+            Scenario::Steady(load) | Scenario::Secure(load) => run.steady("rooms", load).await,
+            Scenario::Files => files::rates(&run.cluster, settings).await,
             Scenario::AfterFlood { flood, probe } => run.after_flood(flood, probe).await,
             Scenario::IdleNodes(load) => run.idle_nodes(load).await,
             Scenario::IdleClients(load) => run.idle_clients(load).await,
@@ -171,15 +184,9 @@ impl<'a, C: Cluster> Run<'a, C> {
     async fn bench_publish(&self, program: &Path, duration: Duration) -> Result<BenchReport> {
         let (url, duration) =
             (format!("http://{}", self.cluster.address()), format!("{}ms", duration.as_millis()));
-        let mut command = tokio::process::Command::from(bound_command(program));
-        command.args(["bench", "publish", "--json", "--keep", "--url", &url, "--duration", &duration]);
-        let output = command.kill_on_drop(true).output().await?;
-        ensure!(
-            output.status.success(),
-            "`bench publish` failed: {}",
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-        serde_json::from_slice(&output.stdout).context("cannot read the report of `bench publish`")
+        let arguments = ["bench", "publish", "--json", "--keep", "--url", &url, "--duration", &duration];
+        let report = output_of(program, &arguments).await?;
+        serde_json::from_str(&report).context("cannot read the report of `bench publish`")
     }
 
     async fn hold(&self, load: Load) -> Result<Figures> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -25,16 +25,26 @@ pub(crate) fn free_addresses(count: usize) -> Result<Vec<SocketAddr>> {
         .collect()
 }
 
-/// A command for `program` that the kernel kills when this thread ends, even by SIGKILL. It inherits no settings of Roomkeeper.
+/// A command for `program` that the kernel kills when this thread ends, even by SIGKILL. It inherits no settings of Roomkeeper or S3.
 pub(crate) fn bound_command(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(program).stdin(Stdio::null());
-    for (name, _) in
-        std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ROOMKEEPER_"))
-    {
-        command.env_remove(name);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("ROOMKEEPER_") || text.starts_with("AWS_") {
+            command.env_remove(&name);
+        }
     }
     command
+}
+
+/// Runs a program to its end, and returns what it has printed.
+pub(crate) async fn output_of(program: &Path, arguments: &[&str]) -> Result<String> {
+    let mut command = tokio::process::Command::from(bound_command(program));
+    let output = command.args(arguments).kill_on_drop(true).output().await?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "`{} {}` failed: {}", program.display(), arguments.join(" "), error.trim());
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 #[derive(Debug)]
@@ -43,6 +53,8 @@ pub(crate) struct Servers {
     /// The command that started each child.
     commands: Vec<Command>,
     folder: TempDir,
+    /// Variables for the servers that start from now on.
+    pub(crate) environment: Vec<(&'static str, String)>,
 }
 
 impl Servers {
@@ -50,7 +62,7 @@ impl Servers {
         let folder = std::fs::create_dir_all(parent).and_then(|()| TempDir::with_prefix_in("run-", parent));
         let folder =
             folder.with_context(|| format!("--data: cannot create a folder in {}", parent.display()))?;
-        Ok(Self { children: Vec::new(), commands: Vec::new(), folder })
+        Ok(Self { children: Vec::new(), commands: Vec::new(), folder, environment: Vec::new() })
     }
 
     /// Starts a server in a new folder, after writing `config` there to the file `config`.
@@ -60,6 +72,7 @@ impl Servers {
         std::fs::write(folder.join("config"), config)?;
         let log = File::create(folder.join("log"))?;
         let mut command = bound_command(program);
+        command.envs(self.environment.iter().cloned());
         command.args(arguments).current_dir(folder).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn().context("cannot run setpriv, which is part of util-linux")?);
         self.commands.push(command);
@@ -126,7 +139,12 @@ impl Servers {
     }
 
     pub(crate) fn folder_of(&self, index: usize) -> PathBuf {
-        self.folder.path().join(index.to_string())
+        self.path_of(&index.to_string())
+    }
+
+    /// A path beside the servers' folders, which is removed with them.
+    pub(crate) fn path_of(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
     }
 }
 

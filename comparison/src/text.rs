@@ -1,5 +1,6 @@
 //! The chat text that messages carry, so that storage compresses it as it would in production.
 
+use std::borrow::Cow;
 use std::io::Cursor;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -8,6 +9,8 @@ use anyhow::{Context, Result, ensure};
 
 /// The longest text of a message. Longer lines are cut.
 const LENGTH_MAX: usize = 1024;
+const GENERATED_LINES: usize = 50_000;
+const GENERATED_WORDS: f64 = 50_000.0;
 
 /// The lines of chat logs. Bytes that JSON would escape or that are not ASCII are replaced, so every protocol carries the same bytes.
 #[derive(Debug, Default)]
@@ -18,8 +21,12 @@ pub(crate) struct Text {
 }
 
 impl Text {
+    /// Without paths, the text is generated.
     pub(crate) fn read(paths: &[PathBuf]) -> Result<Self> {
         let mut text = Self::default();
+        if paths.is_empty() {
+            text.append(&generate())?;
+        }
         for path in paths {
             let appended = std::fs::read(path).map_err(Into::into).and_then(|log| text.append(&log));
             appended.with_context(|| format!("--text: cannot use {}", path.display()))?;
@@ -56,11 +63,32 @@ impl Text {
         self.lines.len()
     }
 
+    /// After the last line, the numbers continue with the first.
+    pub(crate) fn line(&self, number: usize) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.bytes[self.lines[number % self.lines.len()].clone()])
+    }
+
     /// A random line, or `length` bytes from its start on.
     pub(crate) fn pick(&self, length: Option<usize>) -> &[u8] {
         let line = &self.lines[rand::random_range(..self.lines.len())];
         &self.bytes[line.start..][..length.unwrap_or(line.len()).min(LENGTH_MAX)]
     }
+}
+
+/// Lines of made-up words. As in a language, a word's frequency is inverse to its rank, and frequent words are short.
+fn generate() -> Vec<u8> {
+    let mut log = Vec::new();
+    for _ in 0..GENERATED_LINES {
+        for _ in 0..rand::random_range(2..24_u32) {
+            let rank = GENERATED_WORDS.powf(rand::random::<f64>()) as u64;
+            let bits = rank.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            let letter = |at: u32| b"etaoinshrdlucmpk"[((bits >> (60 - 4 * at)) & 15) as usize];
+            log.extend((0..2 + rank.ilog2() / 2).map(letter));
+            log.push(b' ');
+        }
+        log.push(b'\n');
+    }
+    log
 }
 
 #[cfg(test)]

@@ -1,16 +1,16 @@
 //! Trials: measurements of Roomkeeper alone, each with its own course.
 
-use std::path::Path;
-
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
+use serde_json::json;
 
 use crate::args::Args;
-use crate::figures::{Figures, Summary};
+use crate::figures::{Figure, Figures, Summary};
+use crate::results::Results;
 use crate::run::Settings;
 use crate::servers::Servers;
 use crate::table::format_figures;
-use crate::{neighbour, recovery, scale};
+use crate::{commands, files, neighbour, recovery, scale, search};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Trial {
@@ -30,38 +30,90 @@ pub(crate) enum Trial {
     HotNode,
     /// Another room's latency while one user repeats the most expensive commands, each for a quarter of --duration
     NoisyNeighbour,
+    /// The first page of a search in a million messages, beside SQLite, and a chat's latency during searches
+    Search,
+    /// The same with ten million
+    SearchLarge,
+    /// A chat's latency during 10 MiB/s of uploads
+    Uploads,
+    /// The nodes' memory for a file of 100 MiB in S3
+    S3Small,
+    /// The same with 1 GiB
+    S3Large,
+    /// A backup and a restore of a million messages, and a chat's latency during backups
+    Backup,
+    /// Erasing one of the ten authors of a million messages
+    Erasure,
+    /// `roomkeeper bench slow`
+    Slow,
+    /// `roomkeeper bench heartbeats`
+    Heartbeats,
+    /// `roomkeeper bench cursors`
+    Cursors,
 }
 
-/// Runs the trials in turns, and prints the medians of each.
-pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) -> Result<()> {
-    let mut runs = vec![Vec::new(); args.trials.len()];
-    for turn in 1..=args.turns {
-        for (&trial, runs) in args.trials.iter().zip(&mut runs) {
-            let mut servers = Servers::new(&settings.data)?;
-            let figures = match trial {
-                Trial::RebuildSmall => recovery::rebuild(200_000_000, program, &mut servers, settings).await,
-                Trial::RebuildLarge => {
-                    recovery::rebuild(2_000_000_000, program, &mut servers, settings).await
-                }
-                Trial::Overload => recovery::overload(program, &mut servers, settings).await,
-                Trial::NoisyNeighbour => {
-                    neighbour::measure(args.noisy_connections, program, &mut servers, settings).await
-                }
-                Trial::Clients => scale::clients(program, &mut servers).await,
-                Trial::LinkBytes => scale::link_bytes(program, &mut servers).await,
-                Trial::LargeRoom => scale::large_room(program, &mut servers).await,
-                Trial::HotNode => scale::hot_node(program, &mut servers, settings).await,
-            };
-            let figures = figures
-                .and_then(|figures| servers.check_running().map(|()| figures))
-                .map_err(|error| anyhow!("{error:#}{}", servers.log_tails()))?;
-            eprintln!("{trial:?}, turn {turn} of {}: {}", args.turns, format_figures(&figures));
-            runs.push(figures);
+/// Runs the trials, and prints and saves each. A failed trial fails the comparison, but only after the others.
+pub(crate) async fn measure(args: &Args, settings: &Settings, results: &Results) -> Result<()> {
+    let mut failed = Vec::new();
+    for &trial in args.trials() {
+        let name = trial.to_possible_value().context("a trial has no name")?.get_name().to_owned();
+        if results.keeps(&name)? {
+            continue;
+        }
+        match run_turns(trial, args, settings).await {
+            Ok(runs) => {
+                let median = |&figure: &Figure| Some((figure, Summary::of(&runs, figure)?.median));
+                println!("{name}: {}", format_figures(&runs[0].keys().filter_map(median).collect::<Figures>()));
+                results.save(&name, &json!({"Roomkeeper": runs}), None)?;
+            }
+            Err(error) => {
+                eprintln!("{name} failed: {error:#}");
+                failed.push(name);
+            }
         }
     }
-    for (trial, runs) in args.trials.iter().zip(&runs) {
-        let medians = runs[0].keys().filter_map(|&figure| Some((figure, Summary::of(runs, figure)?.median)));
-        println!("{trial:?}: {}", format_figures(&medians.collect::<Figures>()));
-    }
+    ensure!(failed.is_empty(), "these trials failed: {}", failed.join(", "));
     Ok(())
+}
+
+async fn run_turns(trial: Trial, args: &Args, settings: &Settings) -> Result<Vec<Figures>> {
+    let mut runs = Vec::new();
+    for turn in 1..=args.turns {
+        let mut servers = Servers::new(&settings.data)?;
+        let figures = run(trial, args, &mut servers, settings)
+            .await
+            .and_then(|figures| servers.check_running().map(|()| figures))
+            .map_err(|error| anyhow!("{error:#}{}", servers.log_tails()))?;
+        eprintln!("{trial:?}, turn {turn} of {}: {}", args.turns, format_figures(&figures));
+        runs.push(figures);
+    }
+    Ok(runs)
+}
+
+async fn run(trial: Trial, args: &Args, servers: &mut Servers, settings: &Settings) -> Result<Figures> {
+    let program = settings.binary.as_path();
+    let shrink = settings.shrink as u64;
+    match trial {
+        Trial::RebuildSmall => recovery::rebuild(200_000_000 / shrink, program, servers, settings).await,
+        Trial::RebuildLarge => recovery::rebuild(2_000_000_000 / shrink, program, servers, settings).await,
+        Trial::Overload => recovery::overload(program, servers, settings).await,
+        Trial::NoisyNeighbour => neighbour::measure(args.noisy_connections, program, servers, settings).await,
+        Trial::Clients => scale::clients(program, servers).await,
+        Trial::LinkBytes => scale::link_bytes(program, servers).await,
+        Trial::LargeRoom => scale::large_room(program, servers).await,
+        Trial::HotNode => scale::hot_node(program, servers, settings).await,
+        Trial::Search => search::measure(1_000_000, program, servers, settings).await,
+        Trial::SearchLarge => search::measure(10_000_000, program, servers, settings).await,
+        Trial::Uploads => files::chat_during_uploads(program, servers, settings).await,
+        Trial::S3Small => files::in_s3(100, program, servers, settings).await,
+        Trial::S3Large => files::in_s3(1_024, program, servers, settings).await,
+        Trial::Backup => commands::backup(program, servers, settings).await,
+        Trial::Erasure => commands::erasure(program, servers, settings).await,
+        Trial::Slow => commands::bench("slow", ("ratio", Figure::Ratio), program, servers).await,
+        Trial::Heartbeats => {
+            let share = ("clients_percent_of_a_core", Figure::HeartbeatPercent);
+            commands::bench("heartbeats", share, program, servers).await
+        }
+        Trial::Cursors => commands::bench("cursors", ("ratio", Figure::Ratio), program, servers).await,
+    }
 }

@@ -1,15 +1,14 @@
 //! Runs the systems of each row in turns, and reports the results.
 
-use std::fs::File;
-use std::io::Write;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
 
 use crate::args::Args;
 use crate::figures::{Figure, Summary};
 use crate::perf::Perf;
+use crate::results::Results;
 use crate::rows::{Row, Scenario};
 use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
@@ -26,22 +25,18 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     let rows = args.rows();
     let text = Arc::new(Text::read(&args.text)?);
     let perf = Perf::find().await;
+    let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
     let settings = Settings {
         duration: args.duration,
+        shrink: args.shrink,
+        binary: ours.program.clone(),
         data: args.data.clone(),
         text,
         is_held: args.hold.is_some(),
         perf,
     };
-    let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
-    if args.real_users {
-        return real_users::measure(args, ours).await;
-    }
     if !args.growth.is_empty() {
         return growth::measure(args, &ours.program, &settings).await;
-    }
-    if !args.trials.is_empty() {
-        return trials::measure(args, &ours.program, &settings).await;
     }
     if settings.is_held {
         let Row { name, scenario, .. } = rows[0];
@@ -49,29 +44,30 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
             !matches!(scenario, Scenario::Sdk),
             "--hold: the row {name} is `roomkeeper bench publish`; run that instead"
         );
+        ensure!(!matches!(scenario, Scenario::Files), "--hold: the row {name} has no steady load");
         return run(&ours, *scenario, &settings).await.map(drop);
     }
+    let results = Results::new(args, &ours, &settings.text)?;
+    if args.real_users {
+        return real_users::measure(args, ours, &results).await;
+    }
     let peers = find_peers(args, &rows)?;
-    let open = |path| {
-        File::options()
-            .create(true)
-            .append(true)
-            .open(path)
-            .with_context(|| format!("--json: cannot write {path:?}"))
-    };
-    let log = args.json.as_ref().map(open).transpose()?;
-    let comparison =
-        Comparison { settings, turns: args.turns, machine: machine::describe()?, ours, peers, log };
+    let comparison = Comparison { settings, turns: args.turns, machine: machine::describe()?, ours, peers };
     let mut outcomes = Vec::new();
     for row in rows {
-        outcomes.push(comparison.run_row(row).await?);
+        if !results.keeps(row.name)? {
+            outcomes.push(comparison.run_row(row, &results).await?);
+        }
     }
-    println!(
-        "{}{}{}",
-        table::render(&outcomes),
-        table::render_counts(&outcomes),
-        comparison.describe(&outcomes)
-    );
+    if !outcomes.is_empty() {
+        println!(
+            "{}{}{}",
+            table::render(&outcomes),
+            table::render_counts(&outcomes),
+            comparison.describe(&outcomes)
+        );
+    }
+    trials::measure(args, &comparison.settings, &results).await?;
     ensure!(
         sides(&outcomes).all(|side| !side.has_failed),
         "some runs failed; their errors are above the table"
@@ -107,11 +103,10 @@ struct Comparison {
     machine: String,
     ours: System,
     peers: Vec<System>,
-    log: Option<File>,
 }
 
 impl Comparison {
-    async fn run_row(&self, row: &'static Row) -> Result<Outcome> {
+    async fn run_row(&self, row: &'static Row, results: &Results) -> Result<Outcome> {
         let peer =
             self.peers.iter().find(|peer| peer.kind == Kind::Roomkeeper || Some(peer.kind) == row.peer);
         let side = |system: &System| Side { name: system.name, ..Side::default() };
@@ -120,34 +115,32 @@ impl Comparison {
             std::iter::once((&self.ours, &mut ours)).chain(peer.zip(theirs.as_mut())).collect();
         for turn in 1..=self.turns {
             for (system, side) in &mut order {
-                self.run_once(row, turn, system, side).await?;
+                self.run_once(row, turn, system, side).await;
             }
             // Neither system always runs first, so a drift in the machine's speed favours neither.
             order.reverse();
         }
+        let both: Vec<&Side> = std::iter::once(&ours).chain(&theirs).collect();
+        if both.iter().all(|side| !side.has_failed) {
+            let runs: BTreeMap<_, _> = both.iter().map(|side| (side.name, &side.runs)).collect();
+            results.save(row.name, &serde_json::to_value(runs)?, peer.map(|peer| peer.version.as_str()))?;
+        }
         Ok(Outcome { row, ours, theirs })
     }
 
-    async fn run_once(&self, row: &Row, turn: u32, system: &System, side: &mut Side) -> Result<()> {
+    async fn run_once(&self, row: &Row, turn: u32, system: &System, side: &mut Side) {
         eprint!("{}, turn {turn} of {}, {}:", row.name, self.turns, system.name);
-        let mut record = json!({
-            "row": row.name, "turn": turn, "system": system.name, "version": system.version,
-            "seconds": self.settings.duration.as_secs_f64(), "machine": self.machine,
-        });
         match run(system, row.scenario, &self.settings).await {
             Ok(figures) => {
                 let shown = row.lines.iter().filter_map(|(_, figure)| figures.get_key_value(figure));
                 eprintln!(" {}", table::format_figures(shown));
-                record["figures"] = serde_json::to_value(&figures)?;
                 side.runs.push(figures);
             }
             Err(error) => {
                 eprintln!(" failed: {error:#}");
-                record["error"] = format!("{error:#}").into();
                 side.has_failed = true;
             }
         }
-        self.log.as_ref().map_or(Ok(()), |mut log| writeln!(log, "{record}")).context("--json: cannot write")
     }
 
     /// The machine, the settings and the versions, as a Markdown list.

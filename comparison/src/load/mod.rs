@@ -1,9 +1,11 @@
 //! Loads: who publishes what to whom, and how fast. They are the same for every system.
 
 mod client;
+mod file;
 mod message;
 mod running;
 
+pub(crate) use file::{File, MIB};
 pub(crate) use running::{Counts, Running};
 
 #[derive(Debug, Clone, Copy)]

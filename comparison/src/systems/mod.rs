@@ -1,20 +1,24 @@
 //! The systems under test: how each starts, and what a room and a client are there.
 
 mod jetstream;
+mod object_store;
 mod redis;
 mod roomkeeper;
+mod secrets;
+mod tus;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 pub(crate) use jetstream::JetStream;
 pub(crate) use redis::Redis;
 pub(crate) use roomkeeper::{Roomkeeper, http, multiplexed_socket};
+pub(crate) use secrets::Secrets;
 
-use crate::load::Load;
+use crate::load::{File, Load};
 use crate::servers::Servers;
 use crate::wire::Endpoint;
 
@@ -25,6 +29,11 @@ const NODES: usize = 3;
 pub(crate) trait Cluster: Sized {
     /// Starts the servers, and waits until they are ready.
     async fn start(program: &Path, servers: &mut Servers) -> Result<Self>;
+
+    /// The same with TLS between the servers. Sessions then connect with TLS and a token.
+    async fn start_secure(_: &Path, _: &mut Servers, _: Secrets) -> Result<Self> {
+        bail!("this system is not set up for TLS")
+    }
 
     /// The address for clients of the first node.
     fn address(&self) -> SocketAddr;
@@ -40,6 +49,21 @@ pub(crate) trait Cluster: Sized {
     /// The allocations of all servers so far; `None` if they count none.
     async fn count_allocations(&self) -> Result<Option<f64>> {
         Ok(None)
+    }
+
+    /// Prepares the place of files, if the system needs one.
+    async fn create_bucket(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Stores a file through any node, and returns its id.
+    async fn upload(&self, _: File) -> Result<String> {
+        bail!("this system stores no files")
+    }
+
+    /// Reads a file through any node, and checks its content.
+    async fn download(&self, _: File, _: &str) -> Result<()> {
+        bail!("this system stores no files")
     }
 }
 

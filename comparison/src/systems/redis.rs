@@ -49,6 +49,6 @@ impl Redis {
     fn endpoint(&self, channel: String, subscribes: bool) -> Endpoint {
         let dialect = Resp::new(channel);
         let greeting = vec![if subscribes { dialect.subscribe() } else { PING.to_vec() }];
-        Endpoint { address: self.address, upgrade: None, dialect: Box::new(dialect), greeting }
+        Endpoint { address: self.address, roots: None, upgrade: None, dialect: Box::new(dialect), greeting }
     }
 }

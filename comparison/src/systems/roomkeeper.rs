@@ -2,17 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use serde_json::{Value, json};
 
-use super::{Cluster, NODES};
-use crate::load::{Access, Load, Role};
-use crate::servers::{Servers, bound_command, free_addresses};
+use super::{Cluster, NODES, Secrets, tus};
+use crate::load::{Access, File, Load, Role};
+use crate::servers::{Servers, free_addresses, output_of};
+use crate::wire::http::Request;
 use crate::wire::json::{self, Json};
 use crate::wire::protobuf::{self, Protobuf};
 use crate::wire::{Endpoint, Opcode, Upgrade};
@@ -25,12 +22,12 @@ messages_per_connection = 0
 messages_per_user = 0
 messages_per_room = 0
 ";
-const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Roomkeeper {
     program: PathBuf,
     config: String,
+    secrets: Option<Secrets>,
     /// The first node's address for peers.
     seed: SocketAddr,
     /// The admin addresses of the first three nodes.
@@ -42,6 +39,10 @@ pub(crate) struct Roomkeeper {
 impl Cluster for Roomkeeper {
     async fn start(program: &Path, servers: &mut Servers) -> Result<Self> {
         Self::start_with(program, servers, "").await
+    }
+
+    async fn start_secure(program: &Path, servers: &mut Servers, secrets: Secrets) -> Result<Self> {
+        Self::launch(program, servers, CONFIG, Some(secrets)).await
     }
 
     fn address(&self) -> SocketAddr {
@@ -62,14 +63,22 @@ impl Cluster for Roomkeeper {
                 Access::Session(_) => multiplexed_socket(self.nodes[role.index % NODES].1, rooms, role),
             }
         };
-        Ok(load.roles().map(endpoint).collect())
+        let mut endpoints: Vec<Endpoint> = load.roles().map(endpoint).collect();
+        if let Some(secrets) = &self.secrets {
+            for (index, session) in endpoints.iter_mut().enumerate() {
+                let token = secrets.token(&format!("user{index}"), &["--actions", "publish,subscribe"]).await?;
+                session.greeting[0] = json!({"id": 1, "hello": {"token": token}}).to_string().into();
+                session.roots = Some(secrets.roots.clone());
+            }
+        }
+        Ok(endpoints)
     }
 
     async fn count_stored(&self, group: &str) -> Result<Option<u64>> {
         let (mut stored, mut after) = (0, String::new());
         loop {
             let path = format!("/v1/rooms?prefix={group}.&limit=1000{after}");
-            let list = http(self.address(), "GET", &path).await?;
+            let list = self.api("GET", &path).await?;
             let rooms = list["rooms"].as_array().context("the list of rooms is missing")?;
             stored += rooms.iter().filter_map(|room| room["messages"].as_u64()).sum::<u64>();
             let Some(next) = list["next"].as_str() else { return Ok(Some(stored)) };
@@ -79,14 +88,21 @@ impl Cluster for Roomkeeper {
 
     async fn delete(&self, group: &str, load: Load) -> Result<()> {
         for room in 0..load.rooms {
-            http(self.address(), "DELETE", &format!("/v1/rooms/{group}.{room}?route=proxy")).await?;
+            self.api("DELETE", &format!("/v1/rooms/{group}.{room}?route=proxy")).await?;
         }
         Ok(())
     }
 
     async fn count_allocations(&self) -> Result<Option<f64>> {
-        let counts = self.admins.iter().map(|admin| metric(*admin, "roomkeeper_allocations_total"));
-        Ok(futures::future::try_join_all(counts).await?.into_iter().sum())
+        self.sum_metric("roomkeeper_allocations_total").await
+    }
+
+    async fn upload(&self, file: File) -> Result<String> {
+        tus::upload(self.nodes[file.number % NODES].1, file).await
+    }
+
+    async fn download(&self, file: File, id: &str) -> Result<()> {
+        tus::download(self.nodes[file.number % NODES].1, file, id).await
     }
 }
 
@@ -98,11 +114,16 @@ impl Roomkeeper {
 
     /// Starts a cluster that has the default rate limits, with this configuration.
     pub(crate) async fn start_limited(program: &Path, servers: &mut Servers, config: &str) -> Result<Self> {
+        Self::launch(program, servers, config, None).await
+    }
+
+    async fn launch(program: &Path, servers: &mut Servers, config: &str, secrets: Option<Secrets>) -> Result<Self> {
         let addresses = free_addresses(3 * NODES)?;
         let (by_node, _) = addresses.as_chunks();
         let mut cluster = Self {
             program: program.to_owned(),
             config: config.to_owned(),
+            secrets,
             seed: by_node[0][1],
             admins: by_node.iter().map(|[_, _, admin]| *admin).collect(),
             nodes: Vec::new(),
@@ -130,7 +151,39 @@ impl Roomkeeper {
         let arguments = format!(
             "serve --config config --data-dir node --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
         );
-        servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), &self.config)
+        let security = self.secrets.as_ref().map(|Secrets { folder, .. }| {
+            format!(
+                "[advertise]\nclient = 'https://{client}'\nadmin = 'https://{admin}'
+                 [auth]\nkeys = ['main EdDSA file:{folder}/token.key.pub']
+                 [cluster]\nca = '{folder}/ca.crt'
+                 [tls]\nca = '{folder}/ca.crt'\ncertificate = '{folder}/n{index}.crt'\nkey = '{folder}/n{index}.key'\n"
+            )
+        });
+        let config = format!("{}{}", self.config, security.unwrap_or_default());
+        servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), &config)
+    }
+
+    /// Makes a request to the first node. Local programs need no TLS.
+    async fn api(&self, method: &str, path: &str) -> Result<Value> {
+        let mut request = Request::new(self.address(), method, path);
+        if let Some(secrets) = &self.secrets {
+            request = request.header("Authorization", format!("Bearer {}", secrets.admin_token));
+        }
+        request.json().await
+    }
+
+    /// Runs the command line against this cluster, and returns its output.
+    pub(crate) async fn command(&self, arguments: &[&str]) -> Result<String> {
+        let url = format!("http://{}", self.address());
+        let mut arguments = arguments.to_vec();
+        arguments.extend(["--url", url.as_str()]);
+        output_of(&self.program, &arguments).await
+    }
+
+    /// Over the first three nodes; `None` if they lack the metric.
+    pub(crate) async fn sum_metric(&self, name: &str) -> Result<Option<f64>> {
+        let values = self.admins.iter().map(|admin| metric(*admin, name));
+        Ok(futures::future::try_join_all(values).await?.into_iter().sum())
     }
 
     /// Each node's address for clients.
@@ -148,7 +201,7 @@ impl Roomkeeper {
     }
 
     async fn ask_for_owner(&self, method: &str, room: &str) -> Result<usize> {
-        let room = http(self.address(), method, &format!("/v1/rooms/{room}?route=proxy")).await?;
+        let room = self.api(method, &format!("/v1/rooms/{room}?route=proxy")).await?;
         let owner = self.nodes.iter().position(|(id, _)| *id == room["owner"]);
         owner.with_context(|| format!("the owner is unknown: {room}"))
     }
@@ -178,19 +231,12 @@ impl Roomkeeper {
         let addresses = free_addresses(3)?;
         self.spawn(servers, self.nodes.len(), addresses.as_chunks().0[0])?;
         self.nodes.push((wait_for_node(servers, addresses[0]).await?, addresses[0]));
-        let mut drain = tokio::process::Command::from(bound_command(&self.program));
-        drain.args(["node", "drain", &follower.to_string(), "--url", &format!("http://{}", self.address())]);
-        let output = drain.output().await?;
-        ensure!(
-            output.status.success(),
-            "`node drain` failed: {}",
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
+        self.command(&["node", "drain", &follower.to_string()]).await?;
         Ok(follower)
     }
 
     pub(crate) async fn has_replicas(&self, node: &Value) -> Result<bool> {
-        let cluster = http(self.address(), "GET", "/v1/cluster").await?;
+        let cluster = self.api("GET", "/v1/cluster").await?;
         let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
         Ok(shards
             .iter()
@@ -201,7 +247,7 @@ impl Roomkeeper {
 
     /// Each change of owner adds at least one.
     pub(crate) async fn sum_epochs(&self) -> Result<f64> {
-        let cluster = http(self.address(), "GET", "/v1/cluster").await?;
+        let cluster = self.api("GET", "/v1/cluster").await?;
         let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
         shards.iter().map(|shard| shard["epoch"].as_f64().context("a shard has no epoch")).sum()
     }
@@ -226,7 +272,7 @@ impl Roomkeeper {
     }
 
     async fn settled_shards(&self) -> Result<Vec<Value>> {
-        let cluster = http(self.address(), "GET", "/v1/cluster").await?;
+        let cluster = self.api("GET", "/v1/cluster").await?;
         let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
         for (id, _) in &self.nodes {
             ensure!(
@@ -243,7 +289,7 @@ impl Roomkeeper {
 }
 
 async fn metric(admin: SocketAddr, name: &str) -> Result<Option<f64>> {
-    let metrics = http_text(admin, "GET", "/metrics").await?;
+    let metrics = Request::new(admin, "GET", "/metrics").text().await?;
     Ok(metrics.lines().find_map(|line| line.strip_prefix(name)?.rsplit(' ').next()?.parse().ok()))
 }
 
@@ -258,7 +304,7 @@ fn room_socket(address: SocketAddr, room: &str, role: Role) -> Endpoint {
     let upgrade = Upgrade { path, subprotocol: Some(protobuf::SUBPROTOCOL), opcode: Opcode::Binary };
     let mut greeting = vec![protobuf::HELLO.to_vec()];
     greeting.extend(role.subscribes.then(|| protobuf::JOIN.to_vec()));
-    Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(Protobuf), greeting }
+    Endpoint { address, roots: None, upgrade: Some(upgrade), dialect: Box::new(Protobuf), greeting }
 }
 
 pub(crate) fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: Role) -> Endpoint {
@@ -266,27 +312,10 @@ pub(crate) fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: 
         Upgrade { path: "/v1/ws".into(), subprotocol: Some(json::SUBPROTOCOL), opcode: Opcode::Text };
     let dialect = Json { rooms };
     let greeting = dialect.greeting(&format!("user{}", role.index), role.subscribes);
-    Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(dialect), greeting }
+    Endpoint { address, roots: None, upgrade: Some(upgrade), dialect: Box::new(dialect), greeting }
 }
 
 /// Makes a request without a body, and returns the JSON of a successful response.
 pub(crate) async fn http(address: SocketAddr, method: &str, path: &str) -> Result<Value> {
-    serde_json::from_str(&http_text(address, method, path).await?).with_context(|| format!("{method} {path}"))
-}
-
-async fn http_text(address: SocketAddr, method: &str, path: &str) -> Result<String> {
-    let exchange = async {
-        let mut socket = TcpStream::connect(address).await?;
-        // HTTP/1.0 rules out a chunked response.
-        let request = format!("{method} {path} HTTP/1.0\r\nHost: {address}\r\nContent-Length: 0\r\n\r\n");
-        socket.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        socket.read_to_string(&mut response).await?;
-        let (head, body) = response.split_once("\r\n\r\n").context("the response is incomplete")?;
-        let status = head.split(' ').nth(1).unwrap_or_default();
-        ensure!(status.starts_with('2'), "status {status}: {body}");
-        Ok(body.to_owned())
-    };
-    let response = timeout(HTTP_TIMEOUT, exchange).await.context("no response").flatten();
-    response.with_context(|| format!("{method} http://{address}{path}"))
+    Request::new(address, method, path).json().await
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use roomkeeper_tls::{Roots, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -17,6 +18,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Where and how a client connects.
 pub(crate) struct Endpoint {
     pub(crate) address: SocketAddr,
+    /// The authorities to trust; `None`: no TLS.
+    pub(crate) roots: Option<Roots>,
     /// `None`: plain TCP.
     pub(crate) upgrade: Option<Upgrade>,
     pub(crate) dialect: Box<dyn Dialect>,
@@ -25,7 +28,7 @@ pub(crate) struct Endpoint {
 }
 
 pub(crate) struct Connection {
-    socket: TcpStream,
+    socket: Stream<TcpStream>,
     /// The type of data frames, on a WebSocket.
     opcode: Option<Opcode>,
     dialect: Box<dyn Dialect>,
@@ -40,10 +43,14 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects, and completes the greeting.
     pub(crate) async fn open(endpoint: Endpoint) -> Result<Self> {
-        let Endpoint { address, upgrade, dialect, greeting } = endpoint;
+        let Endpoint { address, roots, upgrade, dialect, greeting } = endpoint;
         let open = async {
             let socket = TcpStream::connect(address).await?;
             socket.set_nodelay(true)?;
+            let socket = match roots {
+                Some(roots) => roots.connect(&address.ip().to_string(), socket).await?,
+                None => Stream::Plain(socket),
+            };
             let [input, partial, output, command] = Default::default();
             let mut connection = Self { socket, opcode: None, dialect, input, partial, output, command };
             if let Some(upgrade) = upgrade {
@@ -59,7 +66,8 @@ impl Connection {
     }
 
     async fn upgrade(&mut self, upgrade: &Upgrade, host: SocketAddr) -> Result<()> {
-        self.socket.write_all(upgrade.request(host).as_bytes()).await?;
+        self.send(upgrade.request(host).as_bytes());
+        self.flush().await?;
         let end = loop {
             self.read().await?;
             if let Some(end) = memchr::memmem::find(&self.input, b"\r\n\r\n") {
@@ -106,7 +114,7 @@ impl Connection {
     pub(crate) async fn flush(&mut self) -> Result<()> {
         self.socket.write_all(&self.output).await?;
         self.output.clear();
-        Ok(())
+        Ok(self.socket.flush().await?)
     }
 
     /// Waits for more input. Cancelling it loses nothing.

@@ -81,7 +81,7 @@ fn split_ok(frame: &[u8]) -> Option<(&[u8], &[u8])> {
 /// A multiplexed socket that reports every frame as a reply.
 pub(crate) fn unparsed_socket(address: SocketAddr, greeting: Vec<Vec<u8>>) -> Endpoint {
     let upgrade = Upgrade { path: "/v1/ws".into(), subprotocol: Some(SUBPROTOCOL), opcode: Opcode::Text };
-    Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(Unparsed), greeting }
+    Endpoint { address, roots: None, upgrade: Some(upgrade), dialect: Box::new(Unparsed), greeting }
 }
 
 struct Unparsed;

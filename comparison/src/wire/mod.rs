@@ -4,6 +4,7 @@
 //! message, and all use the same [`Connection`].
 
 mod connection;
+pub(crate) mod http;
 pub(crate) mod json;
 pub(crate) mod nats;
 pub(crate) mod protobuf;

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use memchr::memmem;
+use serde_json::json;
 use uuid::Uuid;
 
 use super::{Dialect, Event, Handler, Message, parse_decimal, push_decimal, split_body, split_line};
@@ -24,8 +25,11 @@ pub(crate) struct Nats {
 
 impl Nats {
     /// The first request. It subscribes to acks, and to the deliveries on a subject.
-    pub(crate) fn connect(&self, deliveries: Option<&str>) -> Vec<u8> {
-        let options = r#"{"verbose":false,"headers":true,"no_responders":true,"protocol":1}"#;
+    pub(crate) fn connect(&self, deliveries: Option<&str>, token: Option<&str>) -> Vec<u8> {
+        let options = json!({
+            "verbose": false, "headers": true, "no_responders": true, "protocol": 1,
+            "auth_token": token.unwrap_or_default(),
+        });
         let deliveries =
             deliveries.map(|subject| format!("SUB {subject} {DELIVERIES}\r\n")).unwrap_or_default();
         format!("CONNECT {options}\r\nSUB {}.* {ACKS}\r\n{deliveries}PING\r\n", self.inbox).into()

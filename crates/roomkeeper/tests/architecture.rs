@@ -65,7 +65,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
-    ("comparison", "text"),
+    ("comparison", "text tls"),
     ("fuzz", "types protocol auth room export search tls meta cluster backup centrifuge"),
 ];
 
