@@ -12,7 +12,8 @@ AS_ROOT = $(shell [ "$$(id -u)" = 0 ] && unshare --mount --net true 2>/dev/null 
 NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
 # Programs run from copies in this clone, which no other clone's build replaces. They are where plain cargo would put them.
 BIN := target/debug
-CHAOS := $(BIN)/chaos-tests
+# BINARY=FILE gives the chaos tests another binary, such as target/pgo/roomkeeper.
+CHAOS := $(if $(BINARY),ROOMKEEPER_BIN="$(abspath $(BINARY))" )$(BIN)/chaos-tests
 NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper scripts/npm.sh
 PYTHON := tools=$$(scripts/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
 DATA ?= roomkeeper-dev
@@ -47,6 +48,7 @@ build-profiling:
 	@echo "built target/profiling/roomkeeper"
 
 # Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image. BINARY=FILE packs that binary.
+# This target and `dist-test` continue after an interruption.
 dist: $(if $(BINARY),,build-pgo)
 	scripts/dist/all.sh "$(or $(BINARY),target/pgo/roomkeeper)" target/dist
 
@@ -89,6 +91,7 @@ clippy:
 lint: format clippy programs
 	scripts/lint.sh
 	scripts/reference.py --check
+	scripts/figures.py --check
 
 # Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
@@ -173,8 +176,9 @@ soak-clients: programs
 timing:
 	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && $(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing'
 
-# Roomkeeper, NATS JetStream and Redis in turns, as a table: about an hour and a half. ARGS=--help lists the flags; BINARY names a
-# Roomkeeper binary to measure instead of a new release build. ARGS=--real-users measures a chat's users instead, without the peers.
+# Roomkeeper, NATS JetStream and Redis in turns, and the trials: several hours. Saves the results in docs/benchmarks.jsonl, and fills
+# the manual's tables. ARGS=--help lists the flags; BINARY names a Roomkeeper binary to measure instead of a new release build.
+# ARGS=--real-users measures a chat's users instead, without the peers.
 compare: $(if $(BINARY),,build)
 	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin comparison && install -CD -t target/profiling $(TARGET)/profiling/comparison'
 ifeq ($(filter --real-users,$(ARGS)),)
@@ -185,6 +189,7 @@ else
 	@NODE=$$(scripts/npm.sh exec --no -- node -p process.execPath) && export NODE && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
 endif
+	scripts/figures.py
 
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.
@@ -204,3 +209,4 @@ fix:
 	scripts/lint.sh --fix
 	$(MAKE) programs
 	scripts/reference.py
+	scripts/figures.py

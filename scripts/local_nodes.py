@@ -1,10 +1,8 @@
-"""Starts nodes on this machine, fills their rooms and reads what they use, for the benchmark scripts."""
+"""Starts nodes on this machine and fills their rooms, for pgo-train.py."""
 
 import base64
 import json
-import os
 import random
-import re
 import subprocess
 import time
 import urllib.request
@@ -13,18 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-MB = 1_000_000
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def peak_bytes(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) * 1024
-
-
-def cpu_seconds(pid: int) -> float:
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def children(pid: int) -> list[int]:
