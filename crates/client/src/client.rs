@@ -116,7 +116,7 @@ impl Client {
     pub(crate) fn open(&self, name: RoomName, lives: Lives, connection: watch::Sender<Connection>) -> Room {
         let told = connection.subscribe();
         let handle = self.open_socket(Some(name.clone()), lives, connection);
-        Room::new(name, handle, self.config.window, self.config.buffer, told)
+        Room::new(self.clone(), name, handle, told)
     }
 
     /// Without a room, the socket is multiplexed, and serves only watches that name their room.

@@ -48,6 +48,7 @@ pub(crate) fn spawn(
         user: config.user.clone(),
         device: config.device.clone(),
         client: Some(concat!("roomkeeper-rust/", env!("CARGO_PKG_VERSION")).into()),
+        features: roomkeeper_protocol::Features { files: true },
         ..Default::default()
     };
     let settings =

@@ -143,6 +143,14 @@ pub enum Error {
     /// The message was taken out of the outbox.
     #[error("the message was discarded")]
     Discarded,
+    /// A file that is to be uploaded cannot be read.
+    #[error("cannot read {name}: {reason}")]
+    File {
+        /// Its path or name.
+        name: String,
+        /// What happened.
+        reason: Arc<std::io::Error>,
+    },
 }
 
 impl Error {
@@ -172,6 +180,7 @@ impl Error {
             | Self::NoConsumer
             | Self::Uncertain
             | Self::Discarded
+            | Self::File { .. }
             | Self::Stopped => false,
         }
     }

@@ -2,7 +2,8 @@
 
 use roomkeeper_protocol::{Data, Item, NewMessage};
 use roomkeeper_types::{
-    Attributes, Epoch, ItemKind, ItemRole, Mentions, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
+    Attachment, Attributes, Epoch, ItemKind, ItemRole, Mentions, MessageId, Offset, StreamStep, Timestamp,
+    UserId, Via,
 };
 
 /// An item of a room's log, of any kind.
@@ -38,6 +39,12 @@ impl LogItem {
         self.attributes.role(self.via, self.data != Data::Withheld)
     }
 
+    /// The message's files, for [`Client::download`](crate::Client::download). Edits keep them, and a redaction removes them.
+    #[must_use]
+    pub fn files(&self) -> &[Attachment] {
+        self.attributes.files()
+    }
+
     /// Whether it is unread for this user, if it follows the user's read position.
     pub(crate) fn is_unread_for(&self, user: Option<&UserId>) -> bool {
         self.attributes.is_unread(self.via, self.data != Data::Withheld) && Some(&self.from) != user
@@ -60,6 +67,7 @@ impl LogItem {
         self.data = Data::Withheld;
         self.attributes.is_redacted = true;
         self.attributes.mentions = None;
+        self.attributes.files = None;
     }
 }
 
@@ -207,6 +215,15 @@ impl Draft {
     pub fn in_thread(mut self, root: MessageId) -> Self {
         self.attributes.in_thread = true;
         self.referring_to(root)
+    }
+
+    /// Attaches these [uploads](crate::Client::upload) too, at most 10 in all. The server refuses files in edits, redactions, parts
+    /// and reactions, and an outbox refuses all. [`Room::publish_with_files`](crate::Room::publish_with_files) does both steps.
+    pub fn with_files(mut self, files: impl IntoIterator<Item = Attachment>) -> Self {
+        let mut all = self.attributes.files.take().unwrap_or_default();
+        all.extend(files);
+        self.attributes = self.attributes.with_files(all);
+        self
     }
 
     pub(crate) fn into_message(self, id: MessageId, sent: Option<Timestamp>) -> NewMessage {

@@ -39,6 +39,8 @@
 //! [`Room::create_if_missing`] makes a conversation with its title and members, and [`Draft::mentioning`] addresses users.
 //! [`Client::notify`] mutes a room, [`Client::unread`] counts badges, and [`Client::search`] finds messages.
 //!
+//! [`Room::publish_with_files`] attaches files to a message. [`Client::download`] and [`Client::links`] read them.
+//!
 //! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
 //! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
 //! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
@@ -52,6 +54,7 @@ mod dial;
 mod driver;
 mod error;
 mod feed;
+mod files;
 mod format;
 mod grants;
 mod handle;
@@ -85,6 +88,7 @@ pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use conversation::{Badge, Badges, Creation, Description};
 pub use error::Error;
+pub use files::{Download, FileLinks, NewFile};
 pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, RoomPage, RoomQuery};
 pub use inbox::Inbox;
 pub use item::{Draft, LogItem, LogPage};

@@ -18,7 +18,9 @@ use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::protocol::message::all;
 use crate::protocol::{CreateOk, HelloOk, HistoryOk, NewMessage, RoomOptions};
-use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot};
+use crate::{
+    Client, Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot,
+};
 
 /// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
 /// is opened with the first call and closed when the last clone, the subscription and the views are gone and every
@@ -31,23 +33,22 @@ use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscr
 /// a pause; a definite no is returned.
 #[derive(Debug, Clone)]
 pub struct Room {
+    pub(crate) client: Client,
     name: RoomName,
     pub(crate) handle: Handle,
     window: Arc<Semaphore>,
-    buffer: usize,
     connection: watch::Receiver<Connection>,
 }
 
 impl Room {
     pub(crate) fn new(
+        client: Client,
         name: RoomName,
         handle: Handle,
-        window: usize,
-        buffer: usize,
         connection: watch::Receiver<Connection>,
     ) -> Self {
-        let window = Arc::new(Semaphore::new(window));
-        Self { name, handle, window, buffer, connection }
+        let window = Arc::new(Semaphore::new(client.config().window));
+        Self { client, name, handle, window, connection }
     }
 
     /// How the room's socket is, now and from now on.
@@ -216,7 +217,7 @@ impl Room {
     }
 
     async fn join(&self, options: SubscribeOptions, wants_log: bool) -> Result<Subscription, Error> {
-        let (events, receiver) = mpsc::channel(self.buffer);
+        let (events, receiver) = mpsc::channel(self.client.config().buffer);
         let flow = Flow::new(&options);
         let (tell_read, read) = flow.needs_reads().then(|| watch::channel(Offset(0))).unzip();
         let way = Way { events, read, window: flow.window() };

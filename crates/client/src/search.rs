@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Command, CommandKind, Reply, RoomRef, SEARCH_FEATURE, encode_command_json,
+    self as current, Command, CommandKind, Has, Reply, RoomRef, SEARCH_FEATURE, encode_command_json,
 };
 use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp, UserId};
 
@@ -16,7 +16,7 @@ use crate::{Client, CurrentMessage, Error};
 #[non_exhaustive]
 #[must_use]
 pub struct SearchQuery {
-    /// Words or their parts, `"phrases"` and `-exclusions`: at most 256 bytes.
+    /// Words or their parts, `"phrases"` and `-exclusions`: at most 256 bytes. They also match the names of files.
     pub text: String,
     /// Only this room. `None`: all rooms whose history the user may read.
     pub room: Option<RoomName>,
@@ -30,6 +30,8 @@ pub struct SearchQuery {
     pub author: Option<UserId>,
     /// Only the thread of this message.
     pub thread: Option<MessageId>,
+    /// Only messages with files. The text may then be empty.
+    pub has_file: bool,
     /// The start of the period to search.
     pub from_time: Option<Timestamp>,
     /// Its end.
@@ -53,6 +55,11 @@ impl SearchQuery {
         Self { room: Some(room), ..self }
     }
 
+    /// The same among the messages with files.
+    pub fn having_file(self) -> Self {
+        Self { has_file: true, ..self }
+    }
+
     /// The request's path names the room.
     fn into_command(self) -> Command {
         Command::Search(Box::new(current::Search {
@@ -63,7 +70,7 @@ impl SearchQuery {
             partial: self.partial,
             author: self.author,
             thread: self.thread,
-            has: None,
+            has: self.has_file.then_some(Has::File),
             from_time: self.from_time,
             to_time: self.to_time,
             fields: self.fields,

@@ -14,8 +14,13 @@ impl Outbox {
     /// Sends drafts as a group, as [`Outbox::send_all`] does. An edit or redaction must be alone in its group.
     ///
     /// # Errors
-    /// As [`Outbox::send_all`].
+    /// As [`Outbox::send_all`]; `bad_request`: a draft has files.
     pub fn submit(&self, room: &RoomName, drafts: Vec<Draft>) -> Result<Receipt, Error> {
+        // The folder has no bytes to upload again, and a room drops an unattached upload after a day.
+        if drafts.iter().any(|draft| !draft.attributes.files().is_empty()) {
+            let text = "files: an outbox cannot keep files; send the message with Room::publish_with_files";
+            return Err(roomkeeper_protocol::Error::bad_request(text).into());
+        }
         if drafts.len() > 1 && drafts.iter().any(|draft| draft.attributes.kind != ItemKind::Message) {
             let text = "drafts: an edit or redaction must be alone in its group; submit each by itself";
             return Err(roomkeeper_protocol::Error::bad_request(text).into());

@@ -29,7 +29,7 @@ impl Access {
         use CommandKind::*;
         match kind {
             Hello | Join | History | Page | Presence | Rooms | Watch | Summaries | Unwatch | Grants
-            | Life | Unread | Search => Self::Read,
+            | Life | Unread | Search | Links => Self::Read,
             Leave | Publish | Signal | Commit | Credit | Heartbeat | Create | Delete | Confirm | Rollback
             | Grant | Revoke | Describe | Notify | Restrict => Self::Write,
         }

@@ -1,7 +1,7 @@
 //! Commands that an older server would misread. It ignores fields that it does not know, and would create an open room instead of a
 //! granted one.
 
-use roomkeeper_protocol::{CONVERSATIONS_FEATURE, Command, SEARCH_FEATURE, SUMMARY_VIEW};
+use roomkeeper_protocol::{CONVERSATIONS_FEATURE, Command, FILES_FEATURE, SEARCH_FEATURE, SUMMARY_VIEW};
 use tokio::time::Instant;
 
 use super::Session;
@@ -24,6 +24,8 @@ pub(crate) fn unsupported(feature: &str) -> Error {
 fn required_feature(command: &Command) -> Option<&'static str> {
     match command {
         Command::Search(_) => Some(SEARCH_FEATURE),
+        Command::Links(_) => Some(FILES_FEATURE),
+        Command::Publish(publish) if publish.has_files() => Some(FILES_FEATURE),
         _ if command.properties().needs_format_5 => Some(CONVERSATIONS_FEATURE),
         Command::Publish(publish) => {
             let mut attributes = publish.messages.iter().filter_map(|it| it.attributes.as_ref()).peekable();

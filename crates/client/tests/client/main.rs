@@ -9,6 +9,7 @@ mod company;
 mod consumers;
 mod conversations;
 mod edits;
+mod files;
 mod marks;
 mod outbox;
 mod reconnect;

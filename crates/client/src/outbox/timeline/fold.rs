@@ -48,7 +48,7 @@ pub enum Line {
 pub struct MessageLine {
     /// The message, with the content of its latest edit, or [`Data::Withheld`] if it is redacted.
     pub message: Message,
-    /// Its `ref` and mentions, whether it counts as unread, and whether it is redacted. Each step of a stream has its own line; a
+    /// Its `ref`, mentions and files, whether it counts as unread, and whether it is redacted. Each step of a stream has its own line; a
     /// [`Window`](crate::Window) joins them.
     pub attributes: Attributes,
     /// When it was last edited.
@@ -163,6 +163,7 @@ impl MessageLine {
     fn redact(&mut self) {
         (self.message.data, self.attributes.is_redacted, self.edited) = (Data::Withheld, true, None);
         self.attributes.mentions = None;
+        self.attributes.files = None;
     }
 
     /// An edit has no content if it was erased, or if only the room's app may see it.

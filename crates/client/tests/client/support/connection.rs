@@ -168,6 +168,9 @@ impl Connection {
                 if publish.messages.iter().any(|message| message.data == Data::json_string(REFUSED)) {
                     return Some(Err(Error::new(ErrorCode::Invalid, "the room's app refused it")));
                 }
+                if let Err(error) = state.files.lock().check(publish) {
+                    return Some(Err(error));
+                }
                 state.is_deleted.fetch_or(take(&state.last_ones), Ordering::SeqCst);
                 let ok = if publish.hold_ms.is_some() {
                     let (ok, push) = log.hold(publish);
@@ -244,6 +247,7 @@ impl Connection {
     }
 
     fn hello(&mut self, hello: &Hello) -> Result<Reply, Error> {
+        assert!(hello.features.files, "a real node would withhold the files of messages");
         self.hello = hello.clone();
         let ttl = self.state.check_token(hello.token.as_ref().map(|token| token.secret()))?;
         self.expires = ttl.map(|ttl| Instant::now() + ttl);

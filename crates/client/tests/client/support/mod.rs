@@ -4,6 +4,7 @@
 #![allow(clippy::result_large_err, reason = "the library's own signature of handshake callbacks")]
 
 mod connection;
+mod files;
 mod room;
 #[path = "../../../../net/tests/support/stepped_clock.rs"]
 pub(crate) mod stepped_clock;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_client::protocol::NewMessage;
 use roomkeeper_client::types::{
     Attributes, ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
@@ -29,6 +30,7 @@ use tokio_tungstenite::tungstenite::handshake::server as ws;
 use tokio_tungstenite::tungstenite::http::StatusCode;
 
 use connection::Connection;
+use files::FakeFiles;
 use room::FakeRoom;
 
 /// What the room's app refuses.
@@ -60,6 +62,7 @@ pub(crate) struct FakeCluster {
 struct State {
     nodes: Mutex<Vec<String>>,
     room: Mutex<FakeRoom>,
+    files: Mutex<FakeFiles>,
     /// The log's length, for subscribers.
     length: watch::Sender<usize>,
     /// What is told to all who have joined.
@@ -123,6 +126,7 @@ impl FakeCluster {
         let state = Arc::new(State {
             nodes: Mutex::default(),
             room: Mutex::default(),
+            files: Mutex::default(),
             length: watch::channel(0).0,
             pushes: broadcast::channel(1_024).0,
             orders: broadcast::channel(16).0,
@@ -182,6 +186,11 @@ impl FakeCluster {
 
     pub(crate) fn add_feature(&self, feature: &str) {
         self.state.features.lock().push(feature.to_owned());
+    }
+
+    /// The room's uploads. Nodes serve them once they have the feature `files`.
+    pub(crate) fn files(&self) -> MutexGuard<'_, FakeFiles> {
+        self.state.files.lock()
     }
 
     /// From now on `hello` lists no features.
@@ -417,6 +426,10 @@ async fn serve(stream: TcpStream, node: usize, state: Arc<State>) {
     stream.set_nodelay(true).unwrap();
     if state.frozen.load(Ordering::SeqCst) == node {
         return std::future::pending().await;
+    }
+    let has_files = state.features.lock().iter().any(|feature| feature == "files");
+    if has_files && !files::is_socket(&stream).await {
+        return files::serve(stream, &state).await;
     }
     let orders = state.orders.subscribe();
     let mut codec = Codec::Json;

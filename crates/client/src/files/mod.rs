@@ -1,0 +1,152 @@
+//! The files of messages. [`new_file`] is what a program attaches, and [`upload`] sends its bytes. [`download`] and [`links`] read
+//! them. docs/files.md specifies the requests.
+
+mod download;
+mod links;
+mod new_file;
+mod upload;
+
+use std::time::Duration;
+
+use reqwest::Response;
+use roomkeeper_protocol::{Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
+use roomkeeper_types::{Attachment, LifeId, MessageId};
+use tokio::time::{Instant, sleep};
+
+use crate::retry::{Backoff, at_least};
+use crate::session::unsupported;
+use crate::{Client, Draft, Error, Room};
+pub use download::Download;
+pub use links::FileLinks;
+pub use new_file::NewFile;
+use upload::send_file;
+
+/// How often one publish uploads its files again, after the room has lost one.
+const REUPLOADS_MAX: u32 = 2;
+/// A transfer that moves no byte for this long continues with a new request.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+impl Room {
+    /// Uploads up to 10 files, and then publishes a message with them. If the room has lost an upload by then, for example by a
+    /// restore, it is uploaded again.
+    ///
+    /// ```no_run
+    /// # use roomkeeper_client::{Draft, Error, NewFile, Room, protocol::Data, types::MessageId};
+    /// # async fn example(room: Room) -> Result<(), Error> {
+    /// let photo = NewFile::open("bicycle.jpg").await?.on_progress(|sent| println!("{sent} bytes sent"));
+    /// let draft = Draft::message(Data::json_string("Still like new"));
+    /// room.publish_with_files(MessageId::generate(), draft, &mut [photo]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Client::upload`] and [`Room::submit`]. A second call with the same id and files continues where the first one stopped,
+    /// and stores the message only once.
+    pub async fn publish_with_files(
+        &self,
+        id: MessageId,
+        draft: Draft,
+        files: &mut [NewFile],
+    ) -> Result<PublishOk, Error> {
+        let attachments: Vec<Attachment> = files.iter().map(|file| file.attachment.clone()).collect();
+        let draft = draft.with_files(attachments);
+        self.check_before_upload(id, &draft).await?;
+        let mut reuploads = 0;
+        loop {
+            let life = self.life_for_upload().await?;
+            for file in &mut *files {
+                send_file(&self.client, self.name(), life, file).await?;
+            }
+            match self.submit(vec![(id, draft.clone())]).await {
+                Err(error) if is_lost_upload(&error) && reuploads < REUPLOADS_MAX => reuploads += 1,
+                result => return result,
+            }
+        }
+    }
+
+    /// Refuses a message that the server would refuse for its form, before any bytes are sent.
+    async fn check_before_upload(&self, id: MessageId, draft: &Draft) -> Result<(), Error> {
+        let hello = self.greeting().await?;
+        if !hello.features.iter().any(|feature| feature == FILES_FEATURE) {
+            return Err(unsupported(FILES_FEATURE));
+        }
+        let publish = Publish {
+            room: RoomRef::default(),
+            messages: vec![draft.clone().into_message(id, None)],
+            expect: None,
+            hold_ms: None,
+            timeout_ms: None,
+        };
+        Ok(validate(&Command::Publish(publish), &hello.limits.requests)?)
+    }
+
+    /// A handle that has joined names a life, so that its upload cannot bring a deleted room back. The publish decides whether that
+    /// life continues the joined one.
+    async fn life_for_upload(&self) -> Result<Option<LifeId>, Error> {
+        if self.last_join().is_none() {
+            return Ok(None);
+        }
+        Ok(Some(self.life().await?.life))
+    }
+}
+
+fn is_lost_upload(error: &Error) -> bool {
+    let Error::Server(error) = error else { return false };
+    error.code == ErrorCode::NotFound && error.message.starts_with("no upload ")
+}
+
+fn silence_max(client: &Client) -> Duration {
+    client.config().handshake_timeout.max(SILENCE_MAX)
+}
+
+fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
+}
+
+/// Paces the retries of a transfer. Its deadline begins again whenever the transfer has advanced.
+#[derive(Default)]
+struct RetryPolicy {
+    /// The highest offset at which the transfer has failed, and when it first did so.
+    stall: Option<(u64, Instant)>,
+    backoff: Backoff,
+}
+
+impl RetryPolicy {
+    /// Waits before the next attempt, after a failure at this offset.
+    async fn pause(&mut self, client: &Client, offset: u64, error: Error) -> Result<(), Error> {
+        let since = match self.stall {
+            Some((highest, since)) if offset <= highest => since,
+            Some(_) | None => {
+                self.backoff.reset();
+                self.stall.insert((offset, Instant::now())).1
+            }
+        };
+        let deadline = client.config().deadline;
+        let backoff = self.backoff.next(&mut rand::rng());
+        let pause = backoff + at_least(error.retry_after().unwrap_or_default());
+        if since.elapsed() + pause >= deadline {
+            return Err(Error::Deadline { after: deadline, last: Some(Box::new(error)) });
+        }
+        sleep(pause).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ClientConfig;
+
+    #[tokio::test(start_paused = true)]
+    async fn deadline_counts_only_the_time_without_progress() {
+        let client = Client::new(ClientConfig::new(["http://127.0.0.1:7700"])).unwrap();
+        let mut policy = RetryPolicy::default();
+        for offset in [0, 1, 2] {
+            policy.pause(&client, offset, Error::Stopped).await.unwrap();
+            sleep(client.config().deadline).await;
+        }
+        let error = policy.pause(&client, 2, Error::Stopped).await.unwrap_err();
+        assert!(matches!(error, Error::Deadline { last: Some(_), .. }), "{error}");
+    }
+}

@@ -1,0 +1,156 @@
+//! A file that is to be uploaded: its description, and where its bytes come from.
+
+use std::fmt;
+use std::io::{self, Cursor, SeekFrom};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use roomkeeper_types::{Attachment, FileId, MEDIA_TYPE_DEFAULT, clean_file_name};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
+
+use crate::Error;
+
+pub(super) type OnProgress = Arc<dyn Fn(u64) + Send + Sync>;
+
+trait Source: AsyncRead + AsyncSeek + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncSeek + Send + Unpin> Source for T {}
+
+/// A file for [`Room::publish_with_files`](crate::Room::publish_with_files) or [`Client::upload`](crate::Client::upload).
+///
+/// It has its id from the start, so a room accepts it for only one message. Its name is made valid, and its media type follows from
+/// the name's extension. The bytes are sent as they are, including a photo's location, and must not change meanwhile.
+#[must_use]
+pub struct NewFile {
+    pub(super) attachment: Attachment,
+    pub(super) on_progress: OnProgress,
+    source: Box<dyn Source>,
+}
+
+impl NewFile {
+    /// Opens a file on disk. It is read piece by piece during the upload.
+    ///
+    /// # Errors
+    /// [`Error::File`], also for a folder, a pipe or a device.
+    pub async fn open(path: impl AsRef<Path>) -> Result<Self, Error> {
+        let path = path.as_ref();
+        let name = path.to_string_lossy();
+        let failed = |error: io::Error| read_error(&name, error);
+        // Opening a pipe would wait for its writer.
+        if !tokio::fs::metadata(path).await.map_err(failed)?.is_file() {
+            return Err(failed(io::Error::other("it is not a regular file")));
+        }
+        let file = tokio::fs::File::open(path).await.map_err(failed)?;
+        Self::from_reader(&name, file).await
+    }
+
+    /// A file with all bytes of this reader, from its beginning. An upload seeks back to resume.
+    ///
+    /// # Errors
+    /// [`Error::File`]: the reader cannot seek to its end.
+    pub async fn from_reader(
+        name: &str,
+        mut reader: impl AsyncRead + AsyncSeek + Send + Unpin + 'static,
+    ) -> Result<Self, Error> {
+        let size = reader.seek(SeekFrom::End(0)).await.map_err(|error| read_error(name, error))?;
+        Ok(Self::new(name, size, Box::new(reader)))
+    }
+
+    /// A file in memory.
+    pub fn from_bytes(name: &str, bytes: impl Into<Bytes>) -> Self {
+        let bytes: Bytes = bytes.into();
+        let size = bytes.len() as u64;
+        Self::new(name, size, Box::new(Cursor::new(bytes)))
+    }
+
+    fn new(name: &str, size: u64, source: Box<dyn Source>) -> Self {
+        let name = clean_file_name(name);
+        let guess = mime_guess::from_path(&name).first_raw();
+        let attachment = Attachment {
+            id: FileId::generate(),
+            name,
+            media_type: guess.unwrap_or(MEDIA_TYPE_DEFAULT).to_ascii_lowercase(),
+            size,
+            width: None,
+            height: None,
+            thumbnail: None,
+        };
+        Self { attachment, on_progress: Arc::new(|_: u64| {}), source }
+    }
+
+    /// The same with this media type, for example `image/png`. Parameters such as `charset` are dropped.
+    pub fn with_media_type(mut self, media_type: &str) -> Self {
+        let essence = media_type.split_once(';').map_or(media_type, |(essence, _)| essence);
+        self.attachment.media_type = essence.trim().to_ascii_lowercase();
+        self
+    }
+
+    /// Tells `report` how many bytes have been sent. The count goes back after a failure that has lost some. It must not block.
+    pub fn on_progress(self, report: impl Fn(u64) + Send + Sync + 'static) -> Self {
+        Self { on_progress: Arc::new(report), ..self }
+    }
+
+    /// How its message will describe it: id, name, media type and size.
+    #[must_use]
+    pub fn attachment(&self) -> &Attachment {
+        &self.attachment
+    }
+
+    /// Reads from `offset`, which is at most the size, to the end, but no more than `bytes_max`.
+    pub(super) async fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, Error> {
+        let rest = usize::try_from(self.attachment.size - offset).unwrap_or(usize::MAX);
+        let mut piece = vec![0_u8; rest.min(bytes_max)];
+        let name = &self.attachment.name;
+        let failed = |error: io::Error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => read_error(name, io::Error::other("it has become shorter")),
+            _ => read_error(name, error),
+        };
+        self.source.seek(SeekFrom::Start(offset)).await.map_err(failed)?;
+        self.source.read_exact(&mut piece).await.map_err(failed)?;
+        Ok(piece.into())
+    }
+}
+
+impl fmt::Debug for NewFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NewFile").field("attachment", &self.attachment).finish_non_exhaustive()
+    }
+}
+
+fn read_error(name: &str, reason: io::Error) -> Error {
+    Error::File { name: name.to_owned(), reason: Arc::new(reason) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_is_cleaned_and_gives_the_media_type() {
+        for (given, name, media_type) in
+            [("../photos/a\n.JPG", "a_.JPG", "image/jpeg"), ("", "file", MEDIA_TYPE_DEFAULT)]
+        {
+            let file = NewFile::from_bytes(given, "");
+            assert_eq!(file.attachment.name, name);
+            assert_eq!(file.attachment.media_type, media_type);
+        }
+        let stated = NewFile::from_bytes("a", "").with_media_type("Text/Plain ; charset=utf-8");
+        assert_eq!(stated.attachment.media_type, "text/plain");
+    }
+
+    #[tokio::test]
+    async fn folder_and_file_that_shrinks_are_errors() {
+        let folder = tempfile::tempdir().unwrap();
+        let error = NewFile::open(folder.path()).await.unwrap_err();
+        assert!(error.to_string().ends_with("it is not a regular file"), "{error}");
+
+        let path = folder.path().join("a.txt");
+        std::fs::write(&path, "abcdef").unwrap();
+        let mut file = NewFile::open(&path).await.unwrap();
+        assert_eq!(file.read_at(2, 3).await.unwrap(), "cde");
+        std::fs::write(&path, "abc").unwrap();
+        let error = file.read_at(2, 10).await.unwrap_err();
+        assert_eq!(error.to_string(), "cannot read a.txt: it has become shorter");
+    }
+}
