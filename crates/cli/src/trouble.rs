@@ -109,6 +109,9 @@ fn next_step(error: &Error) -> Option<&'static str> {
             ErrorCode::NotFound if error.message.starts_with("from.id") => {
                 Some("`roomkeeper room read ROOM --json` shows the ids of messages.")
             }
+            ErrorCode::NotFound if error.message.starts_with("no file ") => {
+                Some("`roomkeeper room read ROOM` shows the ids of files.")
+            }
             ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
             ErrorCode::Unavailable | ErrorCode::Timeout => {
                 Some("`roomkeeper status` shows which nodes and shards are unavailable.")

@@ -9,6 +9,7 @@ mod balancer;
 mod clients;
 mod customers;
 mod failover;
+mod file_commands;
 mod input;
 mod interface;
 mod lives;

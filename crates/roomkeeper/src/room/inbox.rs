@@ -144,5 +144,7 @@ fn conversation_fields(summary: &Summary) -> String {
 
 fn preview(summary: &Summary) -> String {
     let Some(last) = &summary.last else { return String::new() };
-    format!("<{}> {:.60}", last.item.from, message_text(last).replace('\n', " "))
+    let count = last.item.files().len() as u64;
+    let files = if count > 0 { format!("[{}] ", print::count(count, "file")) } else { String::new() };
+    format!("{files}<{}> {:.60}", last.item.from, message_text(last).replace('\n', " "))
 }

@@ -3,6 +3,8 @@
 mod activity;
 mod conversation;
 mod create;
+mod download;
+mod files;
 mod full_disk;
 mod grants;
 mod inbox;
@@ -129,6 +131,8 @@ enum RoomCommand {
     Tail(tail::TailArgs),
     /// Append a message, or one per line of standard input
     Publish(publish::PublishArgs),
+    /// Save a message's file
+    Download(download::DownloadArgs),
     /// Give one of your messages new content
     Edit(publish::EditArgs),
     /// Remove the content of a message and of its edits for good
@@ -182,6 +186,7 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Search(search) => search::search(&client, search, args.json).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
         RoomCommand::Publish(publish) => publish::publish(&client, publish).await,
+        RoomCommand::Download(download) => download::download(&client, download, args.json).await,
         RoomCommand::Edit(edit) => publish::change(&client, edit.target, Some((&edit.text, edit.data))).await,
         RoomCommand::Redact(target) => publish::change(&client, target, None).await,
         RoomCommand::Confirm(hold) => publish::confirm(&client, hold).await,

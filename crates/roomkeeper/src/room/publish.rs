@@ -1,5 +1,6 @@
 //! `roomkeeper room publish`, `edit`, `redact`, `confirm`, `rollback` and `signal`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -10,15 +11,16 @@ use roomkeeper_client::types::{MessageId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, Draft, Room, message};
 use serde::de::IgnoredAny;
 
+use super::files::publish_files;
 use super::full_disk::unless_full;
-use crate::cli::input::{Stdin, json_fault};
+use crate::cli::input::{self, Stdin, json_fault};
 
 /// Flags of `room publish`.
 #[derive(Debug, Args)]
 pub(super) struct PublishArgs {
     /// The room
     room: RoomName,
-    /// The text; defaults to standard input
+    /// The text; defaults to standard input, or with --file to an empty text
     text: Option<String>,
     /// Treat the text as JSON instead of wrapping it in a JSON string
     #[arg(long)]
@@ -42,6 +44,9 @@ pub(super) struct PublishArgs {
     /// Mention everyone. Requires the manage action in a room with more than 100 grants
     #[arg(long, conflicts_with = "hold")]
     mention_all: bool,
+    /// Attach this file; repeat it for up to 10
+    #[arg(long = "file", value_name = "PATH", value_parser = input::path(), conflicts_with_all = ["hold", "stream"])]
+    files: Vec<PathBuf>,
 }
 
 /// Whom the messages of one `room publish` address.
@@ -133,10 +138,16 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
         mentions: args.mentions,
         mentions_all: args.mention_all,
     };
-    match (args.text, args.hold) {
+    let nothing = if args.data { "{}" } else { "" };
+    let text = args.text.or_else(|| (!args.files.is_empty()).then(|| nothing.to_owned()));
+    match (text, args.hold) {
         (Some(text), None) => {
             let draft = audience.address(Draft::message(data_of(&text, args.data)?));
-            let ok = unless_full(&room, room.submit(alone(draft))).await?;
+            let ok = if args.files.is_empty() {
+                unless_full(&room, room.submit(alone(draft))).await?
+            } else {
+                publish_files(&room, draft, &args.files).await?
+            };
             show_stored(&ok.offsets, &ok.answers);
             audience.mark_read(&room, ok.offsets.last()).await;
             Ok(())

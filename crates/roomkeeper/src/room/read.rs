@@ -11,6 +11,7 @@ use roomkeeper_client::types::{
 use roomkeeper_client::{Client, CurrentMessage, MessagePage, PageQuery, ReactionTotal, Room};
 use serde_json::{Value, json};
 
+use super::files::file_lines;
 use super::parse_offset;
 use super::publish::find_id;
 use super::tail::{item_json, text, time};
@@ -122,6 +123,7 @@ fn show(message: &CurrentMessage) {
     let first = lines.next().unwrap_or_default();
     println!("{} {} {notes}<{}> {first}", item.offset.get(), time(item.time), item.from);
     lines.for_each(|line| println!("    {line}"));
+    file_lines(item).iter().for_each(|line| println!("{line}"));
 }
 
 /// It names no users, because the sender chooses those names.

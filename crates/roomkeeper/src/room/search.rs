@@ -3,11 +3,12 @@
 use std::io::{IsTerminal, Write};
 
 use anyhow::{Context, Result, ensure};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use roomkeeper_client::types::{RoomName, Timestamp, UserId};
 use roomkeeper_client::{Client, Hit, SearchQuery};
 use serde_json::json;
 
+use super::files::file_lines;
 use super::read::{message_json, parse_time};
 use super::tail::time;
 use crate::cli::print::harmless;
@@ -23,8 +24,12 @@ const HIGHLIGHT: [&str; 2] = ["\u{1b}[1;31m", "\u{1b}[0m"];
 pub(super) struct SearchArgs {
     /// The room, directly before the query; defaults to all rooms whose history you may read
     room: Option<RoomName>,
-    /// Words or their parts, "phrases" and -exclusions, as one argument
-    query: String,
+    /// Words or their parts, "phrases" and -exclusions, as one argument. With --has it may be left out, or be '' after a room
+    #[arg(required_unless_present = "has")]
+    query: Option<String>,
+    /// Find only the messages that have this
+    #[arg(long, value_enum, value_name = "WHAT")]
+    has: Option<Has>,
     /// Search only the rooms whose names have this prefix
     #[arg(long, conflicts_with = "room")]
     prefix: Option<String>,
@@ -48,6 +53,13 @@ pub(super) struct SearchArgs {
     limit: u32,
 }
 
+/// The values of `--has`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Has {
+    /// At least one file
+    File,
+}
+
 /// A bare date means the last millisecond of that day.
 fn parse_until(text: &str) -> Result<Timestamp, String> {
     let is_date = text.len() == "2026-12-20".len();
@@ -56,7 +68,8 @@ fn parse_until(text: &str) -> Result<Timestamp, String> {
 
 impl From<SearchArgs> for SearchQuery {
     fn from(args: SearchArgs) -> Self {
-        let mut query = Self::new(args.query);
+        let mut query = Self::new(args.query.unwrap_or_default());
+        query.has_file = args.has == Some(Has::File);
         query.partial = args.room.is_none();
         query.room = args.room;
         query.prefix = args.prefix;
@@ -85,6 +98,9 @@ pub(super) async fn search(client: &Client, args: SearchArgs, json: bool) -> Res
             let line = if json { harmless(&hit_json(hit)) } else { hit_line(hit, marks) };
             // `println!` would escape the highlights too.
             writeln!(std::io::stdout(), "{line}").context("writing to standard output")?;
+            if !json {
+                file_lines(&hit.message.item).iter().for_each(|line| println!("{line}"));
+            }
         }
         found += hits.len();
     }
@@ -146,8 +162,16 @@ mod tests {
         for (line, room) in [("tea", None), ("tea --limit 5", None), ("team tea --limit 5", Some("team"))] {
             let cli = Cli::try_parse_from(format!("room search {line}").split(' ')).unwrap();
             let Command::Search(args) = cli.command;
-            assert_eq!((args.room.as_ref().map(RoomName::as_str), args.query.as_str()), (room, "tea"));
+            assert_eq!((args.room.as_ref().map(RoomName::as_str), args.query.as_deref()), (room, Some("tea")));
         }
+    }
+
+    #[test]
+    fn query_may_be_left_out_only_with_has() {
+        assert!(Cli::try_parse_from(["room", "search"]).is_err());
+        let Command::Search(args) = Cli::try_parse_from(["room", "search", "--has", "file"]).unwrap().command;
+        let query = SearchQuery::from(args);
+        assert!(query.has_file && query.text.is_empty() && query.room.is_none());
     }
 
     #[test]

@@ -10,6 +10,7 @@ use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, StreamSte
 use roomkeeper_client::{Client, Event, LogItem, Presence, SubscribeOptions};
 use serde_json::{Value, json};
 
+use super::files::file_lines;
 use crate::cli::print::{self, harmless};
 
 /// Flags of `room tail`.
@@ -86,7 +87,12 @@ pub(super) async fn tail(client: &Client, args: TailArgs, json: bool) -> Result<
             continue;
         };
         for item in items.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-            print(if json { item_json(item) } else { item_line(item) })?;
+            if json {
+                print(item_json(item))?;
+            } else {
+                print(item_line(item))?;
+                file_lines(item).into_iter().try_for_each(print)?;
+            }
             if args.consumer.is_some() {
                 subscription.commit(item.offset).await?;
             }
@@ -154,6 +160,7 @@ pub(super) fn item_json(item: &LogItem) -> String {
         ("unread", json!(attributes.is_quiet.then_some(false))),
         ("mentions", json!(attributes.mentions)),
         ("thread", json!(attributes.in_thread.then_some(true))),
+        ("files", json!(attributes.files)),
         ("redacted", json!(attributes.is_redacted.then_some(true))),
         ("user", json!(attributes.user)),
         ("actions", json!((kind == ItemKind::Grant).then_some(attributes.actions))),
