@@ -2,7 +2,7 @@
 import type { Account } from "./account.js";
 import type { Expiry } from "./expiry.js";
 import type { Continuation } from "./lineage.js";
-import { type Row, redactedIds, scrub } from "./rows.js";
+import { lacksFiles, type Row, redactedIds, scrub } from "./rows.js";
 import type { Entry, Restore } from "./types.js";
 import type { Vault } from "./vault.js";
 import type { Life } from "./wire.js";
@@ -44,7 +44,7 @@ export interface Cached {
   readonly meta: Meta | undefined;
   /** Sorted by offset. */
   readonly rows: readonly Row[];
-  /** False if the rows may lack an edit or a redaction: some are missing, or an older client stored them. */
+  /** False if the rows may lack an edit, a redaction or files: some are missing, or an older client stored them. */
   readonly isComplete: boolean;
 }
 
@@ -91,7 +91,7 @@ export class RoomCache {
     const rows = all.filter((row) => row.offset > oldest).map((row) => scrub(row, ids));
     const delivered = rows.filter((row) => !row.acked);
     const isComplete = delivered.every((row, at) => row.offset === delivered[0]!.offset + at && (hasContent(row) || row.whole));
-    return { meta, rows, isComplete };
+    return { meta, rows, isComplete: isComplete && !delivered.some(lacksFiles) };
   }
 
   /** Reads the last `limit` delivered rows from `first` to `last`, both inclusive. */

@@ -7,6 +7,10 @@ import { ThreadMarks } from "./conversation/threads.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
 import { Expiry } from "./expiry.js";
+import { Attachments } from "./files/attachments.js";
+import { UnsentBytes } from "./files/bytes.js";
+import { Downloads } from "./files/downloads.js";
+import { terminate } from "./files/tus.js";
 import { Inbox } from "./inbox/inbox.js";
 import { indexedDbStorage } from "./indexeddb.js";
 import { KnownRooms } from "./known.js";
@@ -58,6 +62,8 @@ class ClientState {
   readonly #connection: Connection;
   readonly #queue: Queue;
   readonly #delivery: Delivery;
+  readonly #attachments: Attachments;
+  readonly #downloads: Downloads;
   readonly #notices: Notices;
   readonly #inbox: Inbox;
   readonly #summaries: Summaries;
@@ -100,8 +106,10 @@ class ClientState {
       hear: (news) => this.#hear(news),
       lead: (isLeading) => {
         if (isLeading) this.#leading = this.#lead();
+        else this.#delivery.uploads.update();
       },
       isWaiting: () => this.#connection.isOnline && !this.#queue.isEmpty,
+      hasFiles: () => this.#queue.hasFiles,
     });
     const device = () => (this.#device ??= this.#loadDevice());
     this.#connection = new Connection(options, {
@@ -126,13 +134,15 @@ class ClientState {
       push: (push) => this.#push(push),
       beat: () => Object.fromEntries(this.#joined().map((room) => [room.name, room.seen])),
     });
-    this.#queue = new Queue(this.#vault, this.#tabs, this.#account, {
+    this.#queue = new Queue(this.#vault, this.#tabs, this.#account, new UnsentBytes(storage, this.#vault), {
       changed: (room) => this.#rooms.get(room)?.changed(),
+      abandoned: (room, upload) => terminate(this.#connection, room, upload),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
           this.#rooms.remember(group.room);
           this.#delivery.reached.add(group.room);
           this.#threads.stored(group, offset);
+          this.#downloads.stored(group);
           if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
         }),
@@ -154,6 +164,8 @@ class ClientState {
       hasRejoined: (room) => this.#rooms.get(room)?.subscription.hasRejoined === true,
       discardElsewhere: (id) => this.#discardElsewhere(id),
     });
+    this.#attachments = new Attachments(this.#queue, this.#delivery, this.#connection);
+    this.#downloads = new Downloads(this.#connection, this.#queue);
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
       room: (name) => this.#rooms.open(name),
       loaded: () => this.#loaded().map((room) => room.name),
@@ -233,6 +245,7 @@ class ClientState {
         const life = subscription?.life?.life;
         await this.#connection.request("delete", { room: name });
         this.#searches.remove(name);
+        this.#downloads.remove(name);
         // The caller may `rejoin` before the push arrives, and a room that is not joined gets none.
         if (subscription && life !== undefined && life === subscription.life?.life) {
           subscription.deleted();
@@ -259,6 +272,8 @@ class ClientState {
       connection: this.#connection,
       queue: this.#queue,
       delivery: this.#delivery,
+      attachments: this.#attachments,
+      downloads: this.#downloads,
       vault: this.#vault,
       cache: this.#cache(name),
       known: this.#known,
@@ -308,6 +323,7 @@ class ClientState {
     this.#delivery.redact(name, ids);
     this.#inbox.redact(name, ids);
     this.#searches.remove(name, ids);
+    this.#downloads.remove(name, ids);
     if (this.#account.user !== undefined) this.#cache(name).scrub(ids);
   }
 
@@ -319,6 +335,7 @@ class ClientState {
     this.#inbox.revoked(name);
     this.#searches.remove(name);
     this.#threads.remove(name);
+    this.#downloads.remove(name);
   }
 
   /** This client has created a room. What the device knows of that name belongs to a deleted one. */
@@ -342,6 +359,7 @@ class ClientState {
   #forgetHistory(): void {
     this.#summaries.known.clear();
     this.#threads.reset();
+    this.#downloads.reset();
     void this.#vault.rewrite((rows) => this.#account.cached(rows).map((key) => [key, undefined]), ROWS);
   }
 
@@ -379,7 +397,7 @@ class ClientState {
     }
     if (user === this.#shownFor) return;
     this.#shownFor = user;
-    for (const part of [...this.#rooms.values(), this.#inbox, this.#threads, this.#searches]) part.reset();
+    for (const part of [...this.#rooms.values(), this.#inbox, this.#threads, this.#searches, this.#downloads]) part.reset();
     this.#notices.follow();
   }
 
@@ -548,7 +566,7 @@ class ClientState {
     void this.#vault
       .rewrite((all) => this.#account.cached(all).map((key) => [key, undefined]))
       .then(() => {
-        for (const part of [...this.#rooms.values(), this.#inbox, this.#threads]) part.reset();
+        for (const part of [...this.#rooms.values(), this.#inbox, this.#threads, this.#downloads]) part.reset();
       });
   }
 
@@ -560,7 +578,8 @@ class ClientState {
     for (const room of this.#rooms.values()) room.close();
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
-    await this.#delivery.saved;
+    await Promise.all([this.#delivery.saved, this.#attachments.saved]);
+    this.#downloads.reset();
     this.#isEnded = true;
     this.#tabs.close();
     await this.#vault.close();

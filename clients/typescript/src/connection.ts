@@ -14,7 +14,8 @@ import type { ClientOptions, ConnectionSnapshot, LogEntry } from "./types.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
-const CLIENT = "roomkeeper-ts 0.1.0";
+/** What every `hello` says about this client. */
+const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
 /** The token callback is called again if it has not answered within this time. A late answer still counts. */
@@ -77,6 +78,8 @@ interface Link {
   readonly waiting: Map<number, Waiting>;
   /** The result of the token callback. */
   readonly token: string | RoomkeeperError | undefined;
+  /** The token that has replaced it on this socket. */
+  renewed?: string;
   /** When `hello` was answered. */
   greetedAt?: number;
   /** The last error that concerns the connection itself; it explains the close code. */
@@ -94,7 +97,7 @@ export class Connection {
     () => this.#snapshot,
     (used) => (this.#isObserved = used),
   );
-  limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
+  limits: HelloOk["limits"] = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
   /** Those of the last node that answered `hello`. */
   #features: readonly string[] = [];
   /** The configured addresses, and those of other nodes that the cluster has named. */
@@ -145,6 +148,14 @@ export class Connection {
   get failure(): RoomkeeperError | undefined {
     const { status, error } = this.#snapshot;
     return status === "failed" || status === "signed-out" ? error : undefined;
+  }
+
+  /** What an HTTP request needs to act as this connection's user on its node. `undefined` unless it is online. */
+  get credentials(): { url: string; token: string | undefined; user: string | undefined } | undefined {
+    const link = this.#link;
+    if (!link || !this.isOnline) return undefined;
+    const token = link.renewed ?? (typeof link.token === "string" ? link.token : undefined);
+    return { url: link.endpoint.url, token, user: token === undefined || this.options.user ? this.#snapshot.user : undefined };
   }
 
   /** Shows the connection's failure in a snapshot that would wait for it. */
@@ -235,7 +246,7 @@ export class Connection {
   /** An older node answers with its usual interval. */
   #askForPace(link: Link): void {
     const schedule = ({ heartbeat_ms }: HelloOk) => this.#scheduleBeat(heartbeat_ms);
-    this.#send(link, "hello", { client: CLIENT, background: this.#isInBackground }, schedule).catch(() => {
+    this.#send(link, "hello", { ...CLIENT, background: this.#isInBackground }, schedule).catch(() => {
       // The former interval stays. The node pings a client that is slower than it expects.
     });
   }
@@ -322,7 +333,7 @@ export class Connection {
     const url = this.#addresses.current;
     const { user } = this.options;
     const id = this.#nextId++;
-    const hello = JSON.stringify({ id, hello: { client: CLIENT, device, ...(token && { token }), ...(user && { user }) } });
+    const hello = JSON.stringify({ id, hello: { ...CLIENT, device, ...(token && { token }), ...(user && { user }) } });
     const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: (this.main ?? this).transports.pollLimit };
     const transports = this.transports.candidates(endpoint);
     if (transports.length === 0) {
@@ -556,11 +567,12 @@ export class Connection {
       if (link !== this.#link || typeof token !== "string") return;
       // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
       if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
-      const fields = { token, client: CLIENT };
+      const fields = { token, ...CLIENT };
       const hello = await this.#send(link, "hello", { ...fields, ...(this.#isInBackground && { background: true }) });
       link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
       if (link !== this.#link) return;
       if (hello.user !== this.#snapshot.user) return reconnect();
+      link.renewed = token;
       // The callback returned a token from its cache.
       if (hello.expires === expires) return;
       clearTimeout(this.#tokenTimer);

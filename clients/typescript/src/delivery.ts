@@ -3,6 +3,7 @@ import { amend } from "./amend.js";
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import { Uploads, withNewUploads } from "./files/uploads.js";
 import { isIdle, isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
@@ -67,13 +68,25 @@ export class Delivery {
   readonly #asked = new Map<string, (answer: Json | undefined) => void>();
   /** Resolves when all groups that were sent so far are on disk. */
   saved = Promise.resolve();
+  readonly uploads: Uploads;
 
   constructor(
     private readonly queue: Queue,
     private readonly connection: Connection,
     private readonly rooms: KnownRooms,
     private readonly host: DeliveryHost,
-  ) {}
+  ) {
+    this.uploads = new Uploads(queue, connection, {
+      canSend: () => this.#canSend(),
+      inLife: (group, request) => this.#inLife(group.room, [group], request),
+      uploaded: (room) => this.pump(room),
+      refused: async (group, error) => {
+        if (group.life !== undefined && (await this.#continues(group.room, group.life, error))) return;
+        if (isNoGrant(error)) host.noGrant(group.room);
+        await this.#end([group], "refused", error);
+      },
+    });
+  }
 
   readonly api: Outbox = {
     subscribe: (listener) => this.queue.store.subscribe(listener),
@@ -189,6 +202,14 @@ export class Delivery {
   /** Sends the queues of all rooms. */
   resume(): void {
     for (const room of this.queue.rooms()) this.pump(room);
+    this.uploads.update();
+  }
+
+  /** A room has new groups on disk: sends them, or has the sending tab do so. */
+  wake(room: string): void {
+    this.pump(room);
+    this.host.whileNobodySends(() => amend(this.queue, room, true));
+    this.host.nudge();
   }
 
   /** Sending was interrupted. If a room disappears before it resumes, the waiting groups must not create it again. */
@@ -205,7 +226,7 @@ export class Delivery {
     void this.#drain(room).finally(() => {
       this.#busy.delete(room);
       // Groups that were added after the last look at the queue.
-      if (this.#canSend() && this.queue.waiting(room).length > 0) this.pump(room);
+      if (this.#canSend() && this.#sendable(room).length > 0) this.pump(room);
     });
   }
 
@@ -213,7 +234,7 @@ export class Delivery {
   async discard(id: string): Promise<boolean> {
     const groups = this.queue.together(id);
     if (groups.length === 0) return false;
-    if (!groups[0]!.ended) {
+    if (!groups[0]!.ended && !this.queue.isUnready(groups[0]!.id)) {
       if (!this.host.isLeading() && this.connection.isOnline) return this.host.discardElsewhere(id);
       if (groups.some((group) => group.tried !== undefined || this.queue.isSending(group))) return false;
     }
@@ -231,7 +252,7 @@ export class Delivery {
 
   #retry(id: string): void {
     const groups = this.queue.together(id);
-    if (!groups[0]?.ended) return;
+    if (!groups[0]?.ended || this.queue.isUnready(groups[0].id)) return;
     const { ended, tried, life: former, privateLife: writtenFor, together, ...first } = groups[0];
     const { room, action } = first;
     const messages = groups.flatMap((group) => group.messages);
@@ -240,7 +261,7 @@ export class Delivery {
     const privateLife = this.host.hasRejoined(room) ? undefined : writtenFor;
     const needsRoom = former !== undefined || first.needsRoom === true || ended.state === "uncertain" || this.reached.has(room);
     // Such a refusal says nothing about earlier attempts, so the server has to recognize the ids.
-    if (tried !== undefined && OF_ALL.includes(ended.code)) {
+    if ((tried !== undefined || (first.bytes && first.mayBeStored)) && OF_ALL.includes(ended.code)) {
       if (this.connection.isClosed) throw closed();
       const bound = life && { life: life.life, created: life.created };
       const again = { ...first, messages, order: uuid(), mayBeStored: true as const, privateLife, ...bound, ...(needsRoom && { needsRoom }) };
@@ -250,7 +271,9 @@ export class Delivery {
       });
       return;
     }
-    const ids = this.send(room, { messages, action, life, needsRoom, privateLife });
+    const mayBeAttached = first.bytes && (ended.state === "uncertain" || ended.code === "conflict");
+    const content = mayBeAttached ? withNewUploads(first) : { messages, bytes: first.bytes };
+    const ids = this.send(room, { ...content, action, life, needsRoom, privateLife });
     void this.queue.remove(groups);
     // Edits and replies follow their target to its new id.
     const renamed = new Map(messages.map(({ id }, at) => [id, ids[at]!]));
@@ -281,6 +304,19 @@ export class Delivery {
     void amend(this.queue, room, this.host.isExclusive());
   }
 
+  /** The waiting groups of a room that need no upload first, in order. */
+  #sendable(room: string): Group[] {
+    return this.uploads.sendable(this.queue.waiting(room));
+  }
+
+  /** Runs a request with the life that these groups are meant for. */
+  #inLife<T>(room: string, groups: readonly Group[], request: (life?: string) => Promise<T>): Promise<T> {
+    const life = known("life", groups);
+    const privateLife = known("privateLife", groups) ?? this.rooms.privateLife(room);
+    const needsRoom = privateLife !== undefined || groups.some(({ id }) => this.queue.get(id)?.needsRoom);
+    return life === undefined && needsRoom ? this.rooms.ifExists(room, request, privateLife) : request(life);
+  }
+
   #canSend(): boolean {
     return this.connection.isOnline && this.host.isLeading() && this.queue.isLoaded;
   }
@@ -295,10 +331,10 @@ export class Delivery {
     // As they are now: an attempt may have begun since.
     const groups = new Set(this.#unsaved.flatMap((group) => this.queue.get(group.id) ?? []));
     this.#unsaved = [];
-    const isNext = (room: string) => !this.#busy.has(room) && this.queue.waiting(room).every((group) => groups.has(group));
+    const isNext = (room: string) => !this.#busy.has(room) && this.#sendable(room).every((group) => groups.has(group));
     const ready = new Set(this.#canSend() ? rooms.filter(isNext) : []);
     const tried = this.connection.now();
-    await this.queue.save([...groups].map((group) => (ready.has(group.room) ? { ...group, tried } : group)));
+    await this.queue.save([...groups].map((group) => (ready.has(group.room) && !group.withFiles ? { ...group, tried } : group)));
     for (const room of rooms) this.pump(room);
     for (const room of changed) this.host.whileNobodySends(() => amend(this.queue, room, true));
     this.host.nudge();
@@ -336,13 +372,14 @@ export class Delivery {
     const batch: Group[] = [];
     let count = 0;
     let bytes = 0;
-    for (const group of this.queue.waiting(room)) {
+    for (const group of this.#sendable(room)) {
       count += group.messages.length;
       bytes += new TextEncoder().encode(JSON.stringify(group.messages)).length;
       const isOther = batch[0]?.tried !== group.tried || differ("life", batch, group) || differ("user", batch, group);
       const isFull = !group.together && (count > max_batch || bytes > PUBLISH_BYTES_MAX);
-      // A change goes alone: `forbidden` and `not_found` then concern only its own target.
-      if (batch.length > 0 && (isOther || isFull || group.action || batch[0]!.action)) break;
+      // A change goes alone, as does a message with files: `forbidden` and `not_found` then concern only its own target or uploads.
+      const isAlone = ({ action, bytes }: Group) => action ?? bytes;
+      if (batch.length > 0 && (isOther || isFull || isAlone(group) || isAlone(batch[0]!))) break;
       batch.push(group);
     }
     return batch;
@@ -370,11 +407,9 @@ export class Delivery {
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
         const sent = action === "redact" ? messages.map(({ data, ...message }) => message) : messages;
-        const privateLife = known("privateLife", groups) ?? this.rooms.privateLife(room);
-        const needsRoom = privateLife !== undefined || groups.some(({ id }) => this.queue.get(id)?.needsRoom);
         const request = (life: string | undefined) =>
           this.connection.request(action, { room, messages: sent, life }, ({ answers = [] }) => this.#answered(groups, answers));
-        const reply = life === undefined && needsRoom ? this.rooms.ifExists(room, request, privateLife) : request(life);
+        const reply = this.#inLife(room, groups, request);
         const { offsets } = (await Promise.race([retry.track(reply), delivered])) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
@@ -396,6 +431,12 @@ export class Delivery {
         } else {
           if (isNoGrant(error)) this.host.noGrant(room);
           if (action === "edit" && error.code === "gone") this.host.redacted(room, messages[0]!.ref!);
+          if (groups[0]!.bytes) {
+            const refusal = this.uploads.rejected(groups[0]!, error);
+            // The server looks for a duplicate first, so no attempt has stored it.
+            const { tried, ...untried } = groups[0]!;
+            return refusal ? this.#end(groups, "refused", refusal) : this.queue.save([untried]);
+          }
           // The server refused one of the groups, or stored some of them at an earlier attempt. Find out which by halves.
           const places = groups.map((_, at) => at).slice(1);
           const between = places.filter((at) => !groups[at]!.together);

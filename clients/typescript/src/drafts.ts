@@ -10,6 +10,7 @@ export function toMessages(data: readonly unknown[], options?: SendOptions): Dra
   const mentions = toMentions(options?.mentions ?? {});
   if (thread && ref === undefined) throw new TypeError("thread: only a reply has a thread; pass its root's id as ref");
   if ((thread || mentions) && unread === false) throw new TypeError("unread: cannot be false in a message with mentions or thread");
+  if (options?.files?.length && ref !== undefined && unread === false) throw new TypeError("files: a reaction cannot have files");
   const attributes = {
     ...(ref !== undefined && { ref: toId(ref, "ref") }),
     ...(unread === false && { unread }),
@@ -31,7 +32,7 @@ export function toChange(action: "edit" | "redact", id: string, data: unknown): 
   return { action, messages: [{ ref: toId(id, "id"), data: toJson(data, "data") }] };
 }
 
-export function toId(id: unknown, name: string): string {
+export function toId(id: unknown, name: string, of = "message"): string {
   if (typeof id === "string" && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)) return id.toLowerCase();
-  throw new TypeError(`${name}: ${typeof id === "string" ? JSON.stringify(id) : `this ${typeof id}`} is not a UUID; pass a message's id`);
+  throw new TypeError(`${name}: ${typeof id === "string" ? JSON.stringify(id) : `this ${typeof id}`} is not a UUID; pass a ${of}'s id`);
 }

@@ -1,9 +1,14 @@
 /** The outbox's stored format. */
 import type { ErrorCode, RefusedItem } from "./errors.js";
+import type { MessageFile } from "./files/types.js";
 import type { Feature, NewMessage } from "./wire.js";
 
 /** Prefix of the groups' keys. */
 export const OUTBOX = "o";
+/** Prefix of the groups that are `withFiles`. Releases without files do not read it. */
+export const FILE_OUTBOX = "f/";
+/** Prefix of the keys of unsent files' bytes. */
+export const BYTES = "b/";
 
 /** The messages of one `send` or `sendAll`. The server stores all of them or none. */
 export interface Group {
@@ -42,6 +47,10 @@ export interface Group {
   readonly together?: boolean;
   /** Set if it is a part that may follow a refused part of its stream. */
   readonly allowGaps?: true;
+  /** Set if its only message has files: the key of the bytes for each upload, thumbnails included. */
+  readonly bytes?: Readonly<Record<string, string>>;
+  /** Set if it has files, or refers to an unsent message with files. Tabs of releases without files must not see it. */
+  readonly withFiles?: true;
   /** Why the client stopped sending it. */
   readonly ended?: Ended;
 }
@@ -65,7 +74,17 @@ export const NEEDS: readonly (readonly [Feature, (group: Pick<Group, "messages">
   ["edits", isExtended],
   ["pages", ({ messages }) => messages.some(({ stream }) => stream)],
   ["conversations", ({ messages }) => messages.some(({ mentions, thread }) => mentions ?? thread)],
+  ["files", (group) => filesOf(group).length > 0],
 ];
+
+export function filesOf({ messages }: Pick<Group, "messages">): readonly MessageFile[] {
+  return messages[0]!.files ?? [];
+}
+
+/** The keys of the bytes of these groups. */
+export function bytesOf(groups: readonly Group[]): string[] {
+  return groups.flatMap(({ bytes }) => Object.values(bytes ?? {}));
+}
 
 /** Whether a group only continues a stream. */
 export function isPart({ messages }: Group): boolean {
@@ -82,6 +101,7 @@ export function isIdle(group: Group): boolean {
  * key: a tab of a release that does not know them has to find it.
  */
 export function keyOf(group: Group): string {
+  if (group.withFiles) return FILE_OUTBOX + group.id;
   return `${OUTBOX}${isExtended(group) ? "2" : ""}/${group.id}`;
 }
 

@@ -4,6 +4,7 @@ export { appRoom } from "./app.js";
 export type * from "./app.js";
 export * from "./chat.js";
 export type * from "./conversation/types.js";
+export type * from "./files/types.js";
 export type * from "./search/types.js";
 export type * from "./window/types.js";
 export { createClient } from "./client.js";

@@ -1,3 +1,4 @@
+import { blobWriters } from "./files/bytes.js";
 import type { Entry, Storage } from "./types.js";
 
 const STORE = "entries";
@@ -55,7 +56,7 @@ export function indexedDbStorage(name: string): Storage {
     }
   };
 
-  return {
+  const storage: Storage = {
     durable: true,
     sharedAs: name,
     read: (from, to, limit) =>
@@ -97,4 +98,6 @@ export function indexedDbStorage(name: string): Storage {
       lose = listener;
     },
   };
+  blobWriters.add(storage.write);
+  return storage;
 }

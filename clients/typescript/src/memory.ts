@@ -1,9 +1,10 @@
+import { blobWriters } from "./files/bytes.js";
 import type { Entry, Storage } from "./types.js";
 
 /** Keeps data until the process or page ends. */
 export function memoryStorage(): Storage {
   const data = new Map<string, unknown>();
-  return {
+  const storage: Storage = {
     durable: false,
     read: (from, to, limit) => {
       const found: Entry[] = [...data].filter(([key]) => key >= from && key < to).sort(([a], [b]) => (a < b ? -1 : 1));
@@ -18,4 +19,6 @@ export function memoryStorage(): Storage {
     },
     close: () => Promise.resolve(),
   };
+  blobWriters.add(storage.write);
+  return storage;
 }

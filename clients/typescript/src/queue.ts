@@ -3,7 +3,8 @@
  */
 import type { Account } from "./account.js";
 import { RoomkeeperError } from "./errors.js";
-import { isGroup, keyOf, OUTBOX } from "./group.js";
+import type { UnsentBytes } from "./files/bytes.js";
+import { bytesOf, FILE_OUTBOX, isGroup, keyOf, OUTBOX } from "./group.js";
 import type { Ended, Group } from "./group.js";
 import { Store } from "./store.js";
 import type { Tabs } from "./tabs.js";
@@ -25,6 +26,9 @@ export interface Draft {
   readonly allowGaps?: boolean | undefined;
   readonly needsRoom?: boolean;
   readonly privateLife?: string | undefined;
+  readonly bytes?: Group["bytes"];
+  /** Keeps the group off the disk and from other tabs until `ready`. */
+  readonly isUnready?: boolean;
 }
 
 /** A stored group and the offset of its first message. */
@@ -39,18 +43,25 @@ export interface QueueNews {
   paused?: readonly string[];
   /** For each discarded part, the id of its stream. */
   gaps?: readonly string[];
+  /** The bytes of new groups. The disk may have failed to store them. */
+  bytes?: readonly Entry[];
+  /** How far each file of a group is uploaded. */
+  progress?: readonly [id: string, files: readonly number[]];
 }
 
 export interface QueueHost {
   changed: (room: string) => void;
   /** The groups were stored and leave the queue. Returns entries to write in the same transaction. */
   stored: (groups: readonly Stored[]) => readonly Entry[];
+  /** No message will use this upload. */
+  abandoned: (room: string, upload: string) => void;
 }
 
 interface View {
   readonly group: Group;
   readonly isSending: boolean;
   readonly error: RoomkeeperError | undefined;
+  readonly progress: readonly number[] | undefined;
   readonly messages: readonly UnsentMessage[];
 }
 
@@ -61,6 +72,11 @@ export class Queue {
   readonly #sending = new Set<string>();
   readonly #errors = new Map<string, RoomkeeperError>();
   readonly #views = new Map<string, View>();
+  /** The groups that are `withFiles`. */
+  readonly #withFiles = new Map<string, Group>();
+  readonly #progress = new Map<string, readonly number[]>();
+  /** Groups that wait for the bytes of the group `root`: that one, and those that refer to it. A change of user leaves them here. */
+  readonly #unready = new Map<string, { readonly root: string; group: Group }>();
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
   /** By stream: the number of discarded parts that its writer has yet to subtract. */
@@ -79,6 +95,7 @@ export class Queue {
     private readonly vault: Vault,
     private readonly tabs: Tabs,
     private readonly account: Account,
+    readonly bytes: UnsentBytes,
     private readonly host: QueueHost,
   ) {
     this.store = new Store(() => this.#snapshot());
@@ -91,9 +108,11 @@ export class Queue {
 
   /** Loads the groups on disk that are not in memory. */
   async load(): Promise<void> {
-    const entries = (await this.account.read()) ? await this.vault.list(OUTBOX) : undefined;
+    const prefixes = [OUTBOX, FILE_OUTBOX];
+    const [plain, withFiles] = (await this.account.read()) ? await Promise.all(prefixes.map((prefix) => this.vault.list(prefix))) : [];
+    const entries = plain && withFiles && [...plain, ...withFiles];
     this.#hasHidden = false;
-    for (const entry of entries ?? this.vault.unsaved(OUTBOX)) {
+    for (const entry of entries ?? prefixes.flatMap((prefix) => this.vault.unsaved(prefix))) {
       const [, value] = entry;
       if (!isGroup(value)) await this.vault.setAside(entry);
       else if (isNews(value, this.#groups.get(value.id))) this.#admit(value);
@@ -118,7 +137,7 @@ export class Queue {
       }
       this.#drop(group.id);
       // It may not have been written yet.
-      if (!group.ended) void this.vault.write([[keyOf(group), group]]);
+      if (!group.ended && !this.isUnready(group.id)) void this.vault.write([[keyOf(group), group]]);
     }
     for (const group of changed) this.#put(group);
     // The others are written as soon as their place is known.
@@ -134,7 +153,22 @@ export class Queue {
 
   /** The groups that have to be on disk, as entries. */
   entries(): readonly Entry[] {
-    return [...this.#groups.values()].map((group) => [keyOf(group), group]);
+    const groups = [...this.#groups.values()].filter(({ id }) => !this.isUnready(id));
+    return [...groups.map((group): Entry => [keyOf(group), group]), ...this.bytes.entries(bytesOf(groups))];
+  }
+
+  /** The groups that have files, in order. */
+  uploads(): Group[] {
+    return [...this.#withFiles.values()].filter((group) => group.bytes).sort(inOrder);
+  }
+
+  /** Whether a group waits that releases without files do not see. */
+  get hasFiles(): boolean {
+    return [...this.#withFiles.values()].some((group) => !group.ended);
+  }
+
+  isUnready(id: string): boolean {
+    return this.#unready.has(id);
   }
 
   /** Names of the rooms with unsent messages. */
@@ -183,7 +217,8 @@ export class Queue {
     const room = this.#rooms.get(found.room)!;
     const isJoined = (at: number) => {
       const [before, group] = [room[at - 1], room[at]];
-      return before !== undefined && !before.action && group?.together && before.tried === group.tried && !before.ended === !group.ended;
+      if (!before || before.action || before.bytes) return false;
+      return group?.together && before.tried === group.tried && !before.ended === !group.ended;
     };
     let first = room.indexOf(found);
     let end = first + 1;
@@ -197,8 +232,9 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, { messages: drafts, action, life, together, allowGaps, needsRoom, privateLife }: Draft): Group {
+  add(room: string, { messages: drafts, action, life, together, allowGaps, needsRoom, privateLife, bytes, isUnready }: Draft): Group {
     const messages = drafts.map((message) => ({ ...message, id: uuid() }));
+    const leader = this.#leader(messages[0]!.ref);
     const group = this.account.sign({
       id: messages[0]!.id,
       room,
@@ -210,20 +246,44 @@ export class Queue {
       ...(privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),
+      ...(bytes && { bytes }),
+      ...((bytes || leader) && { withFiles: true }),
     });
+    const root = isUnready ? group.id : this.#unready.get(leader?.id ?? "")?.root;
+    if (root !== undefined) this.#unready.set(group.id, { root, group });
     this.#put(group);
     if (!this.#isRead) this.#early.add(group.id);
     return group;
   }
 
   /** Writes new versions of groups to disk and tells other tabs. */
-  async save(groups: readonly Group[]): Promise<void> {
+  async save(groups: readonly Group[], bytes?: readonly Entry[]): Promise<void> {
     // Some may have been stored or discarded meanwhile.
-    const current = groups.filter((group) => this.#groups.has(group.id));
-    for (const group of current) this.#put(group);
+    const known = groups.filter((group) => this.#groups.has(group.id));
+    for (const group of known) this.#put(group);
+    const current = known.filter(({ id }) => !this.isUnready(id));
     await this.vault.write(current.map((group) => [keyOf(group), group]));
     // Some may have left while the disk was slow, and other tabs must not take them back.
-    this.tabs.tell({ groups: current.filter((group) => this.#groups.has(group.id)) });
+    const remaining = current.filter((group) => this.#groups.has(group.id));
+    this.tabs.tell({ groups: remaining, ...(bytes && { bytes: this.bytes.entries(bytesOf(remaining)) }) });
+  }
+
+  /** Writes the unready group `root` as `finish` returns it, its bytes, and the groups that have waited for it, in one transaction. */
+  async ready(root: string, finish: (group: Group) => Group, bytes: readonly Entry[]): Promise<void> {
+    const waiting = [...this.#unready.values()].filter((unready) => unready.root === root);
+    const groups = waiting.map(({ group }) => (group.id === root ? finish(group) : group));
+    const entries = groups.map((group): Entry => [keyOf(group), group]);
+    // It may have been discarded.
+    if (this.isUnready(root)) entries.push(...bytes);
+    if (this.#groups.has(root)) this.bytes.keep(bytes);
+    for (const { id } of groups) this.#unready.delete(id);
+    await Promise.all([this.vault.write(entries), this.save(groups, bytes)]);
+  }
+
+  /** Sets the progress of a group's files, in all tabs. */
+  advance(id: string, files: readonly number[]): void {
+    this.hear({ progress: [id, files] });
+    this.tabs.tell({ progress: [id, files] });
   }
 
   /** Removes groups that the server has stored. */
@@ -232,14 +292,23 @@ export class Queue {
     if (known.length === 0) return;
     const entries = this.host.stored(known);
     for (const [group] of known) this.#drop(group.id);
-    await this.vault.write([...known.map(([group]) => [keyOf(group), undefined] as const), ...entries]);
+    await this.vault.write([...this.#deletions(known.map(([group]) => group)), ...entries]);
     this.tabs.tell({ stored: known });
   }
 
   async remove(groups: readonly Group[]): Promise<void> {
     const removed = groups.map((group) => group.id);
-    for (const id of removed) this.#drop(id);
-    await this.vault.write(groups.map((group) => [keyOf(group), undefined]));
+    for (const id of removed) {
+      this.#drop(id);
+      this.#unready.delete(id);
+    }
+    for (const { room, bytes = {} } of groups) {
+      // A retry may have taken it over.
+      const abandoned = Object.keys(bytes).filter((upload) => !this.uploads().some((group) => group.bytes![upload]));
+      for (const upload of abandoned) this.host.abandoned(room, upload);
+      if (abandoned.length > 0) this.vault.compact();
+    }
+    await this.vault.write(this.#deletions(groups));
     this.tabs.tell({ removed });
   }
 
@@ -293,9 +362,17 @@ export class Queue {
   }
 
   /** Applies changes of another tab. */
-  hear({ groups = [], stored = [], removed = [], sending, paused, gaps = [] }: QueueNews): void {
+  hear({ groups = [], stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
     this.#countGaps(gaps);
     for (const group of groups) this.#admit(group);
+    this.bytes.keep(bytes);
+    this.bytes.forget(this.#unused(groups));
+    if (progress && this.#groups.has(progress[0])) {
+      const [id, files] = progress;
+      this.#progress.set(id, files);
+      this.#errors.delete(id);
+      this.#changed(this.#groups.get(id)!.room);
+    }
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length > 0) this.host.stored(known);
     for (const id of [...known.map(([group]) => group.id), ...removed]) this.#drop(id);
@@ -317,6 +394,27 @@ export class Queue {
     if (early.length > 0) void this.save(early.map((group) => ({ ...group, order: uuid() })));
   }
 
+  /** The group that is `withFiles` and has the message `ref`, or else one that has followed that message. */
+  #leader(ref: string | undefined): Group | undefined {
+    if (ref === undefined) return undefined;
+    for (const group of this.#withFiles.values()) {
+      if (group.messages.some((message) => message.id === ref || (!group.bytes && message.ref === ref))) return group;
+    }
+    return undefined;
+  }
+
+  /** The keys of these groups' bytes that no group in the queue needs. */
+  #unused(groups: readonly Group[]): string[] {
+    const keys = bytesOf(groups);
+    const used = new Set(keys.length > 0 ? bytesOf(this.uploads()) : []);
+    return keys.filter((key) => !used.has(key));
+  }
+
+  /** The entries that delete groups which have left the queue. */
+  #deletions(groups: readonly Group[]): Entry[] {
+    return [...groups.map(keyOf), ...this.#unused(groups)].map((key) => [key, undefined]);
+  }
+
   #countGaps(streams: readonly string[]): void {
     for (const stream of streams) {
       this.#discarded.set(stream, this.takeDiscarded(stream) + 1);
@@ -335,6 +433,9 @@ export class Queue {
   #put(group: Group): void {
     const known = this.#groups.get(group.id);
     this.#groups.set(group.id, group);
+    if (group.withFiles) this.#withFiles.set(group.id, group);
+    const unready = this.#unready.get(group.id);
+    if (unready) unready.group = group;
     const room = this.#rooms.get(group.room) ?? [];
     this.#rooms.set(group.room, room);
     const at = known ? room.indexOf(known) : room.length;
@@ -347,7 +448,9 @@ export class Queue {
   #drop(id: string): void {
     const group = this.#groups.get(id);
     if (!group) return;
-    for (const known of [this.#groups, this.#errors, this.#views, this.#sending, this.#early]) known.delete(id);
+    for (const known of [this.#groups, this.#errors, this.#views, this.#sending, this.#early, this.#withFiles, this.#progress])
+      known.delete(id);
+    this.bytes.forget(this.#unused([group]));
     const room = this.#rooms.get(group.room)!;
     room.splice(room.findIndex((other) => other.id === id), 1);
     if (room.length === 0) this.#rooms.delete(group.room);
@@ -369,14 +472,22 @@ export class Queue {
     const known = this.#views.get(group.id);
     const isSending = this.#sending.has(group.id);
     const error = this.#errors.get(group.id);
-    if (known?.group === group && known.isSending === isSending && known.error === error) return known.messages;
+    const progress = this.#progress.get(group.id);
+    if (known?.group === group && known.isSending === isSending && known.error === error && known.progress === progress)
+      return known.messages;
     const { ended, room, action, written: time } = group;
     const why = ended ? errorOf(ended) : error;
     const state = ended?.state ?? (isSending ? "sending" : "queued");
     const from = group.user ?? this.user ?? "";
     const shared = { room, state, from, own: true, time, ...(action && { action }), ...(why && { error: why }) } as const;
-    const messages = group.messages.map(({ part_index, ...message }): UnsentMessage => ({ kind: "message", ...message, ...shared }));
-    this.#views.set(group.id, { group, isSending, error, messages });
+    const files = group.messages[0]!.files?.map((file, at) => ({
+      ...file,
+      progress: group.tried === undefined ? (progress?.[at] ?? 0) : 1,
+    }));
+    const messages = group.messages.map(
+      ({ part_index, ...message }): UnsentMessage => ({ kind: "message", ...message, ...shared, ...(files && { files }) }),
+    );
+    this.#views.set(group.id, { group, isSending, error, progress, messages });
     return messages;
   }
 

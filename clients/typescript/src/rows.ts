@@ -24,6 +24,11 @@ export function isRemoval({ kind, redacted }: Row): boolean {
   return kind === "redaction" || kind === "erasure" || redacted === true;
 }
 
+/** Whether an older client has stored this message. The server did not tell that client which files it has. */
+export function lacksFiles({ files }: Row): boolean {
+  return files?.length === 0;
+}
+
 /** Whether a join or a listing counts a row as unread. Summaries and the client count fewer. */
 export function isListed({ kind, unread }: Row): boolean {
   return kind === undefined && unread !== false;
@@ -45,9 +50,9 @@ export function redactedIds(rows: readonly Row[]): Set<string> {
 export function scrub(row: Row, ids: ReadonlySet<string>): Row {
   const isHit =
     row.kind === "edit" || roleOf(row) === "part" ? ids.has(row.id) || ids.has(row.ref ?? "") : row.kind === undefined && ids.has(row.id);
-  // An older client leaves the mentions.
-  if (!isHit || (row.redacted && !row.mentions)) return row;
-  const { data, data_b64, content, content_b64, mentions, ...rest } = row;
+  // An older client leaves the mentions and the files.
+  if (!isHit || (row.redacted && !row.mentions && !row.files)) return row;
+  const { data, data_b64, content, content_b64, mentions, files, ...rest } = row;
   return { ...rest, redacted: true, whole: true };
 }
 
@@ -65,7 +70,7 @@ export function withEdit(message: Row, { content, content_b64, time }: Row): Row
 
 /** Presents a message with the content of its latest edit. */
 export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Reader<T>): Item<T> {
-  const { offset, id, from, time, ref, unread, mentions, thread, via, stream } = row;
+  const { offset, id, from, time, ref, unread, mentions, files, thread, via, stream } = row;
   const edited = edit?.time ?? row.edited;
   const own = isOwn(from);
   const unreadable = gap("unreadable", offset, offset);
@@ -80,6 +85,7 @@ export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Rea
       ...(ref !== undefined && { ref }),
       ...(unread === false && { unread }),
       ...(mentions && { mentions }),
+      ...(files?.[0] && { files }),
       ...(thread && { thread }),
       ...(via !== undefined && { via }),
       ...(stream && { stream }),

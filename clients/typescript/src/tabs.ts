@@ -11,6 +11,10 @@ export interface News extends QueueNews {
   /** Asks the sending tab for a sign of life, and answers. */
   ask?: true;
   awake?: true;
+  /** Set with `awake` by releases that can send files. */
+  sendsFiles?: true;
+  /** On the channel, the groups that are `withFiles`: releases without files would send those in `groups`. */
+  fileGroups?: QueueNews["groups"];
   /** Asks the sending tab to discard a group, and answers whether that was possible. */
   discard?: string;
   discarded?: readonly [id: string, done: boolean];
@@ -25,6 +29,8 @@ export interface TabsHost {
   lead: (isLeading: boolean) => void;
   /** Whether this tab is online and has unsent messages. */
   isWaiting: () => boolean;
+  /** Whether some of them are `withFiles`. */
+  hasFiles: () => boolean;
 }
 
 export class Tabs {
@@ -62,9 +68,9 @@ export class Tabs {
           return;
         }
         // Without unsent messages this tab cannot help: the other one has missed an ack, or has a message that only it knows.
-        if (data.ask && this.isLeading && this.host.isWaiting()) this.tell({ awake: true });
-        if (data.awake || data.stored) this.#isAwake = true;
-        this.host.hear(data);
+        if (data.ask && this.isLeading && this.host.isWaiting()) this.tell({ awake: true, sendsFiles: true });
+        if (data.sendsFiles || ((data.awake || data.stored) && !this.host.hasFiles())) this.#isAwake = true;
+        this.host.hear(data.fileGroups ? { ...data, groups: [...(data.groups ?? []), ...data.fileGroups] } : data);
       };
       this.#isAlone = !navigator.locks;
     } catch {
@@ -76,8 +82,10 @@ export class Tabs {
 
   tell(news: News): void {
     if (this.#isAlone && !news.wiped && !news.ask && !news.awake) return;
+    const fileGroups = news.groups?.filter(({ withFiles }) => withFiles);
+    const groups = news.groups?.filter(({ withFiles }) => !withFiles);
     try {
-      this.#channel?.postMessage(news);
+      this.#channel?.postMessage(fileGroups?.length ? { ...news, groups, fileGroups } : news);
     } catch {
       this.#goAlone();
     }

@@ -12,6 +12,7 @@ import type {
   Seen,
 } from "./conversation/types.js";
 import type { RoomkeeperError } from "./errors.js";
+import type { MessageFile, NewFile } from "./files/types.js";
 import type { RoomSearchOptions, Search, SearchOptions } from "./search/types.js";
 import type { Relations, RoomWindow, StreamWriter, WindowOptions } from "./window/types.js";
 
@@ -130,7 +131,7 @@ export interface ConnectionSnapshot {
 
 /**
  * Delivery state of a message.
- * - `queued`: saved on this device, waiting for its turn or for a connection.
+ * - `queued`: saved on this device, waiting for its turn, its uploads or a connection.
  * - `sending`: being sent; the server has not confirmed it yet.
  * - `stored`: on the disks of a majority of the room's replicas, at `offset`.
  * - `refused`: the server refused it; `error` says why. The user can `outbox.retry` or `outbox.discard` it.
@@ -163,6 +164,8 @@ export interface Message<T = Json> {
   readonly unread?: false;
   /** Whom it addresses. Edits keep this. */
   readonly mentions?: Mentions;
+  /** Its files, if it has any. Edits keep them. */
+  readonly files?: readonly MessageFile[];
   /** Set if it is a reply that stays in its thread. */
   readonly thread?: true;
   /** Set if an app sent it: `room` or `timer`. */
@@ -185,6 +188,14 @@ export interface SendOptions {
   readonly mentions?: Mentions | undefined;
   /** Keeps a reply in its thread: it counts in the `unreadReplies` of the message `ref`, but not in the room's `unread` or `last`. */
   readonly thread?: boolean | undefined;
+  /**
+   * Up to 10 files, which wait in the outbox with the message. It is sent when they are uploaded; later messages wait for that only if
+   * they refer to it. Throws a `RoomkeeperError` if a file is `too_large` or the outbox is full. Not for reactions, `claim`, several
+   * messages at once, or rooms with the option `together`.
+   */
+  readonly files?: ArrayLike<NewFile> | undefined;
+  /** Keeps the bytes of JPEGs. By default, a browser encodes them again, which removes metadata such as the location. */
+  readonly original?: boolean | undefined;
 }
 
 /** Options of `room.stream`. */
@@ -470,6 +481,13 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly restrict: (user: string, until: number) => Promise<void>;
   /** How far each member has read. It is watched while something subscribes. Empty unless the room has `receipts` and at most 100 grants. */
   readonly seen: Readable<Seen>;
+  /**
+   * Returns a URL of a file or a thumbnail that works in `<img>`. It expires within an hour: ask again instead of keeping it.
+   * An unsent file has a `blob:` URL. Otherwise it waits for a connection, and rejects with `not_found` if the user cannot read the file.
+   */
+  readonly fileUrl: (id: string) => Promise<string>;
+  /** Reads a whole file or thumbnail, and otherwise behaves like `fileUrl`. After an abort, it rejects with the signal's reason. */
+  readonly download: (id: string, options?: { readonly signal?: AbortSignal | undefined }) => Promise<Blob>;
   /** Returns a new search in this room. Needs `history`. Messages that fail `parse` are left out. */
   readonly search: (q: string, options?: RoomSearchOptions) => Search<T>;
   /**

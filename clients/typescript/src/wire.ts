@@ -2,6 +2,7 @@
 import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen } from "./conversation/types.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import { RoomkeeperError } from "./errors.js";
+import type { MessageFile } from "./files/types.js";
 import type { SearchOptions } from "./search/types.js";
 import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
 
@@ -26,6 +27,8 @@ export interface Item {
   ref?: string;
   unread?: boolean;
   mentions?: Mentions;
+  /** Empty if the server has withheld the list from a client without files. */
+  files?: readonly MessageFile[];
   thread?: boolean;
   redacted?: boolean;
   stream?: "open" | "part" | "end";
@@ -112,6 +115,7 @@ export interface NewMessage {
   readonly ref?: string;
   readonly unread?: false;
   readonly mentions?: Mentions;
+  readonly files?: readonly MessageFile[];
   readonly thread?: true;
   readonly stream?: "open" | "part" | "end";
   /** How many parts the stream must have before this part or end. */
@@ -119,7 +123,7 @@ export interface NewMessage {
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits" | "pages" | "conversations" | "search";
+export type Feature = "grants" | "edits" | "pages" | "conversations" | "search" | "files";
 
 export interface HelloOk {
   node: number;
@@ -128,7 +132,7 @@ export interface HelloOk {
   expires?: number;
   features?: string[];
   heartbeat_ms: [number, number];
-  limits: { max_frame: number; max_message: number; max_batch: number };
+  limits: { max_frame: number; max_message: number; max_batch: number; max_file_bytes?: number };
 }
 
 export interface JoinOk {
@@ -210,7 +214,7 @@ interface SearchPage {
 
 /** Fields and reply of each command. */
 export interface Commands {
-  hello: [{ token?: string; user?: string; device?: string; client: string; background?: boolean }, HelloOk];
+  hello: [{ token?: string; user?: string; device?: string; client: string; background?: boolean; features: readonly Feature[] }, HelloOk];
   join: [Target & { from: From | "latest"; consumer?: string; credit?: number; presence?: boolean; skip_items?: boolean }, JoinOk];
   life: [{ room: string }, Life];
   leave: [{ room: string }, unknown];
@@ -226,6 +230,7 @@ export interface Commands {
   restrict: [Target & { user: string; until: number }, unknown];
   unread: [{ users?: readonly string[] | undefined; prefix?: string | undefined }, Badges];
   search: [SearchQuery, SearchPage];
+  links: [Target & { files: readonly string[] }, { links: Record<string, string>; expires: number }];
   grant: [Target & { user: string } & GrantOptions, unknown];
   revoke: [Target & { user?: string }, unknown];
   grants: [Target & { after?: string; limit?: number }, { grants: (Grant & { restricted_until?: number })[]; next?: string }];

@@ -24,7 +24,7 @@ it.each([
   vi.stubGlobal("BroadcastChannel", Channel);
   vi.stubGlobal("navigator", { locks: { request: () => new Promise(() => {}) } });
   const open = (isWaiting: boolean) => {
-    const tabs = new Tabs("storage", { hear: () => {}, lead: () => {}, isWaiting: () => isWaiting });
+    const tabs = new Tabs("storage", { hear: () => {}, lead: () => {}, isWaiting: () => isWaiting, hasFiles: () => false });
     tabs.open("ann");
     return tabs;
   };

@@ -1,12 +1,15 @@
 /** A room's commands that need a connection, and bypass the outbox. */
 import { conversationCommands } from "../conversation/commands.js";
-import { toMessages } from "../drafts.js";
+import { toId, toMessages } from "../drafts.js";
 import { toJson } from "../json.js";
 import type { Room } from "../types.js";
 import { uuid } from "../uuid.js";
 import type { RoomHost } from "./host.js";
 
-type Commands<T> = Pick<Room<T>, "grant" | "revoke" | "grants" | "describe" | "notify" | "restrict" | "signal" | "hold">;
+type Commands<T> = Pick<
+  Room<T>,
+  "grant" | "revoke" | "grants" | "describe" | "notify" | "restrict" | "signal" | "hold" | "fileUrl" | "download"
+>;
 
 /** @param deletedLife keeps the commands of a deleted room from its successor */
 export function commands<T>(room: string, host: RoomHost, deletedLife: () => string | undefined): Commands<T> {
@@ -32,6 +35,8 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
       }));
       return { ...page, grants };
     },
+    fileUrl: async (id) => host.downloads.url(target(), toId(id, "id", "file")),
+    download: async (id, options) => host.downloads.download(target(), toId(id, "id", "file"), options?.signal),
     signal: async (data) => {
       await connection.request("signal", { ...target(), data: toJson(data, "data") });
     },

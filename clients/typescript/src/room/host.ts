@@ -5,6 +5,8 @@ import type { ThreadMarks } from "../conversation/threads.js";
 import type { Delivery } from "../delivery.js";
 import type { RoomkeeperError } from "../errors.js";
 import type { Expiry } from "../expiry.js";
+import type { Attachments } from "../files/attachments.js";
+import type { Downloads } from "../files/downloads.js";
 import type { KnownRooms } from "../known.js";
 import type { Notices } from "../notices.js";
 import type { SocketPool } from "../pool.js";
@@ -19,6 +21,8 @@ export interface RoomHost {
   connection: Connection;
   queue: Queue;
   delivery: Delivery;
+  attachments: Attachments;
+  downloads: Downloads;
   vault: Vault;
   cache: RoomCache;
   known: KnownRooms;

@@ -2,7 +2,7 @@
 import { RoomkeeperError } from "../errors.js";
 import { currentOf } from "../lineage.js";
 import { tailOf } from "../roles.js";
-import type { Row } from "../rows.js";
+import { lacksFiles, type Row } from "../rows.js";
 import { ServerError } from "../wire.js";
 import type { RoomCopy } from "./copy.js";
 import type { History } from "./history.js";
@@ -86,7 +86,9 @@ export class OlderPages<T> {
     const cached = await cache.page(first, last, page, meta);
     if (isOver()) return;
     try {
-      if (cached.at(-1)?.offset === last || !connection.isOnline) {
+      const isOutdated = cached.some(lacksFiles);
+      if ((cached.at(-1)?.offset === last && !isOutdated) || !connection.isOnline) {
+        copy.isIncomplete ||= isOutdated;
         this.isExhausted = cached.length === 0;
         copy.add(cached);
       } else {

@@ -2,6 +2,7 @@
 import { RoomConsumer } from "../consumer.js";
 import { watchSeen } from "../conversation/seen.js";
 import { toChange, toId, toMessages } from "../drafts.js";
+import { type Input, toInputs } from "../files/inputs.js";
 import type { Group } from "../group.js";
 import { toJson } from "../json.js";
 import { noticesOf } from "../notices.js";
@@ -83,8 +84,10 @@ export class RoomState<T> {
       subscription.use(used);
       this.#joinAgain();
     });
-    const claim = (id: string, message: Draft["messages"][number]) =>
-      host.delivery.claim(name, { ...message, id: toId(id, "id") }, subscription.life?.life);
+    const claim = (id: string, message: Draft["messages"][number], options: SendOptions | undefined) => {
+      if (options?.files?.length) throw new TypeError("files: a claim bypasses the outbox, so it cannot have files");
+      return host.delivery.claim(name, { ...message, id: toId(id, "id") }, subscription.life?.life);
+    };
     const writer = (id: string, options: StreamOptions | undefined) =>
       streamWriter(id, options, host.queue, (messages) => this.#queue(messages, options?.allowGaps));
     this.api = {
@@ -99,9 +102,10 @@ export class RoomState<T> {
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
-      stream: (data, options) => writer(this.#queue([toOpening(data, options)], options?.allowGaps)[0]!, options),
-      claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!),
-      claimStream: async (id, data, options) => ((await claim(id, toOpening(data, options))) ? writer(toId(id, "id"), options) : undefined),
+      stream: (data, options) => writer(this.#queue([toOpening(data, options)], options?.allowGaps, toInputs(options))[0]!, options),
+      claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!, options),
+      claimStream: async (id, data, options) =>
+        (await claim(id, toOpening(data, options), options)) ? writer(toId(id, "id"), options) : undefined,
       window: (options) => this.#windows.get(options),
       seen: watchSeen((view, args) => this.#view(view, args, "conversations").store),
       search: (q, options) =>
@@ -331,12 +335,12 @@ export class RoomState<T> {
 
   #send(data: readonly T[], options: SendOptions | undefined): readonly string[] {
     const messages = toMessages(data, options);
-    return messages.length === 0 ? [] : this.#queue(messages);
+    return messages.length === 0 ? [] : this.#queue(messages, undefined, toInputs(options));
   }
 
-  #queue(messages: Draft["messages"], allowGaps?: boolean): readonly string[] {
+  #queue(messages: Draft["messages"], allowGaps?: boolean, files: readonly Input[] = []): readonly string[] {
     const together = this.options.together ?? false;
-    return this.host.delivery.send(this.name, { messages, life: this.subscription.life, together, allowGaps });
+    return this.host.attachments.send(this.name, { messages, life: this.subscription.life, together, allowGaps }, files);
   }
 
   #enter(): Unsubscribe {

@@ -198,6 +198,7 @@ export class Subscription<T> {
     this.subscriber.watchAgain();
     this.host.outdated();
     this.host.searches.remove(this.room);
+    this.host.downloads.remove(this.room);
     this.#show("deleted", error);
   }
 

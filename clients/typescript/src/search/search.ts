@@ -26,8 +26,8 @@ export class Searches {
   ) {}
 
   create<T>(q: string, options: SearchOptions = {}, scope: Scope<T> = {}): Search<T> {
-    const { author, ref, fromTime, toTime, fields, limit, prefix, granted, partial } = options;
-    const query = { q, author, ref, from_time: fromTime, to_time: toTime, fields, limit, prefix, granted, partial };
+    const { author, ref, has, fromTime, toTime, fields, limit, prefix, granted, partial } = options;
+    const query = { q, author, ref, has, from_time: fromTime, to_time: toTime, fields, limit, prefix, granted, partial };
     return new RunningSearch(query, scope, this).api;
   }
 
@@ -106,7 +106,7 @@ class RunningSearch<T> {
 
   async #loadMore(): Promise<void> {
     this.#checkUser();
-    if (this.#isAtEnd || this.query.q.trim() === "") return;
+    if (this.#isAtEnd || (this.query.q.trim() === "" && !this.query.has)) return;
     this.#load ??= { removed: [] };
     this.#load.done ??= this.#run(this.#load);
     return this.#load.done;
@@ -128,6 +128,7 @@ class RunningSearch<T> {
       try {
         if (connection.failure) throw connection.failure;
         connection.require("search");
+        if (this.query.has) connection.require("files");
         const user = this.#user;
         load.removed.length = 0;
         const page = await retry.track(connection.request("search", { ...this.query, ...this.scope.target?.(), after: this.#after }));

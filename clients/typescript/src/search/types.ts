@@ -9,6 +9,8 @@ export interface RoomSearchOptions {
   readonly author?: string | undefined;
   /** Only replies to the message with this id. */
   readonly ref?: string | undefined;
+  /** Only messages with files. The query may then be blank. */
+  readonly has?: "file" | undefined;
   /** Limits of a message's time, in milliseconds since the Unix epoch. */
   readonly fromTime?: number | undefined;
   readonly toTime?: number | undefined;
@@ -40,7 +42,7 @@ export interface SearchHit<T = Json> {
 /** What a search has found so far. */
 export interface SearchSnapshot<T = Json> {
   /**
-   * - `idle`: nothing has been asked for, or the query is blank.
+   * - `idle`: nothing has been asked for, or the query is blank without `has`.
    * - `loading`: waits for hits, or for a connection.
    * - `ready`: the last load has ended.
    * - `failed`: `error` says why. `loadMore` tries again.

@@ -80,7 +80,7 @@ export function isSame(a: Current, b: Current): boolean {
 function visibleFields(message: Current): unknown {
   const { id, data, redacted, edited, replies = 0, reactions = 0, latest_reactions = [], parts = [], progress } = message;
   const counts = [replies, reactions, message.unread_replies ?? 0, message.reaction_totals ?? []];
-  return [id, { data }, redacted, edited, counts, latest_reactions.map(visibleFields), parts, progress];
+  return [id, { data }, message.files, redacted, edited, counts, latest_reactions.map(visibleFields), parts, progress];
 }
 
 export function present<T>(message: Current, reader: Reader<T>): WindowItem<T> {

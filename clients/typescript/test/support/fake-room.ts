@@ -1,6 +1,7 @@
 /** A node without a network that serves one room, for tests with a paused clock. Unlike `FakeNode`, it pushes items. */
 import type { Json, WebSocketConstructor } from "../../src/index.js";
 import type { From, Item, Life, NewMessage, Presence } from "../../src/wire.js";
+import { FakeFiles } from "./fake-files.js";
 
 interface Fields {
   readonly user?: string;
@@ -16,10 +17,15 @@ interface Fields {
   readonly consumer?: string;
   readonly after?: string;
   readonly messages?: readonly NewMessage[];
+  readonly features?: readonly string[];
+  readonly files?: readonly string[];
+  readonly has?: string;
 }
 
 interface Session {
   user: string;
+  /** Whether its last `hello` named the feature. */
+  hasFiles?: boolean;
   /** The next offset to push, while it is joined. */
   next: number | undefined;
   readonly send: (frame: object) => void;
@@ -39,6 +45,9 @@ export class Refusal extends Error {
 
 export class FakeRoom {
   readonly items: Item[] = [];
+  readonly files = new FakeFiles(this);
+  /** When tokens expire. */
+  tokenMs: number | undefined;
   /** The oldest offset that it keeps. */
   first = 1;
   /** `undefined` while the room is deleted. */
@@ -172,16 +181,21 @@ export class FakeRoom {
       delete earlier.data;
       delete earlier.content;
       delete earlier.mentions;
+      delete earlier.files;
       earlier.redacted = true;
     }
     this.items.push(item);
     return item;
   }
 
+  #itemsFor({ hasFiles }: Session): Item[] {
+    return this.items.map((item) => (item.files && !hasFiles ? { ...item, files: [] } : item));
+  }
+
   #push(): void {
     for (const session of this.#sessions) {
       if (session.next === undefined || session.next > this.items.length) continue;
-      session.send({ messages: { room: "a", items: this.items.slice(session.next - 1) } });
+      session.send({ messages: { room: "a", items: this.#itemsFor(session).slice(session.next - 1) } });
       session.next = this.items.length + 1;
     }
   }
@@ -194,11 +208,13 @@ export class FakeRoom {
     const next = this.items.length + 1;
     if (command === "hello") {
       session.user = fields.user ?? session.user;
-      const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
+      session.hasFiles = fields.features?.includes("files") ?? false;
+      const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000, max_file_bytes: this.files.bytesMax };
       return {
         node: 1,
         time: Date.now() + this.clockMs,
         user: session.user,
+        expires: this.tokenMs && Date.now() + this.tokenMs,
         features: this.features,
         heartbeat_ms: fields.background ? [20_000, 25_000] : [3_500, 7_000],
         limits,
@@ -208,6 +224,7 @@ export class FakeRoom {
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
     if (command !== "leave" && fields.room !== undefined) this.#find(command, fields.life);
     if (command === "life") return this.current!;
+    if (command === "links") return this.files.links(fields.files!);
     if (command === "rooms") return { rooms: [] };
     if (fields.messages) return { offsets: fields.messages.map((message) => this.#store(command, message, session.user)) };
     if (command === "commit" && fields.offset && !fields.consumer?.startsWith("thread:")) {
@@ -219,7 +236,7 @@ export class FakeRoom {
     if (typeof from !== "object") return {};
     const [start, end] = "range" in from ? from.range : ["last" in from ? Math.max(this.first, next - from.last) : from.offset, next - 1];
     if (start < this.first) throw new Refusal("trimmed");
-    if (command === "history") return { items: this.items.slice(start - 1, end), next: end + 1 };
+    if (command === "history") return { items: this.#itemsFor(session).slice(start - 1, end), next: end + 1 };
     // A node sends a long backlog slowly, so a client that joins again receives none of it.
     session.next = next - start > 1_000 ? undefined : start;
     const unread = this.items.filter(({ kind, unread }) => kind === undefined && unread !== false).length;
@@ -231,6 +248,8 @@ export class FakeRoom {
   #store(command: string, { data, ...message }: NewMessage, from: string): number {
     const known = this.items.find(({ id }) => id === message.id);
     if (known) return known.offset;
+    const problem = this.files.problemOf(message.files ?? []);
+    if (problem) throw new Refusal(...problem);
     if (command === "publish") return this.#append({ ...message, from, data }).offset;
     const target = this.items.find(({ id }) => id === message.ref);
     if (!target) throw new Refusal("not_found");

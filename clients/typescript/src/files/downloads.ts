@@ -1,0 +1,216 @@
+/** Reads files: those of unsent messages from this device, and others from the server. */
+import { type Connection, closed } from "../connection.js";
+import { RoomkeeperError } from "../errors.js";
+import { filesOf, type Group } from "../group.js";
+import type { Queue } from "../queue.js";
+import { background } from "../time.js";
+import type { Target } from "../wire.js";
+import { refusalOf, request } from "./http.js";
+import { OCTET_STREAM } from "./inputs.js";
+
+/** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
+const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac)|video\/(mp4|webm|ogg|quicktime))$/;
+/** The most files of one `links` command. */
+const BATCH_MAX = 100;
+/** Beyond this number, the oldest link is forgotten. */
+const LINKS_MAX = 2_000;
+/** A link is renewed this long before it expires, or halfway if that is later. */
+const RENEW_MS = 300_000;
+/** A page may still show a local URL after its message was stored. */
+const LINGER_MS = 60_000;
+const DOWNLOAD_TRIES = 5;
+
+interface Link {
+  readonly room: string;
+  /** Relative to a node's address. */
+  readonly path: Promise<string>;
+  /** By the server's clock. Infinite until the server has answered. */
+  renewAt: number;
+}
+
+interface Preview {
+  readonly room: string;
+  readonly message: string;
+  readonly url: Promise<string>;
+  isStored: boolean;
+}
+
+interface Batch {
+  readonly ids: string[];
+  readonly reply: Promise<{ links: Record<string, string>; expires: number }>;
+}
+
+export class Downloads {
+  /** By room and file, oldest first. */
+  readonly #links = new Map<string, Link>();
+  /** By room: the request that has not been sent yet. */
+  readonly #batches = new Map<string, Batch>();
+  /** By file. */
+  readonly #previews = new Map<string, Preview>();
+  /** The node that links name. It changes with the connection. */
+  #base = "";
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly queue: Queue,
+  ) {
+    queue.store.subscribe(() => this.#revoke((preview, id) => !preview.isStored && !this.#unsent(preview.room, id)));
+  }
+
+  async url(target: Target, id: string): Promise<string> {
+    await this.queue.loaded;
+    if (this.connection.isClosed) throw closed();
+    const group = this.#unsent(target.room, id);
+    if (group) return this.#preview(group, id);
+    const path = await this.#link(target, id);
+    this.#base = this.connection.credentials?.url ?? this.#base;
+    return `${this.#base}/${path}`;
+  }
+
+  async download(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
+    await this.queue.loaded;
+    signal?.throwIfAborted();
+    const group = this.#unsent(target.room, id);
+    if (group) return this.#read(group, id);
+    const retry = this.connection.retrying({ kind: "read", room: target.room });
+    for (let tries = 1; ; tries++) {
+      await this.#online(signal);
+      try {
+        return await retry.track(this.#fetch(target, id, signal));
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (!(error instanceof RoomkeeperError) || !error.retry || tries === DOWNLOAD_TRIES) throw error;
+        await retry.wait(error);
+      }
+    }
+  }
+
+  /** The server has stored a group. */
+  stored({ bytes = {} }: Group): void {
+    for (const id of Object.keys(bytes)) {
+      const preview = this.#previews.get(id);
+      if (!preview) continue;
+      preview.isStored = true;
+      background(() => this.#revoke((other) => other === preview), LINGER_MS);
+    }
+  }
+
+  /** Revokes the local URLs of these messages, or of all stored ones. A link does not say whose it is, so the room loses all. */
+  remove(room: string, ids?: ReadonlySet<string>): void {
+    this.#revoke((preview) => preview.room === room && (ids?.has(preview.message) ?? preview.isStored));
+    for (const [key, link] of this.#links) if (link.room === room) this.#links.delete(key);
+  }
+
+  /** The user has changed, or the client has ended. */
+  reset(): void {
+    this.#revoke(() => true);
+    this.#links.clear();
+  }
+
+  #unsent(room: string, id: string): Group | undefined {
+    return this.queue.uploads().find((group) => group.room === room && group.bytes![id] !== undefined);
+  }
+
+  async #read(group: Group, id: string): Promise<Blob> {
+    const blob = await this.queue.bytes.read(group.bytes![id]!);
+    return withSafeType(blob, filesOf(group).find((file) => file.id === id)?.type ?? blob.type);
+  }
+
+  #preview(group: Group, id: string): Promise<string> {
+    const known = this.#previews.get(id);
+    if (known) return known.url;
+    const url = this.#read(group, id).then((blob) => URL.createObjectURL(blob));
+    this.#previews.set(id, { room: group.room, message: group.id, url, isStored: false });
+    url.catch(() => this.#previews.delete(id));
+    return url;
+  }
+
+  #revoke(isOver: (preview: Preview, id: string) => boolean): void {
+    for (const [id, preview] of this.#previews) {
+      if (!isOver(preview, id)) continue;
+      this.#previews.delete(id);
+      preview.url.then(URL.revokeObjectURL, () => {
+        // There is no URL, and the caller of `url` has the error.
+      });
+    }
+  }
+
+  #link(target: Target, id: string): Promise<string> {
+    const { room } = target;
+    const key = `${room}/${id}`;
+    const known = this.#links.get(key);
+    if (known && known.renewAt > this.connection.now()) return known.path;
+    const path = this.#batch(target, id).then(({ links, expires }) => {
+      if (links[id] === undefined) throw new RoomkeeperError("not_found", "there is no such file, or the user may not read it", false);
+      link.renewAt = Math.max(expires - RENEW_MS, (expires + this.connection.now()) / 2);
+      return links[id];
+    });
+    const link: Link = { room, path, renewAt: Number.POSITIVE_INFINITY };
+    path.catch(() => (link.renewAt = 0));
+    this.#links.delete(key);
+    this.#links.set(key, link);
+    if (this.#links.size > LINKS_MAX) this.#links.delete(this.#links.keys().next().value!);
+    return path;
+  }
+
+  /** Adds a file to the room's next request. */
+  #batch(target: Target, id: string): Batch["reply"] {
+    let batch = this.#batches.get(target.room);
+    if (!batch || batch.ids.length === BATCH_MAX) {
+      const ids: string[] = [];
+      const reply = new Promise((resolve) => setTimeout(resolve)).then(() => {
+        if (this.#batches.get(target.room)?.ids === ids) this.#batches.delete(target.room);
+        return this.#ask(target, ids);
+      });
+      batch = { ids, reply };
+      this.#batches.set(target.room, batch);
+    }
+    batch.ids.push(id);
+    return batch.reply;
+  }
+
+  async #ask(target: Target, files: string[]): Batch["reply"] {
+    const { connection } = this;
+    const retry = connection.retrying({ kind: "read", room: target.room });
+    for (;;) {
+      await this.#online();
+      try {
+        this.#base = connection.credentials?.url ?? this.#base;
+        return await retry.track(connection.request("links", { ...target, files }));
+      } catch (error) {
+        if (!(error instanceof RoomkeeperError) || !error.retry) throw error;
+        await retry.wait(error);
+      }
+    }
+  }
+
+  async #fetch(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
+    const answer = await request(this.connection, target, `files/${id}`, { signal });
+    if (!answer.ok) throw await refusalOf(answer);
+    return withSafeType(answer.body, answer.body.type);
+  }
+
+  /** Waits for a node that has files. Rejects if the connection does not recover by itself. */
+  async #online(signal?: AbortSignal): Promise<void> {
+    const { connection } = this;
+    await new Promise<void>((resolve) => {
+      const look = () => {
+        if (!(connection.isOnline || connection.isClosed || connection.failure || signal?.aborted)) return;
+        stop();
+        signal?.removeEventListener("abort", look);
+        resolve();
+      };
+      const stop = connection.state.subscribe(look);
+      signal?.addEventListener("abort", look);
+      look();
+    });
+    signal?.throwIfAborted();
+    if (connection.isClosed) throw closed();
+    if (connection.failure) throw connection.failure;
+    connection.require("files");
+  }
+}
+
+function withSafeType(blob: Blob, type: string): Blob {
+  return blob.slice(0, blob.size, INLINE.test(type) ? type : OCTET_STREAM);
+}

@@ -1,0 +1,50 @@
+/** Checks the files that the application sends, and describes them as the server requires. */
+import type { SendOptions } from "../types.js";
+import { uuid } from "../uuid.js";
+import type { MessageFile, NamedFile, NewFile } from "./types.js";
+
+const FILES_MAX = 10;
+const NAME_BYTES_MAX = 255;
+const TYPE_BYTES_MAX = 127;
+export const OCTET_STREAM = "application/octet-stream";
+
+export interface Input {
+  readonly file: MessageFile;
+  readonly blob: Blob;
+  /** Whether a JPEG keeps its bytes. */
+  readonly isOriginal: boolean;
+}
+
+export function toInputs(options: SendOptions | undefined): Input[] {
+  const { files = [], original = false } = options ?? {};
+  if (typeof files?.length !== "number") throw new TypeError("files: expected an array of files");
+  if (files.length > FILES_MAX) throw new TypeError(`files: a message has at most ${FILES_MAX}`);
+  return Array.from(files, (one: NewFile, at): Input => {
+    const named: Partial<NamedFile> = one instanceof Blob ? { data: one, name: (one as Partial<File>).name ?? "" } : { ...one };
+    const { data, name } = named;
+    if (!(data instanceof Blob || ArrayBuffer.isView(data)) || typeof name !== "string") {
+      throw new TypeError(`files[${at}]: expected a File, a Blob, or { data, name } with a Blob or a Uint8Array`);
+    }
+    // Copies an array, which the application may change.
+    const blob = data instanceof Blob ? data : new Blob([data as BlobPart]);
+    const file = { id: uuid(), name: cleanName(name), type: cleanType(named.type ?? blob.type), size: blob.size };
+    return { file, blob, isOriginal: named.original ?? original };
+  });
+}
+
+/** The last segment of a path, without control characters, and cut before its extension if it is too long. */
+export function cleanName(path: string): string {
+  const last = path.split(/[/\\]/).at(-1)!;
+  const name = last.replace(/[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u2069]/gu, "_");
+  if (/^\.{0,2}$/.test(name)) return "file";
+  const encoder = new TextEncoder();
+  const extension = /\.[^.]{1,16}$/u.exec(name)?.[0] ?? "";
+  const stem = name.slice(0, name.length - extension.length);
+  const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
+  return stem.slice(0, read) + extension;
+}
+
+function cleanType(type: string): string {
+  const essence = String(type).split(";")[0]!.trim().toLowerCase();
+  return essence.length <= TYPE_BYTES_MAX && /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/.test(essence) ? essence : OCTET_STREAM;
+}

@@ -1,0 +1,53 @@
+/** Measures pictures, draws their thumbnails, and removes the metadata of JPEGs by encoding them again. */
+import type { Input } from "./inputs.js";
+
+const JPEG = "image/jpeg";
+/** The longer side of a thumbnail. */
+const THUMBNAIL_PIXELS = 480;
+const THUMBNAIL_BYTES_MAX = 256 * 1024;
+
+export interface Picture {
+  readonly blob: Blob;
+  readonly thumbnail: Blob | undefined;
+  readonly width: number;
+  readonly height: number;
+}
+
+/** Returns `undefined` if the file is no picture that this platform can decode and draw. */
+export async function toPicture({ file: { type }, blob, isOriginal }: Input): Promise<Picture | undefined> {
+  if (!type.startsWith("image/") || !globalThis.createImageBitmap) return undefined;
+  let bitmap: ImageBitmap | undefined;
+  try {
+    // This applies the rotation that EXIF asks for.
+    bitmap = await createImageBitmap(blob);
+    const { width, height } = bitmap;
+    const scale = Math.min(1, THUMBNAIL_PIXELS / Math.max(width, height));
+    // WebP keeps transparency. A browser that cannot write it returns a PNG, which may be too large.
+    let thumbnail = await draw(bitmap, scale, type === JPEG ? JPEG : "image/webp", 0.8);
+    if (thumbnail.size > THUMBNAIL_BYTES_MAX) thumbnail = await draw(bitmap, scale, JPEG, 0.8);
+    return {
+      blob: type === JPEG && !isOriginal ? await draw(bitmap, 1, JPEG, 0.9) : blob,
+      thumbnail: thumbnail.size > THUMBNAIL_BYTES_MAX ? undefined : thumbnail,
+      width,
+      height,
+    };
+  } catch {
+    // The file is sent as it is.
+    return undefined;
+  } finally {
+    bitmap?.close();
+  }
+}
+
+async function draw(bitmap: ImageBitmap, scale: number, type: string, quality: number): Promise<Blob> {
+  const width = Math.max(1, Math.round(bitmap.width * scale));
+  const height = Math.max(1, Math.round(bitmap.height * scale));
+  const canvas = globalThis.OffscreenCanvas
+    ? new OffscreenCanvas(width, height)
+    : Object.assign(document.createElement("canvas"), { width, height });
+  const context = canvas.getContext("2d") as CanvasRenderingContext2D;
+  context.imageSmoothingQuality = "high";
+  context.drawImage(bitmap, 0, 0, width, height);
+  if ("convertToBlob" in canvas) return canvas.convertToBlob({ type, quality });
+  return new Promise((resolve, reject) => canvas.toBlob((blob) => (blob ? resolve(blob) : reject(new Error("no picture"))), type, quality));
+}

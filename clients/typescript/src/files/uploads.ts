@@ -1,0 +1,171 @@
+/** Uploads the files of the queue, in the tab that sends: for each room in order, beside its other messages. */
+import { type Connection, unsupported } from "../connection.js";
+import { RoomkeeperError } from "../errors.js";
+import { filesOf, type Group } from "../group.js";
+import type { Queue } from "../queue.js";
+import { background } from "../time.js";
+import { uuid } from "../uuid.js";
+import { upload } from "./tus.js";
+import type { MessageFile } from "./types.js";
+
+/** Browsers open six connections to a host, and the page needs some of them. */
+const ROOMS_MAX = 3;
+/** How often the files of one message are uploaded again after the server has lost them. */
+const REPEATS_MAX = 3;
+/** Pause after the disk could not be read. */
+const DISK_MS = 5_000;
+
+export interface UploadsHost {
+  canSend: () => boolean;
+  /** Runs a request with the life that a publish of the group would name. */
+  inLife: (group: Group, request: (life?: string) => Promise<void>) => Promise<void>;
+  /** The group can be published. */
+  uploaded: (room: string) => void;
+  /** Ends the group, or moves it to a restored room. */
+  refused: (group: Group, error: RoomkeeperError) => Promise<void>;
+}
+
+interface Job {
+  /** Set while it runs. */
+  run?: AbortController | undefined;
+  isDone: boolean;
+  repeats: number;
+  /** Set if the device has lost the bytes. */
+  lost?: RoomkeeperError;
+}
+
+export class Uploads {
+  /** By group. Only in memory: the server knows how far each upload is. */
+  readonly #jobs = new Map<string, Job>();
+
+  constructor(
+    private readonly queue: Queue,
+    private readonly connection: Connection,
+    private readonly host: UploadsHost,
+  ) {
+    queue.store.subscribe(() => this.update());
+  }
+
+  /** Leaves out the groups that wait for their files, and those that refer to one of them. */
+  sendable(groups: readonly Group[]): Group[] {
+    const held = new Set<string | undefined>();
+    return groups.filter((group) => {
+      const isHeld = this.#isWaiting(group) || group.messages.some(({ ref }) => held.has(ref));
+      if (isHeld) for (const { id } of group.messages) held.add(id);
+      return !isHeld;
+    });
+  }
+
+  /** Starts and aborts uploads, as the queue and the connection require. */
+  update(): void {
+    const waiting = this.host.canSend() ? this.queue.uploads().filter((group) => !group.ended && this.#isWaiting(group)) : [];
+    let running = 0;
+    for (const [id, job] of this.#jobs) {
+      if (!waiting.some((group) => group.id === id)) {
+        job.run?.abort();
+        job.run = undefined;
+      }
+      const group = this.queue.get(id);
+      if (!group || group.ended) this.#jobs.delete(id);
+      if (job.run) running++;
+    }
+    const rooms = new Set<string>();
+    for (const group of waiting) {
+      if (rooms.has(group.room)) continue;
+      rooms.add(group.room);
+      const job = this.#job(group.id);
+      if (job.run || running >= ROOMS_MAX || this.queue.isUnready(group.id)) continue;
+      running++;
+      void this.#run(group, job);
+    }
+  }
+
+  /** Handles the refusal of a publish. Returns the error to show; `undefined` if the group is to be uploaded again. */
+  rejected({ id }: Group, error: RoomkeeperError): RoomkeeperError | undefined {
+    const job = this.#job(id);
+    const isMissing = error.code === "not_found" && error.message.startsWith("no upload ");
+    if (job.lost && (isMissing || error.code === "conflict")) return job.lost;
+    if (!isMissing || job.repeats++ >= REPEATS_MAX) return error;
+    job.isDone = false;
+    return undefined;
+  }
+
+  /** A group that was tried is published again as it is: the server may have stored it. */
+  #isWaiting({ id, bytes, tried }: Group): boolean {
+    return bytes !== undefined && tried === undefined && !this.#jobs.get(id)?.isDone;
+  }
+
+  #job(id: string): Job {
+    const job = this.#jobs.get(id) ?? { isDone: false, repeats: 0 };
+    this.#jobs.set(id, job);
+    return job;
+  }
+
+  async #run(group: Group, job: Job): Promise<void> {
+    const run = new AbortController();
+    job.run = run;
+    try {
+      // Publishing refuses the group of another user.
+      if (group.user === this.connection.state.getSnapshot().user) await this.#transfer(group, run.signal);
+      job.isDone ||= !run.signal.aborted;
+    } catch (error) {
+      if (run.signal.aborted) return;
+      if (!(error instanceof RoomkeeperError)) throw error;
+      if (error.code === "client_storage_damaged") {
+        // Another tab may have uploaded or sent it, and deleted the bytes. The publish tells.
+        job.lost = error;
+        job.isDone = true;
+      } else if (error.retry) {
+        this.queue.mark([group], false, error);
+        await new Promise<void>((resolve) => background(resolve, DISK_MS));
+      } else await this.host.refused(this.queue.get(group.id) ?? group, error);
+    }
+    if (job.run !== run) return;
+    job.run = undefined;
+    this.host.uploaded(group.room);
+    this.update();
+  }
+
+  async #transfer(group: Group, signal: AbortSignal): Promise<void> {
+    const { connection, queue } = this;
+    const files = filesOf(group);
+    if (!connection.has("files")) throw unsupported("files");
+    checkSizes(files, connection);
+    const progress = files.map(() => 0);
+    const delayed = (error: RoomkeeperError) => queue.mark([group], false, error);
+    await this.host.inLife(group, async (life) => {
+      const transfer = { connection, target: { room: group.room, life }, signal, delayed };
+      for (const [at, { id, size, thumbnail }] of files.entries()) {
+        if (thumbnail) await upload(thumbnail, await queue.bytes.read(group.bytes![thumbnail]!), { ...transfer, advanced: () => {} });
+        const advanced = (offset: number) => {
+          progress[at] = size === 0 ? 1 : offset / size;
+          queue.advance(group.id, [...progress]);
+        };
+        await upload(id, await queue.bytes.read(group.bytes![id]!), { ...transfer, advanced });
+      }
+    });
+  }
+}
+
+/** Throws if a file exceeds the limit of the last node that answered `hello`. */
+export function checkSizes(files: readonly MessageFile[], { limits }: Connection): void {
+  const max = limits.max_file_bytes ?? Number.POSITIVE_INFINITY;
+  const at = files.findIndex(({ size }) => size > max);
+  if (at >= 0) throw new RoomkeeperError("too_large", `files[${at}] has ${files[at]!.size} bytes; a file has at most ${max}`, false);
+}
+
+/** Gives the uploads of a group new ids, because a stored message may own the former ones. The bytes stay where they are. */
+export function withNewUploads({ messages, bytes: former = {} }: Pick<Group, "messages" | "bytes">): Pick<Group, "messages" | "bytes"> {
+  const bytes: Record<string, string> = {};
+  const rename = (id: string): string => {
+    const fresh = uuid();
+    bytes[fresh] = former[id]!;
+    return fresh;
+  };
+  const files = filesOf({ messages }).map((file) => ({
+    ...file,
+    id: rename(file.id),
+    ...(file.thumbnail && { thumbnail: rename(file.thumbnail) }),
+  }));
+  return { messages: [{ ...messages[0]!, files }], bytes };
+}

@@ -1,0 +1,93 @@
+/** Reading files, and what the device keeps of them, with a paused clock. */
+import { resolveObjectURL } from "node:buffer";
+import { expect, it, vi } from "vitest";
+import type { createClient, Room } from "../src/index.js";
+import { close, connect, disk, filler, page, pass, server, storage } from "./support/fake-device.js";
+import { refusal } from "./support/fake-files.js";
+import { note, pending, settled } from "./support/with-files.js";
+
+const requests = () => server.commands.filter((command) => command === "links").length;
+const names = (room: Room) => room.getSnapshot().messages.flatMap(({ files = [] }) => files.map(({ name }) => name));
+
+/** Stores a message of another user. Returns the id of its file. */
+function post(): string {
+  const id = crypto.randomUUID();
+  server.files.uploads.set(id, { length: 6, content: Buffer.from("secret") });
+  server.add({ data: "look", files: [{ id, name: "secret.txt", type: "text/plain", size: 6 }] });
+  return id;
+}
+
+it("links wait for a connection, share requests, and are renewed before they expire", async () => {
+  const ids = Array.from({ length: 101 }, post);
+  const room = connect().room("a");
+  const [url] = await settled(Promise.all([...ids, ...ids].map(room.fileUrl)));
+  expect([url!.split("?")[0], requests()]).toEqual([`http://127.0.0.1:9/v1/rooms/a/files/${ids[0]}`, 2]);
+  await vi.advanceTimersByTimeAsync(50 * 60_000);
+  expect([await room.fileUrl(ids[0]!), requests()]).toEqual([url, 2]);
+  await vi.advanceTimersByTimeAsync(6 * 60_000);
+  expect(await settled(room.fileUrl(ids[0]!))).not.toBe(url);
+  await expect(settled(room.fileUrl(crypto.randomUUID()))).rejects.toMatchObject({ code: "not_found" });
+  await expect(room.fileUrl("../uploads")).rejects.toThrow("pass a file's id");
+});
+
+it("an unsent file has a local URL that cannot run a script, until it is discarded", async () => {
+  const { client, room } = await page({ connect: false });
+  const id = room.send({}, { files: ["image/png", "image/svg+xml", "text/html"].map((type) => ({ ...note(), type })) });
+  const urls = await settled(Promise.all(pending(client)[0]!.files!.map((file) => room.fileUrl(file.id))));
+  expect(urls.map((url) => resolveObjectURL(url)?.type)).toEqual(["image/png", "application/octet-stream", "application/octet-stream"]);
+  await settled(client.outbox.discard(id));
+  expect(urls.filter(resolveObjectURL)).toEqual([]);
+});
+
+it.each(["redaction", "erasure"])("a %s removes the files from the device, with their URLs", async (kind) => {
+  const { client, room } = await page();
+  const ref = room.send("look", { files: [note()] });
+  const file = pending(client)[0]!.files![0]!.id;
+  const local = await room.fileUrl(file);
+  await settled(client.outbox.drained());
+  expect([resolveObjectURL(local)?.size, await settled(room.fileUrl(file))]).toEqual([6, expect.stringContaining("ticket")]);
+  server.add(kind === "erasure" ? { kind, user: "ann" } : { kind, ref });
+  await pass();
+  expect([resolveObjectURL(local), (await disk()) + JSON.stringify(room.getSnapshot())]).toEqual([
+    undefined,
+    expect.not.stringContaining("secret"),
+  ]);
+  await expect(settled(room.fileUrl(file))).rejects.toMatchObject({ code: "not_found" });
+});
+
+it("a download is repeated after an outage, and ends with a refusal or an abort", async () => {
+  const id = post();
+  const { room } = await page();
+  const failures = [refusal(503, "unavailable", true)];
+  server.files.intercept = () => failures.shift();
+  expect(await (await settled(room.download(id))).text()).toBe("secret");
+  expect(server.files.calls[0]!.url.search).toBe("?user=ann");
+  await expect(settled(room.download(crypto.randomUUID()))).rejects.toMatchObject({ code: "not_found" });
+  const abort = new AbortController();
+  server.files.intercept = () => new Promise(() => abort.abort(new Error("enough")));
+  await expect(settled(room.download(id, { signal: abort.signal }))).rejects.toThrow("enough");
+});
+
+it.each([0, 5])("a message that a release has stored without its files is read again, %i messages back", async (later) => {
+  const released: { createClient: typeof createClient } = await import(`../../../chaos-tests/tests/releases/${"c704809"}/npm/client.js`);
+  const before = released.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage });
+  before.room("a").subscribe(() => {});
+  await pass();
+  post();
+  filler(later);
+  await pass();
+  await close(before);
+  expect(await disk()).toContain('"files":[]');
+  const { room } = await page();
+  for (let pages = 0; pages < 2; pages++) await settled(room.loadOlder());
+  expect([names(room), await disk()]).toEqual([["secret.txt"], expect.not.stringContaining('"files":[]')]);
+});
+
+it("a search for files needs no query", async () => {
+  server.features.push("search");
+  const message = { id: "1", data: {}, files: [{ name: "a.jpg" }] };
+  server.respond = (_, { has }) => (has === "file" ? { hits: [{ room: "a", message, snippet: [] }] } : undefined);
+  const search = connect().search("", { has: "file" });
+  await settled(search.loadMore());
+  expect(search.getSnapshot().hits[0]!.message.files).toEqual(message.files);
+});

@@ -1,0 +1,342 @@
+/** Messages with files in the outbox, with a paused clock and a fake tus server. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { cleanName } from "../src/files/inputs.js";
+import type { createClient, Entry, Storage } from "../src/index.js";
+import { fileStorage } from "../src/node.js";
+import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
+import { refusal } from "./support/fake-files.js";
+import { Refusal } from "./support/fake-room.js";
+import { fileKeys, log, note, PIECE, pending, sentBytes, settled, shared, until, uploaded, VIDEO, video } from "./support/with-files.js";
+
+const progress = (client: Parameters<typeof pending>[0]) => pending(client)[0]?.files?.[0]?.progress;
+const flow = () => (server.files.intercept = () => undefined);
+
+/** A page whose video has got a quarter of the way. */
+async function stalled(options: Parameters<typeof page>[0] = {}) {
+  const opened = await page(options);
+  server.files.stallAt(PIECE);
+  const id = opened.room.send("video", { files: [video()] });
+  await until(() => server.files.calls.length === 3);
+  return { ...opened, id };
+}
+
+describe("order", () => {
+  it("text overtakes a video, but what refers to the video waits for it", async () => {
+    const { client, room, id } = await stalled();
+    const reply = room.send("reply", { ref: id });
+    room.send("reaction", { ref: reply, unread: false });
+    room.send("photo", { files: [note()] });
+    room.edit(id, "edited");
+    room.send("text");
+    await pass();
+    expect([log(), progress(client)]).toEqual([["text"], 0.25]);
+    flow();
+    await settled(client.outbox.drained());
+    expect(log()).toEqual(["text", "edited holiday.mp4", "reply", "reaction", "photo secret.txt"]);
+    expect([uploaded(1).equals(VIDEO), await fileKeys()]).toEqual([true, []]);
+    const file = { id: expect.any(String), name: "holiday.mp4", type: "video/mp4", size: VIDEO.length };
+    expect(room.getSnapshot().messages[1]!.files).toEqual([file]);
+  });
+
+  it("the parts of a stream follow its files", async () => {
+    server.features.push("pages");
+    const client = connect();
+    client
+      .room("a")
+      .stream("open", { files: [{ data: new Uint8Array(), name: "empty" }] })
+      .end("end");
+    await settled(client.outbox.drained());
+    expect(log()).toEqual(["open empty", "end"]);
+  });
+});
+
+describe("storage", () => {
+  /** As written against a release: it keeps only JSON. */
+  const json = (): Storage => ({
+    ...storage,
+    write: (entries) => storage.write(entries.map(([key, value]) => [key, value && JSON.parse(JSON.stringify(value))])),
+  });
+
+  it.each([
+    ["memory", () => storage],
+    ["a storage of JSON", json],
+  ])("in %s, an upload resumes after a reload", async (_, open) => {
+    await close((await stalled({ storage: open() })).client);
+    flow();
+    server.files.calls.length = 0;
+    await settled(connect({ storage: open() }).outbox.drained());
+    expect([uploaded().equals(VIDEO), sentBytes(), await fileKeys()]).toEqual([true, 3 * PIECE, []]);
+  });
+
+  it("a folder keeps the files of a client that closes at once, and loses those that are discarded", async () => {
+    vi.useRealTimers();
+    const folder = mkdtempSync(join(tmpdir(), "roomkeeper-files-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const first = connect({ storage: fileStorage(folder), connect: false });
+    const id = first.room("a").send("note", { files: [note()] });
+    const file = pending(first)[0]!.files![0]!.id;
+    await first.close();
+    const second = connect({ storage: fileStorage(folder), connect: false });
+    expect(await (await second.room("a").download(file)).text()).toBe("secret");
+    await second.outbox.discard(id);
+    await second.close();
+    expect(readFileSync(join(folder, "data.jsonl"), "utf8")).not.toContain(btoa("secret"));
+    vi.useFakeTimers();
+  });
+
+  it("a message, its bytes and its reply are written in one transaction", async () => {
+    const writes: string[][] = [];
+    const write = (entries: readonly Entry[]) => {
+      writes.push(entries.map(([key]) => key.slice(0, 2)).filter((prefix) => /^[bfo]/.test(prefix)));
+      return storage.write(entries);
+    };
+    const { room } = await page({ storage: { ...storage, write }, connect: false });
+    room.send("reply", { ref: room.send("note", { files: [note()] }) });
+    await until(async () => (await fileKeys()).length > 0);
+    expect(writes.filter((keys) => keys.length > 0)).toEqual([["f/", "f/", "b/"]]);
+  });
+
+  it("a message whose bytes are gone is refused", async () => {
+    await close((await stalled()).client);
+    await storage.write((await storage.read("b/", "b0")).map(([key]) => [key, undefined]));
+    const client = connect();
+    await settled(client.outbox.drained());
+    expect([log(), pending(client)[0]!.error?.code]).toEqual([[], "client_storage_damaged"]);
+  });
+
+  it("the outbox has a bound for all files together", async () => {
+    const { client, room } = await page({ storage: json(), connect: false });
+    const large = (size: number) => Object.defineProperty(new Blob(["x"]), "size", { value: size });
+    const id = room.send(1, { files: [large(60 << 20)] });
+    expect(() => room.send(2, { files: [large(41 << 20)] })).toThrow(expect.objectContaining({ code: "client_storage_full" }));
+    await client.outbox.discard(id);
+    room.send(2, { files: [large(41 << 20)] });
+  });
+});
+
+describe("failures", () => {
+  it("after a failure it asks for the offset, and sends no byte twice", async () => {
+    const { client, room } = await page();
+    const failures = [refusal(503, "unavailable", true), refusal(401, "unauthorized"), new Response("Bad Gateway", { status: 502 })];
+    server.files.intercept = (call) => {
+      if (call.method !== "PATCH" || failures.length === 0) return undefined;
+      server.files.serve(call);
+      return failures.shift();
+    };
+    room.send("video", { files: [video()] });
+    await settled(client.outbox.drained());
+    expect(server.files.calls.map(({ method }) => method).join(" ")).toBe("POST PATCH HEAD PATCH HEAD PATCH HEAD PATCH");
+    expect([uploaded().equals(VIDEO), sentBytes()]).toEqual([true, VIDEO.length]);
+  });
+
+  it("pieces grow to 4 MiB, or to what a proxy allows", async () => {
+    const { client, room } = await page();
+    const largest = async () => {
+      server.files.calls.length = 0;
+      room.send("large", { files: [new Blob([new Uint8Array(16 << 20)])] });
+      await settled(client.outbox.drained());
+      return server.files.calls.map(({ body }) => body.length).sort((a, b) => b - a);
+    };
+    expect((await largest())[0]).toBe(4 << 20);
+    server.files.intercept = ({ body }) => (body.length > 1 << 20 ? new Response("<html>", { status: 413 }) : undefined);
+    expect([(await largest()).slice(0, 2), log().length]).toEqual([[2 << 20, 1 << 20], 2]);
+  });
+
+  it("it continues on the next node, and with a renewed token", async () => {
+    server.tokenMs = 20_000;
+    let tokens = 0;
+    const token = () => `e30.${btoa('{"sub":"ann"}').replaceAll("=", "")}.${++tokens}`;
+    const { client } = await stalled({ url: ["http://127.0.0.1:9", "http://127.0.0.1:10"], token });
+    server.files.intercept = ({ headers }) => (headers.get("Authorization")!.endsWith(".3") ? undefined : refusal(401, "unauthorized"));
+    server.closeSockets(1006, "");
+    await settled(client.outbox.drained());
+    expect([server.files.calls[2]!.signal.aborted, server.files.calls.at(-1)!.url.port, uploaded().equals(VIDEO)]).toEqual([
+      true,
+      "10",
+      true,
+    ]);
+  });
+
+  it.each([
+    [1, ["note secret.txt"], []],
+    [9, [], ["not_found"]],
+  ])("a server that loses the upload %i times gets it again, within a bound", async (losses, stored, errors) => {
+    const { client, room } = await page();
+    server.intercept = (command) => command === "publish" && losses-- > 0 && server.files.uploads.clear();
+    room.send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    expect([log(), pending(client).map(({ error }) => error?.code)]).toEqual([stored, errors]);
+  });
+
+  it("it follows a restored room, and does not bring back a deleted one", async () => {
+    const { client, room } = await stalled();
+    client.disconnect();
+    flow();
+    server.replace({ life: "2-1-1", created: 1, access: "token", lineage: [{ life: "1-1-1", next: 1 }] });
+    server.files.uploads.clear();
+    client.connect();
+    await settled(client.outbox.drained());
+    expect(uploaded().equals(VIDEO)).toBe(true);
+    server.replace(undefined);
+    room.send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    expect([server.current, pending(client)[0]!.error?.code]).toEqual([undefined, "not_found"]);
+  });
+
+  it.each([
+    ["invalid", 1],
+    ["conflict", 2],
+  ])("a retry after %s keeps the bytes, and takes %i uploads in all", async (code, uploads) => {
+    const { client, room } = await page();
+    server.intercept = (command) => {
+      if (command === "publish") throw new Refusal(code);
+    };
+    const id = room.send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    client.outbox.retry(id);
+    await close(client);
+    server.intercept = () => {};
+    await settled(connect().outbox.drained());
+    expect([String(uploaded()), sentBytes(), server.files.uploads.size, await fileKeys()]).toEqual(["secret", 6 * uploads, 1, []]);
+  });
+
+  it("a file that is too large throws, or is refused without a request if it was written offline", async () => {
+    server.files.bytesMax = 5;
+    const client = connect();
+    client.room("a").send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    expect([pending(client)[0]!.error?.code, server.files.calls]).toEqual(["too_large", []]);
+    expect(() => client.room("a").send("note", { files: [note()] })).toThrow("files[0] has 6 bytes; a file has at most 5");
+  });
+
+  it("a cluster without files never gets the message", async () => {
+    server.features.pop();
+    const { client, room } = await page();
+    room.send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    expect([log(), pending(client)[0]!.error?.message]).toEqual([[], "the server does not support files: upgrade it"]);
+  });
+});
+
+describe("cancelling", () => {
+  it.each(["discard", "redact", "wipe"])("%s aborts the upload and deletes the bytes", async (how) => {
+    const { client, room, id } = await stalled();
+    if (how === "discard") await client.outbox.discard(id);
+    if (how === "redact") room.redact(id);
+    if (how === "wipe") await settled(client.wipe());
+    await pass();
+    expect([server.files.calls[2]!.signal.aborted, await fileKeys(), pending(client), log()]).toEqual([true, [], [], []]);
+    // A wipe ends the connection first.
+    expect(server.files.uploads.size).toBe(how === "wipe" ? 1 : 0);
+  });
+
+  it("a wipe keeps the files of another user", async () => {
+    const bob = connect({ user: "bob", connect: false });
+    bob.room("a").send("note", { files: [note()] });
+    await settled(bob.close());
+    await settled((await stalled()).client.wipe());
+    await settled(connect({ user: "bob" }).outbox.drained());
+    expect([log(), String(uploaded())]).toEqual([["note secret.txt"], "secret"]);
+  });
+});
+
+describe("tabs", () => {
+  it("all tabs show the progress, and the next one continues the upload", async () => {
+    const options = { storage: shared() };
+    const first = await page(options);
+    const second = await stalled(options);
+    await pass();
+    expect([progress(first.client), progress(second.client)]).toEqual([0.25, 0.25]);
+    flow();
+    await close(first.client);
+    await settled(second.client.outbox.drained());
+    expect([log(), uploaded().equals(VIDEO), await fileKeys()]).toEqual([["video holiday.mp4"], true, []]);
+  });
+
+  it("a redaction that follows at once takes the message back, also from a tab that does not send", async () => {
+    const options = { storage: shared() };
+    await page(options);
+    const { client, room } = await page(options);
+    room.redact(room.send("note", { files: [note()] }));
+    await settled(client.outbox.drained());
+    expect([log(), pending(client), await fileKeys()]).toEqual([[], [], []]);
+  });
+
+  it.each(["89fa779", "62b355e", "c704809"])(
+    "a sending tab of release %s leaves the message and its reply to a newer one",
+    async (release) => {
+      const released: { createClient: typeof createClient } = await import(`../../../chaos-tests/tests/releases/${release}/npm/client.js`);
+      const options = { url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage: shared() };
+      const tabs = [released.createClient(options)];
+      await pass();
+      const { client, room } = await page(options);
+      server.files.stallAt(0);
+      room.send("reply", { ref: room.send("note", { files: [note()] }) });
+      await until(() => server.files.calls.length === 2);
+      tabs.push(released.createClient(options));
+      await pass();
+      expect([log(), tabs.map((tab) => tab.outbox.getSnapshot())]).toEqual([[], tabs.map(() => ({ messages: [], durable: false }))]);
+      flow();
+      await settled(client.outbox.drained());
+      expect(log()).toEqual(["note secret.txt", "reply"]);
+      for (const tab of tabs) await close(tab);
+    },
+  );
+});
+
+describe("descriptions", () => {
+  it.each([
+    ["C:\\photos/a\r\n\u202e\ud800.jpg", "a____.jpg"],
+    ["photos/..", "file"],
+    ["", "file"],
+    [`${"é".repeat(200)}.jpg`, `${"é".repeat(125)}.jpg`],
+  ])("the name %j is cleaned", (name, cleaned) => expect(cleanName(name)).toBe(cleaned));
+
+  it("types are cleaned, and bad input throws", async () => {
+    const { client, room } = await page({ connect: false });
+    const files = [{ ...note(), type: "Text/Plain; charset=utf-8" }, { ...note(), type: "tëxt" }, new Blob([])];
+    const id = room.send({}, { files });
+    expect(pending(client)[0]!.files!.map(({ type }) => type)).toEqual([
+      "text/plain",
+      "application/octet-stream",
+      "application/octet-stream",
+    ]);
+    expect(() => room.send({}, { files: ["photo.jpg" as never] })).toThrow("files[0]: expected a File");
+    expect(() => room.send({}, { files: video() as never })).toThrow("files: expected an array");
+    expect(() => room.send({}, { files: Array(11).fill(note()) })).toThrow("at most 10");
+    expect(() => room.send({}, { files, ref: id, unread: false })).toThrow("a reaction");
+    expect(() => room.sendAll([1, 2], { files })).toThrow("one message");
+    expect(() => client.room("b", { together: true }).send({}, { files })).toThrow("together");
+    await expect(room.claim(id, {}, { files })).rejects.toThrow("a claim");
+  });
+
+  it("pictures get a size and a thumbnail, and JPEGs are encoded again", async () => {
+    vi.stubGlobal("createImageBitmap", async (blob: Blob) => {
+      if ((await blob.text()) === "broken") throw new DOMException("cannot decode", "InvalidStateError");
+      return { width: 1_200, height: 1_600, close: () => {} };
+    });
+    class Canvas {
+      constructor(
+        readonly width: number,
+        readonly height: number,
+      ) {}
+      getContext = () => ({ drawImage: () => {} });
+      convertToBlob = async ({ type }: { type: string }) => new Blob([`${type} ${this.width}x${this.height}`], { type });
+    }
+    vi.stubGlobal("OffscreenCanvas", Canvas);
+    const { client, room } = await page();
+    const jpeg = { ...note("exif"), type: "image/jpeg" };
+    room.send({}, { files: [jpeg, { ...jpeg, original: true }, { ...jpeg, type: "image/png" }, { ...jpeg, ...note("broken") }] });
+    await settled(client.outbox.drained());
+    const text = (id = "") => server.files.uploads.get(id)?.content.toString();
+    expect(server.items[0]!.files!.map(({ id, width, thumbnail }) => [text(id), width, text(thumbnail)])).toEqual([
+      ["image/jpeg 1200x1600", 1_200, "image/jpeg 360x480"],
+      ["exif", 1_200, "image/jpeg 360x480"],
+      ["exif", 1_200, "image/webp 360x480"],
+      ["broken", undefined, undefined],
+    ]);
+  });
+});
