@@ -18,7 +18,7 @@ export interface SearchResults<T = Json> extends SearchSnapshot<T>, Pick<Search<
 const IDLE: SearchSnapshot<never> = { status: "idle", hits: [], hasMore: false };
 
 /**
- * Searches messages as the user types. The hits always belong to the current query, and a blank one is `idle`.
+ * Searches messages as the user types. The hits always belong to the current query, and a blank one without `has` is `idle`.
  * @param options need not be the same object each time
  */
 export function useSearch<T = Json>(q: string, options: UseSearchOptions = {}): SearchResults<T> {
@@ -30,7 +30,7 @@ export function useSearch<T = Json>(q: string, options: UseSearchOptions = {}): 
     return found && { ...found, subscribe: delayed(found, delayMs) };
   }, [client, q, key]);
   const snapshot = useReadable<SearchSnapshot<T>>(search, IDLE);
-  const isWaiting = snapshot.status === "idle" && q.trim() !== "";
+  const isWaiting = snapshot.status === "idle" && (q.trim() !== "" || options.has !== undefined);
   return useMemo(
     () => ({ ...snapshot, ...(isWaiting && { status: "loading" }), loadMore: search?.loadMore ?? noClient }),
     [search, snapshot, isWaiting],
