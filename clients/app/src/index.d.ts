@@ -29,8 +29,25 @@ export interface Context {
   readonly ref?: string | undefined;
   /** Whom the event mentions, if anybody. The handler sees this even if the app keeps its inputs private. */
   readonly mentions?: { readonly users: readonly string[]; readonly all: boolean } | undefined;
+  /** The descriptions of the event's files, if it has any. A handler cannot read their bytes. */
+  readonly files?: readonly MessageFile[] | undefined;
   /** Whether the sender is a client with `manage` for this room, in its token or its grant. */
   readonly canManage?: boolean;
+}
+
+/** A file of an event. Only `id` and `size` are checked; the rest is what the sender says. */
+export interface MessageFile {
+  readonly id: string;
+  readonly name: string;
+  /** A media type, such as `image/jpeg`. */
+  readonly type: string;
+  /** In bytes. */
+  readonly size: number;
+  /** Of a picture, in pixels. */
+  readonly width?: number;
+  readonly height?: number;
+  /** The id of a small version of the picture. */
+  readonly thumbnail?: string;
 }
 
 /** The stored message that an edit or redaction names. */
