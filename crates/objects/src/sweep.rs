@@ -23,7 +23,8 @@ use crate::store::{FileStore, parse_name};
 
 const MARKER: &str = "removed";
 const CLOCK: &str = "clock";
-pub(crate) const BATCH_FOLDERS_MAX: usize = 1_000;
+/// The caller scans all its rows for each batch, so batches are large. A full one takes about 15 MB.
+const BATCH_FOLDERS_MAX: usize = 50_000;
 const CONCURRENT_FOLDERS_MAX: usize = 8;
 
 /// What a sweep found and did. All but `deleted_pieces` count folders.
@@ -57,7 +58,7 @@ impl FileStore {
     /// Sweeps the folders directly below `prefix`. An unnamed folder gets a marker, and a later sweep deletes the folder once the marker
     /// is `keep_removed` old, by both the storage's clock and this machine's. A named folder loses its marker.
     ///
-    /// `find_named` receives the whole names of up to 1,000 folders that have already been listed, and returns those that rows name.
+    /// `find_named` receives the whole names of up to 50,000 folders that have already been listed, and returns those that rows name.
     /// Each call must read rows that include every commit before that call.
     ///
     /// # Errors
@@ -80,6 +81,7 @@ pub(crate) struct Sweep {
     store: FileStore,
     prefix: Path,
     keep_removed: Duration,
+    pub(crate) batch_folders_max: usize,
     local_time: SystemTime,
     /// Read when the first marker's age matters.
     storage_time: Option<SystemTime>,
@@ -97,6 +99,7 @@ impl Sweep {
             store: store.clone(),
             prefix: parse_name(prefix)?,
             keep_removed,
+            batch_folders_max: BATCH_FOLDERS_MAX,
             local_time,
             storage_time: None,
             counts: Swept::default(),
@@ -113,7 +116,7 @@ impl Sweep {
     {
         let mut listing = Listing::new(&self.store, &self.prefix);
         loop {
-            let batch = listing.next_batch().await?;
+            let batch = listing.next_batch(self.batch_folders_max).await?;
             if batch.is_empty() {
                 return Ok(self.counts);
             }
@@ -128,10 +131,12 @@ impl Sweep {
         for (folder, marked) in batch {
             let name: &str = folder.as_ref();
             if let Some(change) = self.decide(named.contains(name), marked).await? {
-                changes.push(apply(self.store.clone(), folder, change));
+                changes.push((folder, change));
             }
         }
-        let mut results = stream::iter(changes).buffer_unordered(CONCURRENT_FOLDERS_MAX);
+        let store = self.store.clone();
+        let requests = stream::iter(changes).map(move |(folder, change)| apply(store.clone(), folder, change));
+        let mut results = requests.buffer_unordered(CONCURRENT_FOLDERS_MAX);
         while let Some(deleted_pieces) = results.next().await {
             self.counts.deleted_pieces += deleted_pieces?;
         }
@@ -224,14 +229,14 @@ impl Listing {
     }
 
     /// Returns an empty batch at the end. Skips objects that are not directly in a folder.
-    async fn next_batch(&mut self) -> Result<Batch, Error> {
+    async fn next_batch(&mut self, folders_max: usize) -> Result<Batch, Error> {
         let mut batch = Batch::new();
         while let Some(object) = self.next_object().await? {
             let Some(folder) = object.location.parent() else { continue };
             if folder.parent().as_ref() != Some(&self.prefix) {
                 continue;
             }
-            if batch.len() == BATCH_FOLDERS_MAX && !batch.contains_key(&folder) {
+            if batch.len() == folders_max && !batch.contains_key(&folder) {
                 self.held_back = Some(object);
                 break;
             }

@@ -10,7 +10,7 @@ use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::ObjectMeta;
 
-use crate::sweep::{BATCH_FOLDERS_MAX, Sweep};
+use crate::sweep::Sweep;
 use crate::{Error, FileStore, Swept};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -96,7 +96,7 @@ async fn marker_must_be_old_by_both_clocks() {
 #[tokio::test]
 async fn batches_are_bounded_and_split_no_folder() {
     let store = FileStore::in_memory();
-    for folder in 0..=BATCH_FOLDERS_MAX {
+    for folder in 0..4 {
         for name in ["1", "removed"] {
             store.write(&Path::from(format!("c/1/{folder}/{name}")), Bytes::new()).await.unwrap();
         }
@@ -106,8 +106,10 @@ async fn batches_are_bounded_and_split_no_folder() {
         batches.push(folders.len());
         ready(Ok::<_, Infallible>(HashSet::new()))
     };
-    let swept = store.sweep("c/1", Duration::ZERO, find_named).await.unwrap();
-    assert_eq!(batches, [BATCH_FOLDERS_MAX, 1]);
-    assert_eq!(swept.deleted_pieces, BATCH_FOLDERS_MAX as u64 + 1);
+    let mut sweep = Sweep::new(&store, "c/1", Duration::ZERO, SystemTime::now()).unwrap();
+    sweep.batch_folders_max = 3;
+    let swept = sweep.run(find_named).await.unwrap();
+    assert_eq!(batches, [3, 1]);
+    assert_eq!(swept.deleted_pieces, 4);
     assert!(list(&store).await.is_empty());
 }
