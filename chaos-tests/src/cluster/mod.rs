@@ -383,6 +383,10 @@ impl Cluster {
             // Many tests expect that only faults and operators change owners.
             env.push(("ROOMKEEPER_PLACEMENT_BALANCE".to_owned(), "false".to_owned()));
         }
+        // Only a disk of the node's own is ever filled.
+        if self.setup.disk == DiskKind::Folder {
+            env.push(("ROOMKEEPER_DISK_BALLAST".to_owned(), "0".to_owned()));
+        }
         env.extend(self.setup.timers.settings());
         env.extend(self.settings.clone());
         if self.has_secret {

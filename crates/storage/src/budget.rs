@@ -41,6 +41,14 @@ impl StorageBudget {
         Self::derive(memory.unwrap_or(0) / nodes as u64, cores / nodes)
     }
 
+    /// The same, with too little memory for the memtables to grow, and the ballast and the write-ahead files with them. For nodes that
+    /// share a disk.
+    #[must_use]
+    pub fn with_default_memtables(self) -> Self {
+        let memory_bytes_max = 8 * LogOptions::default().write_buffer_bytes as u64;
+        Self { memory_bytes: self.memory_bytes.min(memory_bytes_max), ..self }
+    }
+
     fn derive(memory_bytes: u64, cores: usize) -> Self {
         Self {
             memory_bytes: (memory_bytes / MEMORY_PART).max(Self::MIN.memory_bytes),
@@ -125,6 +133,13 @@ mod tests {
             (log.write_buffer_bytes >> 20, budget.data_options(&log).unflushed_bytes >> 20)
         });
         assert_eq!(memtables, [(32, 64), (32, 64), (64, 64), (128, 128)]);
+    }
+
+    #[test]
+    fn budget_for_a_shared_disk_keeps_the_default_memtables() {
+        let budget = StorageBudget::derive(64 << 30, 2).with_default_memtables();
+        let log = budget.log_options(disk(100, 50));
+        assert_eq!((log.write_buffer_bytes >> 20, budget.data_options(&log).unflushed_bytes >> 20), (32, 64));
     }
 
     #[test]

@@ -134,7 +134,7 @@ impl Child {
             command.args(["--join", &seeds.join(",")]);
         }
         command.envs(RATES.iter().filter(|name| std::env::var_os(name).is_none()).map(|name| (name, "0")));
-        let budget = StorageBudget::of_machine(plans.len());
+        let budget = StorageBudget::of_machine(plans.len()).with_default_memtables();
         let shares = [
             ("ROOMKEEPER_STORAGE_MEMORY", budget.memory_bytes.to_string()),
             ("ROOMKEEPER_STORAGE_THREADS", budget.threads.to_string()),
