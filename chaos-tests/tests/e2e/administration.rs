@@ -164,6 +164,7 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         "/v1/cluster/events",
         "/v1/cluster/logs",
         "/v1/apps",
+        "/v1/files",
         "/v1/recovery",
         "/v1/revocations",
     ];
@@ -185,6 +186,8 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         (Method::POST, "/v1/upgrade", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/services/none", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/checks/none", Value::Null, Role::Admin),
+        (Method::PUT, "/v1/files/adopted/none", Value::Null, Role::Admin),
+        (Method::DELETE, "/v1/files/adopted/none", Value::Null, Role::Admin),
         (Method::PUT, "/v1/token-keys/main-2", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/token-keys/none", Value::Null, Role::Admin),
         (Method::DELETE, "/v1/webhooks/none", Value::Null, Role::Admin),

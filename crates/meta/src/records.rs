@@ -42,10 +42,12 @@ pub enum RecordTable {
     Backups = 5,
     /// The checks of messages, in one record.
     Checks = 6,
+    /// The former clusters whose files in S3 this one sweeps, by id.
+    Files = 7,
 }
 
 impl RecordTable {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -53,20 +55,21 @@ impl RecordTable {
         Self::TokenKeys,
         Self::Backups,
         Self::Checks,
+        Self::Files,
     ];
 
     /// The first format that has the table.
     pub const fn since(self) -> Format {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
-            Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks => Format(5),
+            Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
         }
     }
 
     /// The most records that the table holds.
     pub const fn records_max(self) -> usize {
         match self {
-            Self::Webhooks | Self::Services => 32,
+            Self::Webhooks | Self::Services | Self::Files => 32,
             Self::TokenKeys | Self::Backups | Self::Checks => 1,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
@@ -84,6 +87,7 @@ impl fmt::Display for RecordTable {
             Self::TokenKeys => "token keys",
             Self::Backups => "records of backups",
             Self::Checks => "checks",
+            Self::Files => "adoptions of files",
         })
     }
 }

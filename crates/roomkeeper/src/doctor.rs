@@ -10,7 +10,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
-use crate::{settings, token_keys};
+use crate::{files, settings, token_keys};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -30,9 +30,10 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     let picture = Picture::of(&views);
     // A frozen node accepts connections, so asking it would take a whole timeout.
     let admin = args.admin.except(views.iter().filter_map(|view| view.admin_if_silent(&views)));
-    let (examination, of_settings) = tokio::join!(
+    let (examination, of_settings, of_files) = tokio::join!(
         admin.get::<Examination>(&args.connect, ROUTE),
-        settings::diagnose_at(&admin, &args.connect)
+        settings::diagnose_at(&admin, &args.connect),
+        files::diagnose_at(&admin, &args.connect)
     );
     let examination = examination?;
     let mut findings = diagnose(&examination);
@@ -40,6 +41,7 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
         blame_certificate(finding, &picture);
     }
     findings.extend(of_settings?);
+    findings.extend(of_files);
     findings.extend(token_keys::diagnose_at(&admin, &args.connect).await);
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {

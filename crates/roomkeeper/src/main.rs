@@ -15,6 +15,7 @@ mod config;
 mod dev;
 mod doctor;
 mod events;
+mod files;
 mod limit;
 mod login;
 mod manual;
@@ -85,6 +86,9 @@ enum Command {
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
     Room(room::RoomArgs),
+    /// Show how much space files take, and adopt a former cluster's files after a restore
+    #[command(subcommand)]
+    Files(files::FilesCommand),
     /// Export or erase everything that a user has stored
     User(user::UserArgs),
     /// Limit one user or one prefix of rooms, and show their usage
@@ -202,6 +206,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Backup(command) => backup::run(command).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
+        Command::Files(command) => files::run(command).await,
         Command::User(args) => user::run(args).await,
         Command::Limit(command) => limit::run(command).await,
         Command::Webhook(args) => webhook::run(args).await,

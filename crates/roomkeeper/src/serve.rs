@@ -136,6 +136,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.collector()?;
             config.proxy()?;
             config.centrifuge()?;
+            config.file_store()?;
             config.check_log_levels()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
@@ -249,6 +250,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     let (schedule, collector) = (config.schedule()?, config.collector()?);
     let centrifuge = config.centrifuge()?;
+    let file_store = config.file_store()?;
     let outbound = roomkeeper_outbound::Client::new(config.proxy()?);
     let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
     if let Err(error) = config.check_log_levels() {
@@ -346,7 +348,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let app_log = node.app_log().clone();
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
     let apps = roomkeeper_sandbox::Options { workers: config.apps.worker_count(), ..apps };
-    let gateway = Gateway::new(node.clone(), hub, config.gateway.clone(), access, apps)
+    let gateway = Gateway::new(node.clone(), hub, config.gateway_with_files(), access, apps)
         .with_centrifuge(centrifuge)
         .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone(), outbound.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
@@ -356,6 +358,9 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
     backup_metrics.register(&mut registry);
     let rooms = gateway.rooms();
+    if let Some(store) = file_store {
+        rooms.use_file_store(store);
+    }
     rooms.searches.configure(SearchConfig {
         memory: config.search.memory.into(),
         scrub_interval: config.disk.scrub_interval.into(),
@@ -381,6 +386,13 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let webhooks =
         roomkeeper_webhooks::start(node.clone(), rooms.clone(), outbound, &mut registry, stop.clone());
     let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
+    let files = roomkeeper_files::start(
+        node.clone(),
+        rooms.clone(),
+        config.fixed_file_settings(),
+        &mut registry,
+        stop.clone(),
+    );
     let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
     rooms.customers.register_metrics(&mut registry);
     let figures = metrics::routes(registry);
@@ -390,6 +402,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(roomkeeper_services::routes(node.clone()))
         .merge(checks)
         .merge(erasure)
+        .merge(files)
         .merge(limits)
         .merge(figures.clone())
         .merge(monitor.routes())

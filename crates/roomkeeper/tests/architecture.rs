@@ -57,12 +57,13 @@ const MAY_USE: &[(&str, &str)] = &[
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),
     ("services", "types telemetry auth room cluster rooms apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
+    ("files", "types auth room objects cluster rooms admin"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
     ("cli", "types auth objects backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli platform",
+        "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure files client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text tls"),
@@ -91,7 +92,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("http", &["gateway", "relay"]),
     ("h2", &["relay"]),
     // The binary adds the console and some admin routes.
-    ("axum", &["admin", "gateway", "monitoring", "webhooks", "services", "erasure", "roomkeeper"]),
+    ("axum", &["admin", "gateway", "monitoring", "webhooks", "services", "erasure", "files", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

@@ -34,6 +34,8 @@ pub enum JobKind {
     Check,
     /// Loads the stored checks.
     LoadChecks,
+    /// Deletes the objects of removed files from S3.
+    FileSweep,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -53,6 +55,7 @@ impl JobKind {
             Self::Call => "call",
             Self::Check => "check",
             Self::LoadChecks => "load_checks",
+            Self::FileSweep => "file_sweep",
             Self::Other => "other",
         }
     }
@@ -68,6 +71,7 @@ impl JobKind {
             | Self::Erasure
             | Self::Webhook
             | Self::LoadChecks
+            | Self::FileSweep
             | Self::Other => None,
         }
     }

@@ -53,6 +53,7 @@ pub enum Topic {
     Transfer,
     Job,
     Survival,
+    Files,
 }
 
 /// Something that an operator should know.
@@ -419,6 +420,10 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
         JobKind::LoadChecks => (
             "Loading the checks",
             "That deletes all checks, so add them again with `roomkeeper check add`.",
+        ),
+        JobKind::FileSweep => (
+            "The sweep of removed files",
+            "Check files.place, and that the credentials may list, write and delete there. Until then, removed files stay in S3.",
         ),
         JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
     };

@@ -5,6 +5,7 @@ mod auth;
 mod backup;
 mod centrifuge;
 mod edit;
+mod files;
 mod load;
 mod monitoring;
 mod origin;
@@ -24,7 +25,7 @@ use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
 use roomkeeper_net::{AddressLimits, Encryption};
-use roomkeeper_rooms::{GatewayConfig, SearchConfig};
+use roomkeeper_rooms::{FileSettings, GatewayConfig, SearchConfig};
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +66,7 @@ settings! {
         disk: Disk,
         storage: Storage,
         search: Search,
+        files: Files,
         apps: Apps,
         backup: Backup,
         outbound: Outbound,
@@ -259,6 +261,23 @@ settings! {
         memory: Size = SearchConfig::default().memory.into(),
     }
 
+    /// The files of messages.
+    Files {
+        /// s3://BUCKET/PREFIX for new files, the same on every node; unset: they are embedded in their room's shard. Files that are
+        /// already in S3 are read from this place, so copy their objects before you change it.
+        place: Option<String>,
+        /// Source of the credentials for S3: keys (in the environment), web-identity or instance.
+        credentials: roomkeeper_objects::Credentials,
+        /// Maximum size of a file; unset: 25MiB, or 2GiB with files.place.
+        max_bytes: Option<Size>,
+        /// Maximum size of all embedded files in one shard. 0: only files in S3 are accepted.
+        shard_max_bytes: Size = FileSettings::default().shard_max_bytes.into(),
+        /// How long the objects of a removed file stay in S3. An older backup may lack files after a restore.
+        keep_removed: Time = FileSettings::default().keep_removed.into(),
+        /// Interval at which a shard's owner lists its objects in S3, to find and delete those of removed files.
+        sweep_every: Time = FileSettings::default().sweep_every.into(),
+    }
+
     /// How this node runs apps.
     Apps {
         /// Maximum number of worker processes; values above 64 count as 64. 0: one for every two cores that the node may use, from
@@ -436,6 +455,7 @@ impl Config {
         }
         self.validate_tls()?;
         self.validate_backup()?;
+        self.validate_files()?;
         self.validate_traces()?;
         self.log_filter()?;
         self.connections.addresses()?;

@@ -9,9 +9,11 @@ use super::shared::is_among;
 use super::{Config, Origins};
 
 /// Sections and keys that SIGHUP applies …
-const RELOADED: [&str; 6] = ["auth.keys", "auth.issuer", "auth.audience", "gateway", "quotas", "log.filter"];
+const RELOADED: [&str; 7] = ["auth.keys", "auth.issuer", "auth.audience", "files", "gateway", "quotas", "log.filter"];
 /// … except these.
-const FIXED: [&str; 6] = [
+const FIXED: [&str; 8] = [
+    "files.place",
+    "files.credentials",
     "gateway.max_concurrent_lists",
     "gateway.max_concurrent_reads",
     "gateway.max_pipelined_publishes",

@@ -112,7 +112,7 @@ macro_rules! values {
 
 values! {
     Path: PathBuf, Option<PathBuf>;
-    Text: String, Option<String>, Time, Size, Limit<Size>, LogFormat, roomkeeper_backup::Credentials;
+    Text: String, Option<String>, Time, Size, Option<Size>, Limit<Size>, LogFormat, roomkeeper_objects::Credentials;
     Number: u32, usize, Limit<u32>, Limit<u64>;
     Switch: bool;
     List: Vec<String>, Vec<KeySpec>, Vec<HttpPort>;

@@ -11,9 +11,9 @@ use super::settings::KEYS;
 use super::{Config, KeySource};
 
 /// Sections and keys that should be equal on all nodes.
-const EQUAL: [&str; 7] = ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway"];
+const EQUAL: [&str; 8] = ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway", "files"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 12] = [
+const INHERITED: [&str; 13] = [
     "console",
     "listen.plain",
     "disk",
@@ -22,6 +22,7 @@ const INHERITED: [&str; 12] = [
     "log",
     "traces",
     "backup",
+    "files.credentials",
     "outbound",
     "gateway.max_connections",
     "gateway.max_connections_per_user",

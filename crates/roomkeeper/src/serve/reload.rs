@@ -60,7 +60,7 @@ impl Reloader {
         // The follower describes the node, and must be able to.
         settings::describe(&config, &origins)?;
 
-        (self.reconfigure_gateway)(config.gateway.clone());
+        (self.reconfigure_gateway)(config.gateway_with_files());
         self.node.set_quotas(quotas);
         self.log.set_filter(filter);
         self.key_follower.configure(Configured {

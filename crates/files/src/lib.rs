@@ -1,0 +1,38 @@
+//! The upkeep of files: sweeps the objects of removed ones from S3, and measures the embedded ones.
+//!
+//! Absent here: uploads and downloads (`gateway`, `rooms`), rows (`room`), and what a sweep does in the bucket (`objects`).
+
+mod routes;
+mod sweeper;
+
+mod adoption;
+mod schedule;
+mod usage;
+
+use std::sync::Arc;
+
+use prometheus_client::registry::Registry;
+use roomkeeper_admin::Routes;
+use roomkeeper_cluster::Node;
+use roomkeeper_rooms::Rooms;
+use tokio_util::sync::CancellationToken;
+
+pub use routes::{NodeUsage, PATH, Status, adoption_path};
+pub use usage::{FixedSettings, ShardUsage, Usage};
+
+/// Starts this node's part, and returns the routes for the admin port. Call it after [`Rooms::use_file_store`].
+pub fn start(
+    node: Node,
+    rooms: Arc<Rooms>,
+    fixed: FixedSettings,
+    registry: &mut Registry,
+    stop: CancellationToken,
+) -> Routes {
+    if let Some(store) = rooms.file_store().cloned() {
+        let sweeper = sweeper::Sweeper::new(node.clone(), rooms.clone(), store);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(sweeper.run()));
+    }
+    let meter = usage::Meter::new(node.clone(), rooms, fixed, registry);
+    tokio::spawn(stop.run_until_cancelled_owned(meter.run()));
+    routes::routes(node)
+}

@@ -1,0 +1,117 @@
+//! The admin routes. An adoption takes the role admin, because it leads to the deletion of objects.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use futures::future::join_all;
+use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::{Refused, Route, Routes};
+use roomkeeper_auth::Role;
+use roomkeeper_cluster::{Node, NodeEntry};
+use roomkeeper_types::{ClusterId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use crate::adoption;
+use crate::usage::Usage;
+
+/// The admin route that answers with a [`Status`].
+pub const PATH: &str = "/v1/files";
+const ADOPTION_PATH: &str = "/v1/files/adopted/{cluster}";
+
+const STATUS: Route = Route::new(
+    Get,
+    PATH,
+    Role::Viewer,
+    "The `adopted` clusters, and for each of the `nodes` its `usage` of files, with its settings and its `shards`, or an `error`.",
+);
+const ADOPT: Route = Route::new(
+    Put,
+    ADOPTION_PATH,
+    Role::Admin,
+    "Adopts the files of a former cluster: sweeps then delete its objects in S3 that no file of this cluster needs.",
+);
+const DISOWN: Route = Route::new(Delete, ADOPTION_PATH, Role::Admin, "Ends an adoption.");
+
+/// The admin route that adopts this cluster's files, or ends that.
+#[must_use]
+pub fn adoption_path(cluster: ClusterId) -> String {
+    ADOPTION_PATH.replace("{cluster}", &cluster.to_string())
+}
+
+/// The response to `GET /v1/files`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Status {
+    /// The cluster, whose id begins the names of its objects.
+    pub cluster: ClusterId,
+    /// The other clusters whose objects it sweeps.
+    pub adopted: Vec<ClusterId>,
+    /// Its number of shards.
+    pub shards: u32,
+    /// In the order of their ids.
+    pub nodes: Vec<NodeUsage>,
+}
+
+/// One node's usage, or the reason why it is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeUsage {
+    /// The node.
+    pub node: NodeId,
+    /// Its usage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
+    /// Why there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+pub(crate) fn routes(node: Node) -> Routes {
+    Routes::default().route(STATUS, status).route(ADOPT, adopt).route(DISOWN, disown).with_state(node)
+}
+
+async fn status(State(node): State<Node>) -> Result<Json<Status>, Refused> {
+    // Nodes of earlier releases would not understand the question.
+    if !node.has_format_5() {
+        return Err(Refused::conflict("files need format 5: upgrade every node, then run `roomkeeper upgrade finish`"));
+    }
+    let questions: Vec<_> = node.map().nodes.into_iter().map(|entry| ask(&node, entry)).collect();
+    let nodes = join_all(questions).await;
+    let cluster = node.identity().cluster;
+    Ok(Json(Status { cluster, adopted: adoption::adopted(&node), shards: node.shards().get(), nodes }))
+}
+
+async fn ask(node: &Node, other: NodeEntry) -> NodeUsage {
+    let json = match other.alive {
+        true => node.progress_of(other.node, adoption::TABLE).await,
+        false => Err("it is silent".to_owned()),
+    };
+    match json.and_then(|json| serde_json::from_slice::<Usage>(&json).map_err(|error| error.to_string())) {
+        Ok(usage) => NodeUsage { node: other.node, usage: Some(usage), error: None },
+        Err(error) => NodeUsage { node: other.node, usage: None, error: Some(error) },
+    }
+}
+
+async fn adopt(State(node): State<Node>, Path(id): Path<String>) -> Result<StatusCode, Refused> {
+    let cluster = other_cluster(&node, &id)?;
+    changed(adoption::add(&node, cluster).await?)
+}
+
+async fn disown(State(node): State<Node>, Path(id): Path<String>) -> Result<StatusCode, Refused> {
+    let cluster = other_cluster(&node, &id)?;
+    changed(adoption::remove(&node, cluster).await?)
+}
+
+fn other_cluster(node: &Node, id: &str) -> Result<ClusterId, Refused> {
+    let cluster: ClusterId = id.parse().map_err(Refused::bad_request)?;
+    if cluster == node.identity().cluster {
+        return Err(Refused::conflict(format!(
+            "{cluster} is this cluster, which always sweeps its own files: `roomkeeper backup list` shows the ids of former ones"
+        )));
+    }
+    Ok(cluster)
+}
+
+fn changed(is_changed: bool) -> Result<StatusCode, Refused> {
+    is_changed
+        .then_some(StatusCode::NO_CONTENT)
+        .ok_or_else(|| Refused::conflict("that adoption has just been changed: try again"))
+}
