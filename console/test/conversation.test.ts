@@ -36,3 +36,19 @@ test("a room opens as people see it, and its raw log has every item", async () =
   await bob.getByRole("log").getByText('"type": "say"').waitFor();
   await picture(bob, "conversation-log");
 });
+
+test("a message's file is shown as text, with its size", async () => {
+  const id = crypto.randomUUID();
+  const headers = { "Tus-Resumable": "1.0.0", "Upload-Length": "5", "Upload-Metadata": `id ${btoa(id)}` };
+  const upload = await fetch(`${url()}/v1/rooms/pantry/uploads?user=ann`, {
+    method: "POST",
+    headers: { ...headers, "Content-Type": "application/offset+octet-stream" },
+    body: "hello",
+  });
+  expect(upload.status, await upload.text()).toBe(201);
+  const files = [{ id, name: "<b>menu.txt", type: "text/plain", size: 5 }];
+  await request("POST", "pantry/messages", { messages: [{ id: crypto.randomUUID(), data: "Today", files }] });
+
+  const bob = await open(`${url()}/?user=bob#/rooms/pantry`);
+  expect(await bob.getByRole("list", { name: "Files" }).textContent()).toBe("<b>menu.txt 5 bytes");
+});

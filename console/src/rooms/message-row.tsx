@@ -1,7 +1,16 @@
-import { type Gap, type Json, type Message, type Relations, tallyReactions, type UnsentMessage } from "@roomkeeper/client";
+import {
+  type Gap,
+  type Json,
+  type Message,
+  type MessageFile,
+  type Relations,
+  tallyReactions,
+  type UnsentMessage,
+} from "@roomkeeper/client";
 import { useUnsent } from "@roomkeeper/react";
 import { memo, type ReactNode, useState } from "react";
 
+import { size } from "../ui/numbers.js";
 import { clock, exactly, iso } from "../ui/time.js";
 import { MessageEditor } from "./message-editor.js";
 import { oneLine, plainText, readableText } from "./text.js";
@@ -18,7 +27,7 @@ interface MessageRowProps {
 
 /** A message. Its place in the room stands at its side; until it has one, how far it is. */
 export const MessageRow = memo(function MessageRow({ message, isFollowing, edit, redact }: MessageRowProps): ReactNode {
-  const { id, state, from, own, time, data, offset, edited, change, parts, progress, latestReactions } = message;
+  const { id, state, from, own, time, data, offset, edited, change, parts, progress, files, latestReactions } = message;
   const [isEditing, setEditing] = useState(false);
   const remove = () => {
     if (window.confirm(`Delete this message of ${from}, for everybody? Its content cannot be restored.`)) {
@@ -45,6 +54,7 @@ export const MessageRow = memo(function MessageRow({ message, isFollowing, edit,
             )}
           </>
         )}
+        {files && files.length > 0 && <Files files={files} />}
         {latestReactions && <Reactions {...message} latestReactions={latestReactions} />}
         {hasEnded(message) && <Trouble message={message} what="stored" />}
         {change && hasEnded(change) && <Trouble message={change} what={change.action === "edit" ? "edited" : "deleted"} />}
@@ -89,6 +99,19 @@ function Head({ from, own, time }: Pick<Message, "from" | "own" | "time">): Reac
       {own && <span className="hint">you</span>}
       <time dateTime={iso(time)}>{clock(time)}</time>
     </p>
+  );
+}
+
+/** Only names and sizes: this origin holds tokens, so it opens no upload. */
+function Files({ files }: { readonly files: readonly MessageFile[] }): ReactNode {
+  return (
+    <ul className="message-files" aria-label="Files">
+      {files.map((file) => (
+        <li key={file.id}>
+          <bdi>{file.name}</bdi> <span className="hint">{size(file.size)}</span>
+        </li>
+      ))}
+    </ul>
   );
 }
 
