@@ -5,9 +5,9 @@ use roomkeeper_meta::MetaState;
 use roomkeeper_room::message_log::keys::read_message_key;
 use roomkeeper_room::message_log::{KnownId, TreeRow};
 use roomkeeper_room::row::{
-    CountRow, CursorRow, GrantRow, HoldRow, NameRow, RoomRow, ShareRow, SlotRow, TellRow, decode_app_row,
+    CountRow, CursorRow, FileRow, FileState, GrantRow, HoldRow, NameRow, RoomRow, ShareRow, SlotRow, TellRow, decode_app_row,
 };
-use roomkeeper_room::{Item, keys};
+use roomkeeper_room::{FileKey, Item, keys};
 use roomkeeper_types::Offset;
 
 use crate::Target;
@@ -28,6 +28,7 @@ fn parse(input: &Bytes) -> bool {
         KnownId::decode(KEY, input).is_ok(),
         CountRow::decode(KEY, input).is_ok(),
         CursorRow::decode(KEY, input).is_ok(),
+        FileRow::decode(KEY, input).is_ok(),
         GrantRow::decode(KEY, input).is_ok(),
         HoldRow::decode(KEY, input).is_ok(),
         NameRow::decode(KEY, input).is_ok(),
@@ -45,11 +46,21 @@ fn parse(input: &Bytes) -> bool {
 }
 
 fn seeds() -> Vec<Bytes> {
+    let file = FileRow {
+        uploader: "ann".parse().unwrap(),
+        number: 0,
+        size: 9,
+        received: 9,
+        pieces: 1,
+        key: FileKey([7; 32]),
+        folder: Some("cluster/0/folder".to_owned()),
+        state: FileState::Attached(OFFSET),
+    };
     let mut seeds = [
         samples(any::any_item(), Item::encode),
         samples(any::any_room_row(), RoomRow::encode),
         samples(any::any_hold_row(), HoldRow::encode),
-        vec![MetaState::default().encode()],
+        vec![MetaState::default().encode(), file.encode()],
     ]
     .concat();
     for shard in export::imported() {
