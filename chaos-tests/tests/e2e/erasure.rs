@@ -103,18 +103,22 @@ fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// The files below `dir` that have the text, in plain or in a compressed block at any position.
 fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
-    let has_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).contains(text);
+    files_where(dir, &mut |bytes| String::from_utf8_lossy(bytes).contains(text))
+}
+
+/// The same for any test of a file's bytes or of a block.
+pub(crate) fn files_where(dir: &Path, is_match: &mut dyn FnMut(&[u8]) -> bool) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in dir.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() {
-            found.extend(files_with(&path, text));
+            found.extend(files_where(&path, is_match));
         } else if !path.ends_with("ballast") {
             // A running node may have replaced it with a file that is not listed.
             let Ok(bytes) = std::fs::read(&path) else { return vec![path] };
             let is_table = path.extension().is_some_and(|end| end == "sst");
             let mut blocks = (0..bytes.len()).filter_map(|at| decompress(&bytes[at..]));
             found.extend(
-                (has_text(&bytes) || is_table && blocks.any(|block| has_text(&block))).then_some(path),
+                (is_match(&bytes) || is_table && blocks.any(|block| is_match(&block))).then_some(path),
             );
         }
     }

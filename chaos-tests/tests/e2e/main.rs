@@ -23,6 +23,7 @@ mod documents;
 mod drills;
 mod erasure;
 mod failover;
+mod files;
 mod first_install;
 mod full_disk;
 mod guards;

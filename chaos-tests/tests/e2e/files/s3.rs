@@ -1,0 +1,104 @@
+//! Files in S3. The claims: **an upload resumes on any node after an outage; a sweep deletes the objects of removed files and no others;
+//! and a restored cluster reads production's files, but deletes none until it adopts them.**
+
+use std::time::Duration;
+
+use chaos_tests::cluster::{Cluster, Setup};
+use chaos_tests::scratch::Scratch;
+use tokio::time::{Instant, sleep};
+
+use super::File;
+use super::seaweed::Seaweed;
+use crate::erasure::run;
+use crate::lost_majority::until_said;
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn random_bytes(count: usize) -> Vec<u8> {
+    (0..count).map(|_| rand::random()).collect()
+}
+
+async fn send(cluster: &Cluster, room: &'static str) -> File {
+    File::send(cluster, room, "notes.txt", random_bytes(1_000)).await
+}
+
+async fn until_only(seaweed: &Seaweed, expected: &[String]) {
+    let begun = Instant::now();
+    loop {
+        let objects = seaweed.objects().await;
+        if objects == expected {
+            return;
+        }
+        assert!(begun.elapsed() < LIMIT, "the bucket has {objects:#?} instead of {expected:#?}");
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upload_outlasts_an_outage_and_only_a_redaction_removes_its_objects() {
+    let seaweed = Seaweed::start().await;
+    let cluster = Cluster::start_with_settings(Setup::plain(3), &seaweed.settings()).await.unwrap();
+    // A placed room is rarely in the shard of its name.
+    run(&cluster, &["room", "create", "placed", "--placement", "least-loaded"]).await;
+    let kept = [send(&cluster, "chat").await, send(&cluster, "placed").await];
+    let kept_objects = seaweed.objects().await;
+    assert_eq!(kept_objects.len(), 2);
+
+    let file = File::create(&cluster, 0, "chat", random_bytes(30_000)).await;
+    assert_eq!(file.append(&cluster, 0, 0..20_000).await.status, 204);
+    seaweed.set_reachable(false);
+    assert_eq!(file.append(&cluster, 1, 20_000..30_000).await.status, 503);
+    assert_eq!(kept[0].download(&cluster, 1, None).await.0, 503);
+    until_said(&cluster, &["doctor"], 1, &["The sweep of removed files has been failing"]).await;
+    seaweed.set_reachable(true);
+    assert_eq!(file.durable_bytes(&cluster, 1).await, 20_000);
+    assert_eq!(file.append(&cluster, 1, 20_000..30_000).await.status, 204);
+    file.attach(&cluster, "long.txt").await;
+
+    file.assert_whole(&cluster, 2).await;
+    let across_objects = file.download(&cluster, 2, Some("bytes=19990-20009")).await;
+    assert_eq!(across_objects, (206, file.bytes[19_990..20_010].to_vec()));
+    assert_eq!(seaweed.objects().await.len(), 4);
+
+    file.redact(&cluster).await;
+    assert_eq!(file.download(&cluster, 2, None).await.0, 404);
+    until_only(&seaweed, &kept_objects).await;
+    for file in &kept {
+        file.assert_whole(&cluster, 2).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_it_adopts_them() {
+    let seaweed = Seaweed::start().await;
+    let scratch = Scratch::new().unwrap();
+    let backups = scratch.path().to_str().unwrap();
+    let production = Cluster::start_with_settings(Setup::plain(1), &seaweed.settings()).await.unwrap();
+    let production_id = production.map(0).await.unwrap().cluster.to_string();
+    let kept = send(&production, "chat").await;
+    let kept_objects = seaweed.objects().await;
+    let redacted = send(&production, "chat").await;
+    run(&production, &["backup", "create", backups]).await;
+    let after_backup = send(&production, "chat").await;
+    let of_production = seaweed.objects().await;
+    assert_eq!(of_production.len(), 3);
+    drop(production);
+
+    let restored = Cluster::start_restored(Setup::plain(1), backups, &seaweed.settings()).await.unwrap();
+    redacted.assert_whole(&restored, 0).await;
+    assert_eq!(after_backup.download(&restored, 0, None).await.0, 404);
+    redacted.redact(&restored).await;
+    // Once its own file is gone, it has swept this shard twice.
+    send(&restored, "chat").await.redact(&restored).await;
+    until_only(&seaweed, &of_production).await;
+
+    let adopt = ["files", "adopt", production_id.as_str(), "--yes"];
+    let (code, said) = restored.roomkeeper(&adopt[..3]).await.unwrap();
+    assert!(code != 0 && said.contains("pass --yes"), "{said}");
+    run(&restored, &adopt).await;
+    assert!(run(&restored, &["files", "status"]).await.contains(&production_id));
+    until_only(&seaweed, &kept_objects).await;
+    kept.assert_whole(&restored, 0).await;
+    run(&restored, &["files", "disown", production_id.as_str()]).await;
+    assert!(!run(&restored, &["files", "status"]).await.contains(&production_id));
+}
