@@ -1,7 +1,8 @@
 //! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
-//! A [`ChatFocus`] adds an app that calls a service, or readers on every transport.
+//! A [`ChatFocus`] adds files and an app that calls a service, or readers on every transport.
 
 mod calls;
+mod files;
 mod http;
 mod readers;
 mod receiver;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub(crate) use self::calls::begin_burst;
+use self::files::Files;
 use self::http::Server;
 use self::readers::Readers;
 use self::receiver::Receiver;
@@ -40,7 +42,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// What a chat load has besides its members, edits and redactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChatFocus {
-    /// Outages of the webhook's receiver, quiet rooms with a backlog, and an app that calls a service.
+    /// Outages of the webhook's receiver, quiet rooms with a backlog, files, and an app that calls a service.
     Backends,
     /// Subscribers on every transport, readers of pages, and watchers of summaries.
     Readers,
@@ -49,7 +51,7 @@ pub enum ChatFocus {
 /// What runs for a [`ChatFocus`].
 #[derive(Debug)]
 enum Extras {
-    Service(Server),
+    Backends { service: Server, files: Files },
     Readers(Readers),
 }
 
@@ -106,7 +108,9 @@ impl Chat {
                 }
                 let author = user(recorder, &urls, AUTHOR, &rooms[0])?;
                 tasks.spawn(until(&stop, author.fill_quiet_rooms(receiver.backlog())));
-                Extras::Service(service)
+                let sender = user(recorder, &urls, AUTHOR, &files::ROOM.parse()?)?;
+                let files = Files::start(sender, plan.rng("files", 0), stop.subscribe()).await?;
+                Extras::Backends { service, files }
             }
             ChatFocus::Readers => {
                 receiver.backlog().accept_all();
@@ -143,12 +147,15 @@ impl Chat {
 impl Extras {
     async fn finish(self, recorder: &Recorder, urls: &[String], rooms: &[RoomName]) -> Result<()> {
         match self {
-            Self::Service(service) => {
+            Self::Backends { service, files } => {
                 for room in rooms {
                     let asker = calls::asker(recorder, urls, room)?;
                     asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
                 }
-                service.finish().context("the service failed")
+                service.finish().context("the service failed")?;
+                let room: RoomName = files::ROOM.parse()?;
+                let author = user(recorder, urls, AUTHOR, &room)?;
+                files.finish(&author, &user(recorder, urls, "newcomer", &room)?).await
             }
             Self::Readers(readers) => readers.finish().await,
         }
@@ -185,7 +192,11 @@ pub(crate) fn shard_of(room: &RoomName) -> ShardId {
 fn token(name: &str) -> Result<String> {
     let expires = (SystemTime::now() + TOKEN_LIFETIME).duration_since(UNIX_EPOCH)?.as_secs();
     let actions = ["publish", "subscribe", "history", "presence", "create"];
-    let scopes = json!([{ "rooms": "chat:*", "actions": actions }, { "rooms": "bot:*", "actions": actions }]);
+    let scopes = json!([
+        { "rooms": "chat:*", "actions": actions },
+        { "rooms": "bot:*", "actions": actions },
+        { "rooms": files::ROOM, "actions": actions },
+    ]);
     admission::token_of(name, expires, scopes)
 }
 

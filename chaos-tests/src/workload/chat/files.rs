@@ -1,0 +1,80 @@
+//! Messages with files, in a room that has no other load. Afterwards every acked file must have its bytes, and a grant with
+//! `since: "now"` must hide it.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use rand::RngExt;
+use rand::rngs::StdRng;
+use roomkeeper_client::protocol::{Data, ErrorCode};
+use roomkeeper_client::{Draft, Error, NewFile, NewGrant, NewRoom};
+use roomkeeper_types::{FileId, MessageId, Since};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use super::users::User;
+
+/// No webhook covers it.
+pub(super) const ROOM: &str = "files";
+const PAUSE: Duration = Duration::from_secs(1);
+/// Several pieces, and more than a shard takes at once.
+const FILE_BYTES_MAX: usize = 300_000;
+
+/// The id and the content of a file whose message was acked.
+type Sent = (FileId, Vec<u8>);
+
+/// The running sender.
+#[derive(Debug)]
+pub(super) struct Files(JoinHandle<Vec<Sent>>);
+
+impl Files {
+    /// Creates the room with its first file, and keeps sending until `stop` is set.
+    pub(super) async fn start(author: User, mut rng: StdRng, stop: watch::Receiver<bool>) -> Result<Self> {
+        author.open().create_with(NewRoom::granted()).await.context("cannot create the room of files")?;
+        let first: Sent = send(&author, &mut rng).await.context("cannot send the first file")?;
+        Ok(Self(tokio::spawn(async move {
+            let mut sent: Vec<Sent> = vec![first];
+            while stop.has_changed().is_ok_and(|is_stopped| !is_stopped) {
+                match send(&author, &mut rng).await {
+                    Ok(file) => sent.push(file),
+                    Err(error) => tracing::debug!(%error, "a file is not acked"),
+                }
+                sleep(PAUSE).await;
+            }
+            sent
+        })))
+    }
+
+    /// Downloads every acked file, as its author and as a user who is granted only now.
+    pub(super) async fn finish(self, author: &User, newcomer: &User) -> Result<()> {
+        let sent: Vec<Sent> = self.0.await.context("the sender of files panicked")?;
+        author.client.grant(&author.room, NewGrant::to(newcomer.name.clone()).since(Since::Now)).await?;
+        for (id, content) in sent {
+            let stored = download(author, id).await.with_context(|| format!("cannot download file {id}"))?;
+            ensure!(stored == content, "file {id} has other bytes than were sent");
+            let hidden = download(newcomer, id).await.map(|bytes| bytes.len());
+            let is_hidden = hidden.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotFound));
+            ensure!(is_hidden, "a later grant does not hide file {id}: {hidden:?}");
+        }
+        Ok(())
+    }
+}
+
+async fn send(author: &User, rng: &mut StdRng) -> Result<Sent, Error> {
+    let size: usize = rng.random_range(0..=FILE_BYTES_MAX);
+    let content: Vec<u8> = (0..size).map(|_| rng.random()).collect();
+    let mut files = [NewFile::from_bytes("random.bin", content.clone())];
+    let draft = Draft::message(Data::json_string("a file"));
+    author.open().publish_with_files(MessageId::generate(), draft, &mut files).await?;
+    Ok((files[0].attachment().id, content))
+}
+
+async fn download(user: &User, id: FileId) -> Result<Vec<u8>, Error> {
+    let mut download = user.client.download(&user.room, id).await?;
+    let mut content: Vec<u8> = Vec::new();
+    while let Some(chunk) = download.next_chunk().await? {
+        content.extend_from_slice(&chunk);
+    }
+    Ok(content)
+}
