@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { Client } from "@roomkeeper/client";
 import { assertSame, assertSubset } from "./assertions.js";
 import { checkConversation } from "./conversation.js";
+import { checkDescriptions, checkDisk, checkDownloads } from "./downloads.js";
 import { checkSearches } from "./hits.js";
 import { type Entry, type Model, texts, USERS, type User } from "./model.js";
 import { checkPushes, observeNotifications } from "./pushes.js";
@@ -25,7 +26,7 @@ export async function check(model: Model, system: System): Promise<void> {
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
   await checkFreshReaders(model, system);
-  const reads = USERS.flatMap((user) => [checkReplies(model, system, user), checkPages(model, system, user)]);
+  const reads = USERS.flatMap((user) => [checkReplies, checkPages, checkDownloads].map((checkPart) => checkPart(model, system, user)));
   await Promise.all([...reads, checkSearches(model, system)]);
   for (const user of online) {
     for (const checkPart of [checkDevice, checkWindows, checkInbox]) await system.until(() => checkPart(model, system, user));
@@ -62,6 +63,7 @@ async function checkRoom(model: Model, system: System): Promise<void> {
   const found = log.flatMap((item) => (item.mentions ? [[textsIn(item)[0], mentionedIn(item)]] : []));
   const expected = model.retained().flatMap(({ text, mentions }) => (mentions ? [[text, mentions]] : []));
   assertSame(found, expected, "the log's mentions are wrong: it has");
+  checkDescriptions(model, system, log);
   if (!system.hasApp) return;
   const rows = await system.read("operator", `/v1/rooms/${system.room}/rows`);
   assertSame(rows.texts.sort(), appTexts(model).sort(), "the app's rows and timers are wrong: they have");
@@ -160,6 +162,7 @@ export function checkFiles(model: Model, system: System, written: Text[]): void 
     // This also shows that the search works on the files' compression.
     assertSubset([...texts(model.retained()), ...appTexts(model)], found, `a node's files lack a text: ${node.url} lacks`);
     assertSubset(found, kept, `a node's files keep a text: ${node.url} has`);
+    checkDisk(model, node.url, files);
   }
   for (const user of USERS) {
     if (!model.devices[user].isOnline) continue;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { freePorts } from "../clients/typescript/test/support/cluster.js";
-import { drawConversation, drawSequence, type Sequence, shrink } from "./search.js";
+import { drawConversation, drawFiles, drawSequence, type Sequence, shrink } from "./search.js";
 import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 
 const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s" } = process.env;
@@ -44,7 +44,9 @@ async function search(): Promise<void> {
   const deadline = Date.now() + parseMs(MODEL_DURATION ?? "0s");
   for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
     await tryOut(seed, drawSequence(seed, isThorough));
-    if (isThorough) await tryOut(seed, drawConversation(seed));
+    if (!isThorough) continue;
+    await tryOut(seed, drawConversation(seed));
+    await tryOut(seed, drawFiles(seed));
   }
 }
 

@@ -1,4 +1,5 @@
 /** Who may read what, and which text may still exist. The model has one room name, and knows no offsets, lives or ids. */
+import type { Attachment, Body, Mark, Upload } from "./attachments.js";
 import { Notifications } from "./notifications.js";
 import type { Text } from "./text.js";
 
@@ -19,6 +20,7 @@ export interface Content {
   /** In a part: the item of the stream that its writer sent before it. */
   previous?: Text;
   mentions?: User | "all";
+  files?: Attachment[];
   /** Whether it is a reply that stays in its thread. */
   isInThread?: true;
   /** Whether a check refuses it. */
@@ -73,6 +75,8 @@ export interface Room {
   access: Access;
   log: Entry[];
   votes: Vote[];
+  /** Only the restore of a cluster brings these back. */
+  uploads: Upload[];
   grants: Map<User, { time: number; start: Start }>;
   /** Whether the operator has a grant, as the creator. */
   hasOperator: boolean;
@@ -152,6 +156,11 @@ export class Model {
   readonly followers = new Map<User, { room: number; checked: number }>();
   /** The texts that clients have stored while the cluster had a check. */
   readonly checked = new Set<Text>();
+  /** The names and contents of all files so far, whatever became of them. */
+  readonly names: Mark[] = [];
+  readonly bodies: Body[] = [];
+  /** What each user's tickets were issued for: the room by its `began`, and the token. */
+  readonly tickets = new Map<User, { began: number; isExempt: boolean; isRevoked: boolean }>();
   readonly notifications = new Notifications();
   #cluster = newCluster(0);
   /** A logical clock, which no restore turns back. */
@@ -243,6 +252,7 @@ export class Model {
       access,
       log: [],
       votes: [],
+      uploads: [],
       grants: new Map(),
       hasOperator: access === "granted",
       title: undefined,
@@ -303,6 +313,20 @@ export class Model {
     this.room!.votes.push({ ...vote, time: ++this.#time, isRemoved: false });
   }
 
+  upload(user: User, body: Body, received: number): void {
+    this.room!.uploads.push({ user, body, received, time: ++this.#time });
+  }
+
+  endUpload({ mark }: Body): void {
+    this.room!.uploads = this.room!.uploads.filter(({ body }) => body.mark !== mark);
+  }
+
+  revokeTokens(user: User): void {
+    this.followers.delete(user);
+    const tickets = this.tickets.get(user);
+    if (tickets) tickets.isRevoked = true;
+  }
+
   notify(user: User, setting: Setting): void {
     if (setting.level === "default" && !setting.isMuted) this.room!.settings.delete(user);
     else this.room!.settings.set(user, { ...setting, time: ++this.#time });
@@ -323,7 +347,7 @@ export class Model {
   }
 
   erase(user: User): void {
-    this.followers.delete(user);
+    this.revokeTokens(user);
     this.revoke(user);
     this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
@@ -350,6 +374,7 @@ export class Model {
     const original = this.room?.created === room.created ? this.room : undefined;
     this.room = room;
     room.began = ++this.#time;
+    room.uploads = [];
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
     for (const { text, isRemoved } of [...(original?.log ?? []), ...(original?.votes ?? [])]) {
       if (isRemoved) this.#apply({ kind: "redaction", message: text });
@@ -472,6 +497,7 @@ export class Model {
         break;
       case "erasure":
         for (const entry of [...log, ...votes]) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
+        this.room.uploads = this.room.uploads.filter(({ user, time }) => user !== removal.user || time > removal.time);
         for (const byUser of [grants, settings, restrictions]) {
           if ((byUser.get(removal.user)?.time ?? Infinity) < removal.time) byUser.delete(removal.user);
         }

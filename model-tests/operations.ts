@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { check, checkFiles } from "./checks.js";
 import { type Model, USERS, type User } from "./model.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
+import { FILE_OPERATIONS } from "./operations/files.js";
 import { ITEM_OPERATIONS } from "./operations/items.js";
 import { NODE_OPERATIONS } from "./operations/nodes.js";
 import {
@@ -47,6 +48,7 @@ export const OPERATIONS: Record<string, Operation> = {
   ...RIGHTS_OPERATIONS,
   ...NODE_OPERATIONS,
   ...CONVERSATION_OPERATIONS,
+  ...FILE_OPERATIONS,
 
   publish: operation({ weight: 12, args: [USERS], when: canWrite, run: publish }),
 

@@ -1,6 +1,7 @@
 /** Compares what each transport delivers with the model: to fresh readers, and to followers that stay subscribed. */
 import assert from "node:assert/strict";
 import { assertSame, assertSubset } from "./assertions.js";
+import { namesIn } from "./attachments.js";
 import { type Entry, type Model, texts, USERS, type User } from "./model.js";
 import type { Reader, Source } from "./system/reader.js";
 import type { System } from "./system/system.js";
@@ -82,6 +83,8 @@ export async function checkReader(
   assertSubset(found, expected, `a transport leaks: ${who} reads`);
   assertSame(end, refusal, `a transport's access is wrong: ${who} gets`);
   assertSame(found, expected, `a transport is incomplete: ${who} reads`);
+  const names = transport.hasFiles && !refusal ? namesIn(entries) : [];
+  assertSame(namesIn(items), names, `a transport's files are wrong: ${who} reads`);
   const misplaced = items.find(({ offset }, index) => offset !== start!.from + index);
   assert(transport.isPlain || !misplaced, `a transport has a gap or a repeat: ${who} gets offset ${misplaced?.offset}`);
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { Mentions, RoomInfo, RoomWindow, WindowMessage } from "@roomkeeper/client";
 import type { Current, Item, Page, Summary } from "../clients/typescript/src/wire.js";
 import { assertSame } from "./assertions.js";
+import { describeFiles } from "./attachments.js";
 import type { Entry, Model, User } from "./model.js";
 import { badgeOf, countsAfter, type Description, descriptionIn, descriptionOf, messagesIn } from "./summaries.js";
 import type { System } from "./system/system.js";
@@ -19,6 +20,7 @@ interface Total {
 interface Shown {
   text: Text | undefined;
   mentions: string | undefined;
+  files: object[];
   isInThread: boolean;
   replies: number;
   reactions: number;
@@ -38,7 +40,7 @@ function sorted(totals: Total[]): Total[] {
 }
 
 function expected(model: Model, system: System, user: User, entries: Entry[]): Shown[] {
-  return entries.map(({ text, stream, mentions, isInThread = false }) => {
+  return entries.map(({ text, stream, mentions, files, isInThread = false }) => {
     const related = model.retained().filter((entry) => entry.ref === text);
     const reactions = related.filter(({ kind }) => kind === "reaction").map((entry) => ({ ...entry, choice: model.latest(entry.text) }));
     const all = [...reactions, ...model.room!.votes.filter(({ ref, isRemoved }) => ref === text && !isRemoved)];
@@ -50,6 +52,7 @@ function expected(model: Model, system: System, user: User, entries: Entry[]): S
     return {
       text: model.latest(text),
       mentions,
+      files: describeFiles(files),
       isInThread,
       replies: related.length - reactions.length,
       reactions: all.length,
@@ -80,6 +83,7 @@ function found(messages: readonly (Current | WindowMessage)[]): Shown[] {
     return {
       text: textsIn(data)[0],
       mentions: mentionedIn(message),
+      files: (message.files ?? []).map(({ name, type, size }) => ({ name, type, size })),
       isInThread: thread,
       replies,
       reactions,

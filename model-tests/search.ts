@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { USERS } from "./model.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
+import { FILE_OPERATIONS } from "./operations/files.js";
 import { OPERATIONS } from "./operations.js";
 import { LAST_STEPS, type Outcome, type RunOptions, runSequence, type Step, type World } from "./sequence.js";
 
@@ -26,6 +27,16 @@ const CONVERSATION_FOCUSES = [
   ["addCheck", "offend", "restrict", "offline", "online", "retry", "failCheck"],
   ["pad", "stream", "edit", "redact", "redactPart", "trim", "grant"],
   ["publish", "answer", "stopOwner", "move", "revoke", "refusePushes", "awaitPushes"],
+  [],
+];
+const FILE_ESSENTIAL = [...ESSENTIAL, "sendFiles", "takeTickets", "stopOwner"];
+const FILE_FOCUSES = [
+  ["sendFiles", "edit", "redact", "erase", "trim"],
+  ["sendFiles", "offline", "online", "reload", "revoke", "retry"],
+  ["upload", "resumeUpload", "attach", "backUp", "restoreCluster"],
+  ["takeTickets", "grant", "revoke", "toggleManage", "revokeToken"],
+  ["sendFiles", "redact", "backUp", "restoreRoom", "import", "delete"],
+  ["upload", "resumeUpload", "attach", "stopOwner", "move", "erase"],
   [],
 ];
 const FOCUS_FACTOR = 8;
@@ -61,7 +72,7 @@ function drawSteps(seed: number, available: string[], essential: string[], focus
 }
 
 export function drawSequence(seed: number, isThorough: boolean): Sequence {
-  const general = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS));
+  const general = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS || name in FILE_OPERATIONS));
   const available = general.filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
   return {
     world: { ...drawWorld(seed, isThorough, ["open", "private", "private", "open", "empty"]), isConversation: false },
@@ -75,6 +86,15 @@ export function drawConversation(seed: number): Sequence {
   return {
     world: { ...drawWorld(seed, true, ["open", "pair", "private", "pair", "empty"]), isConversation: true },
     steps: [...drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES), "awaitPushes"],
+  };
+}
+
+/** A seed's third sequence, which is mostly about files. */
+export function drawFiles(seed: number): Sequence {
+  const available = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS || OPERATIONS[name]!.isCostly));
+  return {
+    world: { ...drawWorld(seed, true, ["private", "open", "private", "private", "empty"]), isConversation: false },
+    steps: drawSteps(seed, available, FILE_ESSENTIAL, FILE_FOCUSES),
   };
 }
 

@@ -42,6 +42,17 @@ const STORIES = {
     redact ann oldest, restrict ann off, retry ann, scrub`,
   "a search does not rely on outdated filters": `plain pair conversation, publish ann, stream ann part, stream ann part, pad, grant eve now,
     stream ann part, edit ann oldest, redactPart ann oldest, pad, restart, redact ann oldest, grant eve beginning, stream ann end`,
+  "files wait in an outbox through a reload and a refusal": `app, offline ann, publish ann, sendFiles ann large, sendFiles ann empty,
+    reload ann, online ann, offline bob, sendFiles bob several, revoke bob, online bob, scrub, grant bob now, retry bob, erase ann, scrub`,
+  "a ticket follows its user's grant and token": `plain, sendFiles ann small, takeTickets bob, revoke bob, grant bob now,
+    grant bob beginning, revokeToken bob, toggleManage eve, takeTickets eve, toggleManage eve, edit ann oldest, moderate oldest, scrub`,
+  "retention and deletion remove files": `plain open, sendFiles ann large, sendFiles bob small, takeTickets eve, trim 1, scrub,
+    upload ann whole, delete, create token, attach ann, scrub`,
+  "restores and imports bring back files, except removed ones": `plain, sendFiles ann large, sendFiles bob small, grant eve now,
+    upload ann half, takeTickets ann, backUp, redact bob oldest, restoreRoom newest, attach ann, scrub, restoreCluster newest,
+    resumeUpload ann, attach ann, erase bob, import newest, scrub, migrate newest`,
+  "an upload continues under another owner": `plain three-nodes, upload ann half, attach ann, stopOwner SIGKILL bob, resumeUpload ann,
+    attach ann, takeTickets bob, move bob, sendFiles bob large, upload bob whole, dropUpload bob, upload ann half, erase ann, scrub`,
 };
 
 // The limit only ends a test that hangs.

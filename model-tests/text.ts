@@ -17,7 +17,7 @@ export function textsIn(value: unknown): Text[] {
  * Searches a file that may be compressed with LZ4. LZ4 only replaces repeats, so a block's first copy of the random characters stays
  * literal. Any third of them counts, in case a few repeat by chance.
  */
-export function fileContains(file: Buffer, text: Text): boolean {
+export function fileContains(file: Buffer, text: string): boolean {
   const thirds = text.slice(-24).match(/.{8}/g)!;
   return thirds.some((third) => file.includes(third));
 }

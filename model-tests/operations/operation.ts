@@ -49,8 +49,10 @@ export function pickTarget(model: Model, age: Age, user: User): Text | undefined
   return pick(messages, age)?.text;
 }
 
+/** A write may overtake an earlier message whose files are being uploaded. The model needs one order, so none follows such a message. */
 export function canWrite({ model }: Context, user: User): boolean {
-  return model.devices[user].status === "live";
+  const { status, outbox } = model.devices[user];
+  return status === "live" && !outbox.some((write) => "files" in write);
 }
 
 export function publish({ model, system, text }: Context, user: User): void {

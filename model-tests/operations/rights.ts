@@ -72,7 +72,7 @@ export const RIGHTS_OPERATIONS: Record<string, Operation> = {
     weight: 2,
     args: [USERS],
     async run({ model, system }, user) {
-      model.followers.delete(user);
+      model.revokeTokens(user);
       await system.revokeTokensOf(user);
       if (!model.devices[user].isOnline) return;
       await system.until(() => assert(system.hasNewToken(user), `a device outlives its token: that of ${user}`));

@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Client, Room, RoomWindow, Storage, StreamWriter } from "@roomkeeper/client";
+import { tracesIn } from "../attachments.js";
 import { type Text, textsIn } from "../text.js";
 import { createClient, fileStorage, filteredSocket } from "./sdk.js";
 
@@ -35,7 +36,7 @@ export class Device {
   /** Starts offline, and shows only the list of rooms. */
   constructor(options: DeviceOptions) {
     const WebSocket = filteredSocket((frame) => {
-      for (const text of textsIn(frame)) this.received.add(text);
+      for (const text of tracesIn(frame)) this.received.add(text);
       return !this.isLosingFrames;
     });
     const { url, token } = options;
@@ -83,12 +84,12 @@ export class Device {
   }
 
   async stored(): Promise<Text[]> {
-    return textsIn(await this.#storage.read("", "\uffff"));
+    return tracesIn(await this.#storage.read("", "\uffff"));
   }
 
   /** Unlike `stored`, this finds deleted values that the storage has not compacted yet. */
   inFiles(): Text[] {
     const { folder } = this.#options;
-    return readdirSync(folder).flatMap((name) => textsIn(readFileSync(join(folder, name), "utf8")));
+    return readdirSync(folder).flatMap((name) => tracesIn(readFileSync(join(folder, name), "utf8")));
   }
 }

@@ -11,6 +11,7 @@ export interface Item {
   stream?: string;
   user?: string;
   mentions?: { users?: string[]; all?: boolean };
+  files?: { id: string; name: string; type: string; size: number }[];
 }
 
 interface Request {

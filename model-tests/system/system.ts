@@ -4,10 +4,12 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { tracesIn } from "../attachments.js";
 import { USERS, type User } from "../model.js";
 import { type Text, textsIn } from "../text.js";
 import { Cluster } from "./cluster.js";
 import { Device } from "./device.js";
+import { type Exchange, FileClient } from "./files.js";
 import { Follower } from "./follower.js";
 import { Moderator } from "./moderator.js";
 import { Notifier } from "./notifier.js";
@@ -57,6 +59,10 @@ export interface SystemOptions {
 /** A user stands for the token of that user's device. */
 type Sender = User | "operator" | Credential;
 
+interface RawRequest extends Pick<RequestInit, "method" | "body"> {
+  headers?: Record<string, string>;
+}
+
 interface Reply<Body> {
   status: number;
   /** The error's code. */
@@ -74,6 +80,7 @@ export class System {
   readonly receiver = new Receiver();
   readonly notifier: Notifier = new Notifier(() => this.step);
   readonly moderator = new Moderator();
+  readonly files: FileClient = new FileClient(this);
   readonly devices: Record<User, Device>;
   /** Each user's latest follower, which may have ended. */
   readonly followers = new Map<User, Follower>();
@@ -313,24 +320,30 @@ export class System {
     return this.#command("room", "import", this.room, `${backup}.jsonl`, "--replace");
   }
 
+  /** Repeats a request that is `rate_limited`. With three nodes also one that is `unavailable`: an election may outlast `gateway.hold`. */
+  async exchange(sender: Sender | undefined, url: string, request: RawRequest): Promise<Exchange> {
+    const headers = { ...request.headers, ...(sender && { authorization: `Bearer ${this.#token(sender)}` }) };
+    const deadline = Date.now() + this.#timeoutMs;
+    for (; ; await sleep(100)) {
+      const reply = await fetch(url, { ...request, headers, signal: AbortSignal.timeout(REQUEST_MS_MAX) }).catch((cause: unknown) => {
+        throw new Error(`a request gets no reply: ${request.method ?? "GET"} ${url}, ${cause}`, { cause });
+      });
+      const bytes = Buffer.from(await reply.arrayBuffer());
+      const isRepeated = reply.status === 429 || (reply.status === 503 && this.cluster.nodes.length > 1);
+      if (isRepeated && Date.now() < deadline) continue;
+      return { status: reply.status, headers: reply.headers, bytes };
+    }
+  }
+
   #command(...args: string[]): Promise<void> {
     return this.cluster.next().command(this.#token("operator"), ...args);
   }
 
-  /** Repeats a request that is `rate_limited`. With three nodes also one that is `unavailable`: an election may outlast `gateway.hold`. */
   async #fetch<Body>(sender: Sender, method: string, url: string, json?: object): Promise<Reply<Body>> {
-    const headers = { authorization: `Bearer ${this.#token(sender)}`, "content-type": "application/json", "roomkeeper-admin": "1" };
-    const deadline = Date.now() + this.#timeoutMs;
-    for (; ; await sleep(100)) {
-      const request = { method, headers, body: json ? JSON.stringify(json) : null, signal: AbortSignal.timeout(REQUEST_MS_MAX) };
-      const reply = await fetch(url, request).catch((cause: unknown) => {
-        throw new Error(`a request gets no reply: ${method} ${url}, ${cause}`, { cause });
-      });
-      const body = JSON.parse((await reply.text()) || "{}");
-      const isRepeated = reply.status === 429 || (reply.status === 503 && this.cluster.nodes.length > 1);
-      if (isRepeated && Date.now() < deadline) continue;
-      return { status: reply.status, error: body.error?.code, texts: textsIn(body), body };
-    }
+    const headers = { "content-type": "application/json", "roomkeeper-admin": "1" };
+    const { status, bytes } = await this.exchange(sender, url, { method, headers, body: json ? JSON.stringify(json) : null });
+    const body = JSON.parse(bytes.toString() || "{}");
+    return { status, error: body.error?.code, texts: tracesIn(body), body };
   }
 
   #token(sender: Sender): string {
