@@ -1,7 +1,7 @@
 //! The attributes of items and the actions of grants, as an export writes them.
 
 use roomkeeper_room::Payload;
-use roomkeeper_types::{Action, Actions, Attributes, ItemKind, Mentions, MessageId, StreamStep, UserId};
+use roomkeeper_types::{Action, Actions, Attachment, Attributes, ItemKind, Mentions, MessageId, StreamStep, UserId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub(crate) struct AttributeFields {
     mentions: Option<Mentions>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     thread: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    files: Vec<Attachment>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     redacted: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,6 +40,7 @@ impl AttributeFields {
             stream: it.stream,
             mentions: it.mentions,
             thread: it.in_thread,
+            files: it.files.unwrap_or_default(),
             redacted: it.is_redacted,
             actions: names(it.actions),
             user: it.user,
@@ -49,7 +52,8 @@ impl AttributeFields {
         let Some(fields) = fields else { return Ok(content) };
         let mut attributes = Attributes::of_message(fields.reference, fields.unread == Some(false))
             .mentioning(fields.mentions)
-            .staying_in_thread(fields.thread);
+            .staying_in_thread(fields.thread)
+            .with_files(fields.files);
         attributes.kind = fields.kind.as_deref().map_or(ItemKind::Message, ItemKind::from_name);
         (attributes.is_redacted, attributes.user) = (fields.redacted, fields.user);
         attributes.stream = fields.stream;

@@ -9,11 +9,13 @@ mod attributes;
 mod lines;
 mod read;
 pub mod removals;
+mod segment;
 mod times;
 mod write;
 
 pub use read::{Error, Part, Reader};
-pub use write::Writer;
+pub use segment::{SealedPiece, Segment};
+pub use write::{Writer, error_line};
 
 /// The media type of an export.
 pub const MEDIA_TYPE: &str = "application/x-ndjson";

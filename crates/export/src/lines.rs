@@ -6,10 +6,12 @@ use bytes::Bytes;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::row::HoldRow;
-use roomkeeper_room::transfer::{Header, Record};
-use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
+use roomkeeper_room::transfer::{FileRecord, Header, Record};
+use roomkeeper_room::{
+    FileKey, Item, NewMessage, Payload, PayloadKind, Piece, PieceContent, RoomOptions, RowsError, Sender,
+};
 use roomkeeper_types::{
-    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId,
+    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, FileId, GrantStart, LINEAGE_MAX, MessageId,
     NotifyLevel, NotifySetting, Offset, Origin, RoomName, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
@@ -57,6 +59,16 @@ pub(crate) enum Line {
         withheld: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
         attributes: Option<AttributeFields>,
+    },
+    File {
+        id: FileId,
+        offset: Offset,
+        size: u64,
+    },
+    Piece {
+        file: FileId,
+        position: u64,
+        data_b64: String,
     },
     Hold {
         from: UserId,
@@ -119,6 +131,8 @@ pub(crate) enum Line {
         /// Lines between the header and this one.
         records: u64,
     },
+    /// Why the export ends without its trailer.
+    Error(String),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -237,6 +251,16 @@ impl HeaderLine {
 }
 
 impl Line {
+    pub(crate) fn piece(file: FileId, position: u64, bytes: &[u8]) -> Self {
+        Self::Piece { file, position, data_b64: STANDARD.encode(bytes) }
+    }
+
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> Result<(), RowsError> {
+        serde_json::to_writer(&mut *out, self).map_err(|error| RowsError::Io(error.into()))?;
+        out.push(b'\n');
+        Ok(())
+    }
+
     /// The line of a record. The error says which stored value is not what it should be.
     pub(crate) fn of(record: Record) -> Result<Self, String> {
         Ok(match record {
@@ -305,6 +329,11 @@ impl Line {
                 Self::Notify { user, level, muted_until }
             }
             Record::Restriction(user, until) => Self::Restriction { user, until },
+            Record::File(FileRecord { id, offset, size, .. }) => Self::File { id, offset, size },
+            Record::Piece(file, Piece { position, content }) => match content {
+                PieceContent::Embedded(bytes) => Self::piece(file, position, &bytes),
+                PieceContent::Object { .. } => return Err("an object must be read first".to_owned()),
+            },
         })
     }
 
@@ -314,7 +343,17 @@ impl Line {
             Self::Export(_) | Self::End { .. } => {
                 return Err("a second export begins before the first one ends".to_owned());
             }
+            Self::Error(reason) => return Err(format!("the export failed here: {reason:.500}")),
             Self::Leaf(hash) => Record::Leaf(array("leaf", &hash)?),
+            // An import replaces the key, and chooses the folder.
+            Self::File { id, offset, size } => {
+                Record::File(FileRecord { id, offset, size, key: FileKey([0; 32]), folder: None })
+            }
+            Self::Piece { file, position, data_b64 } => {
+                let decoded =
+                    STANDARD.decode(data_b64).map_err(|error| format!("data_b64 is not base64: {error}"))?;
+                Record::Piece(file, Piece { position, content: PieceContent::Embedded(decoded.into()) })
+            }
             Self::Message {
                 offset,
                 epoch,

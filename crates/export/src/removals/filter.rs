@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
-use roomkeeper_room::transfer::{Header, Record, erasure_timer_id, redaction_timer_id};
+use roomkeeper_room::transfer::{FileRecord, Header, Record, erasure_timer_id, redaction_timer_id};
 use roomkeeper_room::{Item, Payload, Sender};
 use roomkeeper_types::{
-    Actions, Attributes, Epoch, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+    Actions, Attachment, Attributes, Epoch, FileId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
 
 use super::erased::redacted_event;
@@ -56,6 +56,8 @@ pub struct Filter {
     redactions: HashSet<MessageId>,
     /// The items that lost their content here, if later records may refer to them, with their new digests.
     emptied: HashMap<MessageId, Digest>,
+    /// The files of the latest item, if it lost its content here. Their records follow it.
+    removed_files: Vec<FileId>,
     /// The messages that need a `redaction` item.
     unannounced: BTreeSet<MessageId>,
     /// Those of them that the room's app has yet to be told of. `None`: it was trimmed, and its author is unknown.
@@ -105,6 +107,7 @@ impl Filter {
             erased_items: HashSet::new(),
             redactions: HashSet::new(),
             emptied: HashMap::new(),
+            removed_files: Vec::new(),
             unannounced: BTreeSet::new(),
             unhandled: BTreeMap::new(),
             original: original.clone(),
@@ -148,6 +151,9 @@ impl Filter {
         let mut is_removed = false;
         match &mut record {
             Record::Message(item) => self.pass_item(item),
+            Record::File(FileRecord { id, .. }) | Record::Piece(id, _) => {
+                is_removed = self.removed_files.contains(id);
+            }
             Record::Id(id, known) => self.pass_id(*id, known),
             Record::Row { key, value } => self.pass_row(key, value)?,
             Record::Hold(hold) => {
@@ -253,6 +259,7 @@ impl Filter {
 
     fn pass_item(&mut self, item: &mut Item) {
         self.next = self.next.next();
+        self.removed_files.clear();
         self.newest = self.newest.max(item.time);
         self.untold.remove(&item.id);
         let attributes = item.payload.attributes().unwrap_or_default();
@@ -290,6 +297,7 @@ impl Filter {
         if is_redacted || self.header.app.is_some() {
             self.emptied.insert(item.id, Digest::of_redacted((&item.from, item.via)));
         }
+        self.removed_files.extend(attributes.files().iter().flat_map(Attachment::ids));
         item.payload = item.payload.without_content(true);
     }
 

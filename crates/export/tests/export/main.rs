@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
 mod conversation;
+mod files;
 mod format;
 mod import;
 mod removals;

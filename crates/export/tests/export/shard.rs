@@ -1,7 +1,7 @@
 //! A shard in memory that exports and imports.
 
 use bytes::Bytes;
-use roomkeeper_export::{Part, Reader, Writer};
+use roomkeeper_export::{Part, Reader, Segment, Writer};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::transfer::Step;
@@ -97,7 +97,11 @@ impl Shard {
     /// In pages of one row.
     pub(crate) fn export(&self, room: &str) -> String {
         let mut writer = Writer::open(&self.rows, &room.parse().unwrap(), false).unwrap().unwrap();
-        let pages: Vec<_> = std::iter::from_fn(|| writer.page(&self.rows, 0).unwrap()).collect();
+        let lines = |segment| match segment {
+            Segment::Lines(lines) => lines,
+            Segment::Object(piece) => panic!("{piece:?}"),
+        };
+        let pages: Vec<_> = std::iter::from_fn(|| writer.page(&self.rows, 0).unwrap()).map(lines).collect();
         String::from_utf8(pages.concat()).unwrap()
     }
 
