@@ -4,13 +4,14 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::transfer::{Header, Record, Step};
+use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use roomkeeper_types::{GrantStart, LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 use crate::audit::Act;
 use crate::call::{Attempt, Call, Deadline};
 use crate::errors;
+use crate::import_files::FileCopier;
 use crate::import_removals::{GrantSource, Numbered, Removals, overtaken};
 use crate::local::{LocalRoom, StepOutcome, check_app, check_proofs_enabled};
 use crate::rooms::{IMPORTS_MAX, Rooms};
@@ -25,6 +27,8 @@ use crate::rooms::{IMPORTS_MAX, Rooms};
 /// A step ends before it exceeds these, so that it does not hold up the shard's other rooms.
 const STEP_BYTES: usize = 256 << 10;
 const STEP_RECORDS: usize = 1_000;
+/// The longest time without a step while input arrives, as during a large file of a redacted message.
+const KEEP_ALIVE: Duration = Duration::from_millis(IMPORT_IDLE_MS / 5);
 
 /// An import that the caller has authorised.
 pub struct Import {
@@ -76,6 +80,8 @@ struct Staged {
     life: LifeId,
     /// How many records it has.
     records: u64,
+    /// When it got the last of them.
+    touched: Instant,
 }
 
 impl Import {
@@ -134,7 +140,8 @@ impl Import {
         reader: &mut Reader,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
     ) -> Result<Imported, Error> {
-        let staged = &mut Staged { life, records: 0 };
+        let staged = &mut Staged { life, records: 0, touched: Instant::now() };
+        let files = &mut FileCopier::new(&self.rooms, life.shard);
         let mut batch = Batch::default();
         if self.rooms.host.has_format_4() {
             batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
@@ -143,14 +150,19 @@ impl Import {
             match next_part(reader, input).await? {
                 Part::Record(record) => {
                     if let Some(full) = batch.push((reader.line(), record)) {
-                        self.add(staged, removals.filter(full).await?).await?;
+                        self.copy(staged, files, removals.filter(full).await?).await?;
+                        if staged.touched.elapsed() >= KEEP_ALIVE && self.rooms.host.has_format_5() {
+                            // Repeating this record changes nothing.
+                            let lineage = Record::Lineage(reader.lineage().to_vec());
+                            self.add(staged, vec![(reader.line(), lineage)]).await?;
+                        }
                     }
                 }
                 Part::End { messages } => break messages,
                 Part::Header(_) => return Err(Error::new(ErrorCode::Internal, "the export has two headers")),
             }
         };
-        self.add(staged, removals.filter(batch.records).await?).await?;
+        self.copy(staged, files, removals.filter(batch.records).await?).await?;
         self.add_all(staged, removals.announcements()).await?;
         let catch_up = removals.catch_up().await?;
         self.add_all(staged, removals.grants().await?.into_iter()).await?;
@@ -177,6 +189,24 @@ impl Import {
             kept_removals: removals.is_complete,
             unsorted_line: reader.unsorted_line(),
         })
+    }
+
+    /// Stages a batch of the export's records: in one step, and one more for each object that it completes.
+    async fn copy(
+        &self,
+        staged: &mut Staged,
+        files: &mut FileCopier<'_>,
+        records: Vec<Numbered>,
+    ) -> Result<(), Error> {
+        let mut ready = Vec::new();
+        for (line, record) in records {
+            ready.extend(files.convert((line, record))?);
+            while files.has_object() {
+                self.add(staged, std::mem::take(&mut ready)).await?;
+                ready.push((line, files.store_object().await?));
+            }
+        }
+        self.add(staged, ready).await
     }
 
     /// Stages records in as many steps as they need.
@@ -206,6 +236,7 @@ impl Import {
         }
         if !records.is_empty() {
             self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
+            staged.touched = Instant::now();
         }
         staged.records += lines.len() as u64;
         Ok(())

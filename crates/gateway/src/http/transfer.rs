@@ -10,12 +10,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use roomkeeper_auth::{Action, Behalf, Identity};
-use roomkeeper_export::MEDIA_TYPE;
 use roomkeeper_export::removals::Query;
+use roomkeeper_export::{MEDIA_TYPE, error_line};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_rooms::{GrantSource, Import, LocalRoom};
 use serde::Deserialize;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::credentials::{self, Caller};
 use super::forward::HttpCall;
@@ -27,6 +27,8 @@ use crate::edge::Edge;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How long the rest of a refused import is read. A connection that is closed during an upload loses the response.
 const LINGER: Duration = Duration::from_secs(30);
+/// Lets the connection write the last line of a failed export, before the failure breaks it.
+const ABORT_PAUSE: Duration = Duration::from_millis(250);
 
 /// `GET /v1/rooms/{room}/export`.
 pub(crate) async fn export(
@@ -39,10 +41,19 @@ pub(crate) async fn export(
     let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
     let (_, pages) = call.run(true, |room, _| async move { room.export(life).await }).await?;
-    let pages = pages.inspect_err(move |error| {
+    let pages = pages.flat_map(move |page| {
         // One page is in memory until the stream is dropped.
         let _charge = &charge;
-        tracing::warn!(%error, "an export is cut short");
+        let reason = page.as_ref().err().map(|error| {
+            tracing::warn!(%error, "an export is cut short");
+            Ok::<_, Error>(error_line(&error.message))
+        });
+        stream::iter(reason).chain(stream::once(async move {
+            if page.is_err() {
+                sleep(ABORT_PAUSE).await;
+            }
+            page
+        }))
     });
     Ok(([(CONTENT_TYPE, MEDIA_TYPE)], Body::from_stream(pages)).into_response())
 }

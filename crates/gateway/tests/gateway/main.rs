@@ -67,6 +67,7 @@ mod slow_links;
 mod tells;
 mod traces;
 mod transfer;
+mod transfer_files;
 mod transports;
 mod trimming;
 mod unread;

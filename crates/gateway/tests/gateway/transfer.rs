@@ -27,7 +27,7 @@ pub(crate) async fn restore_deleted(node: &Served, room: &str, export: &str) {
     restore(node, room, export).await;
 }
 
-async fn import(node: &Served, room: &str, export: &str) -> Value {
+pub(crate) async fn import(node: &Served, room: &str, export: &str) -> Value {
     node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import"), export).await.body
 }
 

@@ -14,9 +14,10 @@ use futures::{Stream, TryStreamExt, stream};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Client, Error, GrantSource, Imported};
+use roomkeeper_erasure::Download;
 use serde_json::Value;
 use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::cli::{input, print};
 
@@ -71,40 +72,26 @@ fn named(file: Option<PathBuf>) -> Option<PathBuf> {
 pub(super) async fn export(client: &Client, ExportArgs { room, file }: ExportArgs) -> Result<()> {
     let export = client.export_room(&room).await?;
     let Some(path) = named(file) else {
-        // A reader such as `head` has seen enough.
-        let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
-        return match copy(export, &mut tokio::io::stdout()).await {
-            Err(error) if error.downcast_ref().is_some_and(is_closed) => Ok(()),
-            copied => copied,
+        return match save(export, None).await {
+            // A reader such as `head` has seen enough.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            saved => Ok(saved?),
         };
     };
-    let write = async {
-        // A pipe or device cannot be replaced.
-        if path.metadata().is_ok_and(|file| !file.is_file()) {
-            return copy(export, &mut File::create(&path).await?).await;
-        }
-        let target = path.canonicalize().or_else(|_| std::path::absolute(&path))?;
-        let (file, partial) =
-            tempfile::NamedTempFile::new_in(target.parent().unwrap_or(&target))?.into_parts();
-        let mut file = File::from_std(file);
-        copy(export, &mut file).await?;
-        file.sync_all().await?;
-        Ok(partial.persist(target)?)
-    };
-    write.await.with_context(|| format!("cannot export {room} to {}", path.display()))?;
+    let saved = save(export, Some(path.as_path())).await;
+    saved.with_context(|| format!("cannot export {room} to {}", path.display()))?;
     eprintln!("Exported {room} to {}.", path.display());
     Ok(())
 }
 
-async fn copy(
-    export: impl Stream<Item = Result<Bytes, Error>>,
-    out: &mut (impl AsyncWrite + Unpin),
-) -> Result<()> {
+async fn save(export: impl Stream<Item = Result<Bytes, Error>>, path: Option<&Path>) -> io::Result<()> {
+    let mut download = Download::to(path)?;
     let mut export = pin!(export);
-    while let Some(piece) = export.try_next().await.context("the export is incomplete: run it again")? {
-        out.write_all(&piece).await?;
+    // `finish` reports a broken connection, with the node's reason if there is one.
+    while let Ok(Some(piece)) = export.try_next().await {
+        download.write(&piece)?;
     }
-    Ok(out.flush().await?)
+    download.finish()
 }
 
 pub(super) async fn import(

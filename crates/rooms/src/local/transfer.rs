@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt, future, stream};
-use roomkeeper_export::Writer;
 use roomkeeper_export::removals::{Answer, AsOf, Query};
+use roomkeeper_export::{Segment, Writer};
 use roomkeeper_protocol::Error;
-use roomkeeper_room::{Command, Import, Outcome};
-use roomkeeper_types::LifeId;
+use roomkeeper_room::row::RoomRow;
+use roomkeeper_room::transfer::{Record, Step};
+use roomkeeper_room::{Command, Import, Outcome, Refusal, Rows, RowsError, UploadError, keys, read};
+use roomkeeper_types::{LifeId, RoomName};
 use serde::{Deserialize, Serialize};
 
 use super::LocalRoom;
@@ -32,7 +34,8 @@ pub enum StepOutcome {
 }
 
 impl LocalRoom {
-    /// The room's export, as of one moment that includes everything acked before the call. The stream fails if the room moves.
+    /// The room's export, as of one moment that includes everything acked before the call. The stream fails if the room moves,
+    /// or a file cannot be read from S3.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable`, …
@@ -54,9 +57,22 @@ impl LocalRoom {
         let pages = stream::try_unfold(writer, move |mut writer| {
             let (room, view) = (room.clone(), view.clone());
             let read = move || Ok(writer.page(&view, PAGE_BYTES)?.map(|page| (page, writer)));
-            async move { room.wait_for_rows(read).await }
+            async move {
+                let Some((segment, writer)) = room.wait_for_rows(read).await? else { return Ok(None) };
+                room.lines_of(segment).await.map(|lines| Some((lines, writer)))
+            }
         });
         Ok(pages.try_filter(|page| future::ready(!page.is_empty())))
+    }
+
+    async fn lines_of(&self, segment: Segment) -> Result<Bytes, Error> {
+        match segment {
+            Segment::Lines(lines) => Ok(lines),
+            Segment::Object(piece) => {
+                let bytes = self.rooms.read_for_export(&piece).await?;
+                self.wait_for_rows(move || piece.lines(&bytes)).await
+            }
+        }
     }
 
     /// Tells an import what this room has removed, including everything acked before the call.
@@ -69,11 +85,12 @@ impl LocalRoom {
         self.wait_for_rows(move || query.answer(&view, &name)).await
     }
 
-    /// Proposes an encoded [`Step`](roomkeeper_room::transfer::Step).
+    /// Proposes an encoded [`Step`].
     ///
     /// # Errors
     /// `already_exists`; `bad_request`: the step is invalid, or the cluster has format 2; `unavailable`, …
     pub async fn import_step(&self, step: Bytes) -> Result<StepOutcome, Error> {
+        self.admit_imported_files(new_embedded_bytes(&step)).await?;
         match self
             .submit(Command::Import(Import { room: self.name.clone(), placed: self.is_placed(), step }))
             .await?
@@ -83,4 +100,37 @@ impl LocalRoom {
             other => Err(unexpected(&other)),
         }
     }
+
+    /// Refuses embedded files that do not fit into the shard. Applying an import checks no limit.
+    async fn admit_imported_files(&self, bytes: u64) -> Result<(), Error> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        let name = self.name.clone();
+        let used = self.read(&self.current_view().await?, move |view| embedded_bytes_besides(view, &name)).await?;
+        let max = self.rooms.config().files.shard_max_bytes;
+        if used.saturating_add(bytes) > max {
+            return Err(self.refused(&Refusal::Upload(UploadError::ShardFull { max })));
+        }
+        Ok(())
+    }
+}
+
+/// The sizes of the embedded files that begin in a step. Applying refuses a step that cannot be decoded.
+fn new_embedded_bytes(step: &Bytes) -> u64 {
+    let Ok(Step::Add { records, .. }) = Step::decode(step) else { return 0 };
+    let sizes = records.iter().filter_map(|record| match record {
+        Record::File(file) if file.folder.is_none() => Some(file.size),
+        _ => None,
+    });
+    sizes.fold(0, u64::saturating_add)
+}
+
+/// The shard's embedded bytes without those of the room `name`, which an import of that name deletes if it succeeds.
+fn embedded_bytes_besides(rows: &impl Rows, name: &RoomName) -> Result<u64, RowsError> {
+    let all = read::embedded_bytes(rows)?;
+    let Some(room) = read::room(rows, name)? else { return Ok(all) };
+    let key = keys::room(room.life);
+    let row = rows.get(&key)?.map(|value| RoomRow::decode(&key, &value)).transpose()?;
+    Ok(all.saturating_sub(row.and_then(|row| row.files).map_or(0, |files| files.embedded_bytes)))
 }
