@@ -9,14 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
-use roomkeeper_cluster::{BackupHandler, Node, Reads, Route};
+use roomkeeper_cluster::{BackupHandler, Node, Route};
+use roomkeeper_rooms::Rooms;
 use roomkeeper_types::{ShardId, UserId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::lines::{self, Collector, Line};
+use crate::lines::{self, Collector, Line, piece_lines};
 use crate::walk::{self, Position};
 
 const VERSION: u8 = 1;
@@ -52,14 +54,14 @@ enum Next {
 /// A node's part in exports.
 pub(crate) struct Exporter {
     node: Node,
-    reads: Reads,
+    rooms: Arc<Rooms>,
     stop: CancellationToken,
 }
 
 impl Exporter {
     /// Answers other nodes until it is dropped.
-    pub(crate) fn start(node: Node, reads: Reads, stop: CancellationToken) -> Arc<Self> {
-        let exporter = Arc::new(Self { node, reads, stop });
+    pub(crate) fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Arc<Self> {
+        let exporter = Arc::new(Self { node, rooms, stop });
         exporter.node.serve_user_exports(Arc::<Self>::downgrade(&exporter));
         exporter
     }
@@ -132,9 +134,19 @@ impl Exporter {
 
     async fn read(&self, Request { user, shard, from }: Request) -> Result<Page, String> {
         let Route::Owned(owned) = self.node.route(shard) else { return Err("it has no owner".to_owned()) };
-        let read = walk::paced_page((&owned, &self.reads), from, Collector { user, lines: Vec::new() }).await;
-        let (collector, next) = read.map_err(|error| error.to_string())?;
-        Ok(Page { lines: collector.lines.into(), next })
+        let read = walk::paced_page((&owned, &self.rooms.reads), from, Collector::new(user)).await;
+        let (Collector { mut lines, objects, .. }, next) = read.map_err(|error| error.to_string())?;
+        for (room, piece) in objects {
+            let bytes = self.rooms.read_for_export(&piece).await;
+            let bytes = bytes.map_err(|error| format!("room {room}: {}", error.message))?;
+            let write = move || {
+                piece_lines(&room, piece.file, piece.position, &bytes).try_for_each(|line| line.write(&mut lines))?;
+                Ok::<_, serde_json::Error>(lines)
+            };
+            let encoded = spawn_blocking(write).await.map_err(|error| error.to_string())?;
+            lines = encoded.map_err(|error| error.to_string())?;
+        }
+        Ok(Page { lines: lines.into(), next })
     }
 }
 

@@ -32,6 +32,10 @@ mod lines;
 // Reading a shard.
 mod walk;
 
+mod files;
+#[cfg(test)]
+mod files_test;
+
 use std::sync::Arc;
 
 use roomkeeper_cluster::Node;
@@ -45,7 +49,7 @@ pub use routes::{ERASURES_PATH, EraseRequest, erasure_path, export_path};
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> roomkeeper_admin::Routes {
-    let exporter = export::Exporter::start(node.clone(), rooms.reads.clone(), stop.clone());
+    let exporter = export::Exporter::start(node.clone(), rooms.clone(), stop.clone());
     tokio::spawn(stop.run_until_cancelled_owned(worker::run(node.clone(), rooms)));
     routes::routes(node, exporter)
 }

@@ -2,14 +2,17 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use roomkeeper_room::{Item, PayloadKind, Rows, RowsError, read};
+use roomkeeper_export::SealedPiece;
+use roomkeeper_room::row::FileRow;
+use roomkeeper_room::{Item, PIECE_BYTES, PayloadKind, Rows, RowsError, read};
 use roomkeeper_types::{
-    Actions, ConsumerId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName,
+    Actions, Attachment, ConsumerId, FileId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName,
     Timestamp, UserId, Via,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use crate::files::FileEntry;
 use crate::walk::{Entry, Room, Settings, Visitor};
 
 /// Changes when an existing line changes its meaning.
@@ -50,6 +53,23 @@ pub(crate) enum Line<'a> {
         room: &'a RoomName,
         until: Timestamp,
     },
+    File {
+        room: &'a RoomName,
+        id: FileId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        offset: Option<Offset>,
+        size: u64,
+    },
+    Piece {
+        room: &'a RoomName,
+        file: FileId,
+        position: u64,
+        data_b64: String,
+    },
+    RemovedFile {
+        room: &'a RoomName,
+        id: FileId,
+    },
     Hold(ItemLine<'a>),
     Item(ItemLine<'a>),
     End {
@@ -77,6 +97,8 @@ pub(crate) struct ItemLine<'a> {
     mentions: Option<Mentions>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     thread: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    files: Option<Vec<Attachment>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -109,6 +131,7 @@ impl<'a> ItemLine<'a> {
             reference: attributes.reference,
             mentions: attributes.mentions,
             thread: attributes.in_thread,
+            files: attributes.files,
             user: attributes.user,
             redacted: attributes.is_redacted,
             data: (content.kind == PayloadKind::Json).then(|| json(&content.bytes)).transpose()?,
@@ -128,21 +151,45 @@ fn meta_of<R: Rows>(rows: &R, room: &Room) -> Result<Option<Box<RawValue>>, Rows
     read::meta(rows, &info)?.as_deref().map(json).transpose()
 }
 
+/// The lines for a file's bytes from `start` on. They are equally short for embedded pieces and for objects.
+pub(crate) fn piece_lines<'a>(
+    room: &'a RoomName,
+    file: FileId,
+    start: u64,
+    bytes: &'a [u8],
+) -> impl Iterator<Item = Line<'a>> {
+    let chunks = (start..).step_by(PIECE_BYTES).zip(bytes.chunks(PIECE_BYTES));
+    chunks.map(move |(position, chunk)| Line::Piece { room, file, position, data_b64: STANDARD.encode(chunk) })
+}
+
 /// Writes the lines for what a walk finds of one user.
 pub(crate) struct Collector {
-    pub(crate) user: UserId,
+    user: UserId,
     pub(crate) lines: Vec<u8>,
+    /// The pieces in S3, whose lines follow `lines`.
+    pub(crate) objects: Vec<(RoomName, SealedPiece)>,
+}
+
+impl Collector {
+    pub(crate) fn new(user: UserId) -> Self {
+        Self { user, lines: Vec::new(), objects: Vec::new() }
+    }
 }
 
 impl Visitor for Collector {
     const READS_APP_ROWS: bool = false;
+    const READS_FILES: bool = true;
+
+    fn wants_file(&self, room: &Room, file: &FileRow) -> bool {
+        file.uploader == self.user || room.is_private_to(&self.user)
+    }
 
     fn visit<R: Rows>(&mut self, rows: &R, visited: &Room, entry: Entry) -> Result<(), RowsError> {
         let Room { life, row } = visited;
-        let Self { user, lines } = self;
+        let Self { user, lines, objects } = self;
         let (room, user) = (&row.name, &*user);
         let mut write = |line: Line<'_>| line.write(lines).map_err(|error| RowsError::Io(error.into()));
-        let is_private = || room.user().is_some() && !room.is_audit() && room.belongs_to(user);
+        let is_private = || visited.is_private_to(user);
         let is_own = |item: &Item| {
             (&item.from, item.via) == (user, Via::Client)
                 && !room.is_audit()
@@ -170,6 +217,12 @@ impl Visitor for Collector {
             Entry::Cursor(cursor, offset) if cursor.user == *user => {
                 write(Line::Cursor { room, consumer: &cursor.consumer, offset })?;
             }
+            Entry::File(FileEntry::Begin { id, offset, size }) => write(Line::File { room, id, offset, size })?,
+            Entry::File(FileEntry::Embedded { id, position, bytes }) => {
+                piece_lines(room, id, position, &bytes).try_for_each(write)?;
+            }
+            Entry::File(FileEntry::Object(piece)) => objects.push((room.clone(), piece)),
+            Entry::File(FileEntry::Removed(id)) => write(Line::RemovedFile { room, id })?,
             Entry::Hold(hold) => {
                 for item in hold.items.iter().filter(|item| is_own(item)) {
                     write(Line::Hold(ItemLine::of(room, item)?))?;

@@ -13,11 +13,11 @@ use crate::steps::Step;
 use crate::survey::Survey;
 use crate::walk::{self, PAGE_BYTES, Position};
 
-fn eve() -> UserId {
+pub(crate) fn eve() -> UserId {
     "eve".parse().unwrap()
 }
 
-fn apply(rows: &mut MemRows, index: u64, commands: Vec<Command>) {
+pub(crate) fn apply(rows: &mut MemRows, index: u64, commands: Vec<Command>) {
     let batch = Batch { time: Timestamp(index), quotas: Quotas::NONE, rules: Rules::Format5, commands };
     let at = LogPosition { epoch: Epoch(1), index: LogIndex(index) };
     let mut applier = Applier::new(&*rows, ShardId(0), ShardCount::new(1).unwrap());
@@ -62,8 +62,8 @@ fn rows() -> MemRows {
     rows
 }
 
-fn exported(rows: &MemRows) -> String {
-    let mut collector = Collector { user: eve(), lines: Vec::new() };
+pub(crate) fn exported(rows: &MemRows) -> String {
+    let mut collector = Collector::new(eve());
     walk::page(rows, Position::default(), PAGE_BYTES, &mut collector).unwrap();
     String::from_utf8(collector.lines).unwrap()
 }

@@ -25,13 +25,14 @@ pub(crate) enum Step {
 impl Work {
     pub(crate) fn steps(&self, room: &RoomName, life: LifeId, user: &UserId) -> Vec<Step> {
         let last = self.last.unwrap_or_default();
-        // Items stay as a trace, unlike cursors, holds and settings.
-        let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty() || last.has_settings;
+        let has_rows = last.has_settings || last.has_uploads;
+        // Items stay as a trace, unlike cursors, holds, settings and uploads.
+        let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty() || has_rows;
         let has_app = self.has_app || last.has_app;
         let tells_first = has_app && removes_traces && !last.needs_item && !last.is_session;
         let mut steps = Vec::from_iter(tells_first.then_some(Step::TellApp { is_last: last.has_app }));
         let longest = self.offsets.len().max(self.consumers.len()).max(self.holds.len());
-        let needs_step = last.has_grant || last.has_settings || last.needs_item;
+        let needs_step = last.has_grant || has_rows || last.needs_item;
         let count = longest.div_ceil(STEP_MAX).max(usize::from(needs_step));
         steps.extend((0..count).map(|step| {
             Step::Erase(Erase {
@@ -48,7 +49,7 @@ impl Work {
     }
 }
 
-/// A step that only removes the user's grant and settings.
+/// A step that only removes the user's grant, settings and unattached uploads.
 pub(crate) fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
     Erase {
         room,

@@ -32,6 +32,9 @@ pub(crate) struct Findings {
     /// Whether the user has a notification setting or a restriction.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_settings: bool,
+    /// Whether the user has unattached uploads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_uploads: bool,
     /// Whether readers may have cached content that no `erasure` item has told them to drop.
     pub(crate) needs_item: bool,
     /// Whether the room has an app, which must be told.
@@ -99,7 +102,7 @@ impl Survey {
 
     /// The work for a user who is being erased, unless the room is their own, which is deleted as a whole.
     fn work_for(&mut self, room: &Room, user: &UserId) -> Option<&mut Work> {
-        let (index, _) = self.meet(user).filter(|_| !is_private(room, user))?;
+        let (index, _) = self.meet(user).filter(|_| !room.is_private_to(user))?;
         let work = self.work.entry((room.life, room.row.name.clone(), index)).or_default();
         work.has_app = room.row.app.is_some();
         Some(work)
@@ -113,6 +116,9 @@ impl Survey {
             }
             if room.settings(rows, user)? != Settings::default() {
                 self.known.entry(index).or_default().has_settings = true;
+            }
+            if room.row.files.is_some() && !read::uploads(rows, room.life, user)?.is_empty() {
+                self.known.entry(index).or_default().has_uploads = true;
             }
         }
         Ok(())
@@ -174,7 +180,7 @@ impl Survey {
             if !is_known && !may_be_author {
                 continue;
             }
-            let stays = !is_session && !is_private(room, user);
+            let stays = !is_session && !room.is_private_to(user);
             let needs_item = stays && (found.has_grant || found.needs_item || may_be_author);
             let last = Findings { needs_item, has_app: has_app && stays && is_known, is_session, ..found };
             self.work.entry((room.life, room.row.name.clone(), index)).or_default().last = Some(last);
@@ -212,12 +218,10 @@ impl Visitor for Survey {
                 self.visit_item(room, &item);
                 self.visit_answer(rows, room, &item)?;
             }
+            // A file is removed with its message.
+            Entry::File(_) => {}
             Entry::End => self.finish_room(rows, room)?,
         }
         Ok(())
     }
-}
-
-fn is_private(room: &Room, user: &UserId) -> bool {
-    room.row.name.user().is_some() && !room.row.name.is_audit() && room.row.name.belongs_to(user)
 }

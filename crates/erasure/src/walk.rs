@@ -8,11 +8,13 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use roomkeeper_cluster::{Ownership, Reads, SubmitError};
 use roomkeeper_room::read::{self, AppRange, NameRange, Names, OpenHold};
-use roomkeeper_room::row::{CursorRow, RoomRow};
+use roomkeeper_room::row::{CursorRow, FileRow, RoomRow};
 use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, Table, keys};
 use roomkeeper_types::{ConsumerId, LifeId, NotifySetting, Offset, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
+
+use crate::files::{FileEntry, FilePosition, FileRead};
 
 /// A page ends once it has read this much.
 pub(crate) const PAGE_BYTES: usize = 1 << 20;
@@ -54,7 +56,7 @@ impl From<&Position> for Bookmark {
     fn from(position: &Position) -> Self {
         let offset = match position.part {
             Part::Items(offset) => Some(offset),
-            Part::Begin | Part::Cursors(_) | Part::Holds(_) | Part::AppRows(_) => None,
+            Part::Begin | Part::Cursors(_) | Part::Holds(_) | Part::AppRows(_) | Part::Files(_) => None,
         };
         Self { life: LifeId::from_bytes(position.life.to_be_bytes()), offset }
     }
@@ -79,15 +81,22 @@ enum Part {
     AppRows(Vec<u8>),
     /// From this offset on.
     Items(Offset),
+    /// They precede the items. It is the last variant, because earlier releases decode the others by their numbers.
+    Files(FilePosition),
 }
 
 impl Part {
     /// The part that follows a table's.
-    fn after(finished: Table, room: &Room, reads_app_rows: bool) -> Self {
+    fn after<V: Visitor>(finished: Table, room: &Room) -> Self {
         let start = |table| match table {
             Table::Cursor => Some(Self::Cursors(table.of_life(room.life).start)),
             Table::Hold => Some(Self::Holds(None)),
-            Table::App => (reads_app_rows && room.row.app.is_some()).then_some(Self::AppRows(Vec::new())),
+            Table::App => (V::READS_APP_ROWS && room.row.app.is_some()).then_some(Self::AppRows(Vec::new())),
+            Table::File => {
+                (V::READS_FILES && room.row.files.is_some()).then(|| Self::Files(FilePosition::start(room.life)))
+            }
+            // They are read with their files.
+            Table::Piece => None,
             // Items come last.
             Table::Message => None,
             // Visitors look these up by user.
@@ -107,6 +116,8 @@ impl Part {
             | Table::Granted
             | Table::Share
             | Table::Rooms
+            | Table::Uploads
+            | Table::FileBytes
             | Table::Due => None,
             // Apps handle `erased` for their events, and imports apply erasures themselves.
             Table::Tell | Table::Staging => None,
@@ -140,6 +151,11 @@ pub(crate) struct Settings {
 }
 
 impl Room {
+    pub(crate) fn is_private_to(&self, user: &UserId) -> bool {
+        let name = &self.row.name;
+        name.user().is_some() && !name.is_audit() && name.belongs_to(user)
+    }
+
     /// Reads nothing if no user of the room has any.
     pub(crate) fn settings<R: Rows>(&self, rows: &R, user: &UserId) -> Result<Settings, RowsError> {
         let info = if self.row.conversation.has_user_rows() { read::life(rows, self.life)? } else { None };
@@ -161,6 +177,7 @@ pub(crate) enum Entry {
         key: Bytes,
         value: Bytes,
     },
+    File(FileEntry),
     Item(Item),
     /// The last entry of each room, unless the room is deleted between two pages.
     End,
@@ -170,6 +187,13 @@ pub(crate) enum Entry {
 pub(crate) trait Visitor: Send + 'static {
     /// Whether it needs [`Entry::AppRow`].
     const READS_APP_ROWS: bool;
+    /// Whether it needs [`Entry::File`].
+    const READS_FILES: bool = false;
+
+    /// Whether it needs those entries for this file.
+    fn wants_file(&self, _room: &Room, _file: &FileRow) -> bool {
+        false
+    }
 
     /// Receives one entry. It may read more from `rows`.
     fn visit<R: Rows>(&mut self, rows: &R, room: &Room, entry: Entry) -> Result<(), RowsError>;
@@ -206,10 +230,12 @@ pub(crate) fn page<R: Rows, V: Visitor>(
         let life = u128::from_be_bytes(room.life.to_bytes());
         let mut next = Some(if life == at.life { at.part } else { Part::Begin });
         while let Some(part) = next {
-            if bytes >= page_bytes {
+            // Only alone does an object fit into a message between nodes.
+            let is_at_object = matches!(&part, Part::Files(files) if files.is_at_object());
+            if bytes >= page_bytes || (is_at_object && bytes > 0) {
                 return Ok(Some(Position { life, part }));
             }
-            let (entries, rest) = read_part(rows, &room, part, V::READS_APP_ROWS)?;
+            let (entries, rest) = read_part(rows, &room, part, &*visitor)?;
             bytes += OVERHEAD_BYTES + entries.iter().map(Entry::size).sum::<usize>();
             entries.into_iter().try_for_each(|entry| visitor.visit(rows, &room, entry))?;
             next = rest;
@@ -220,13 +246,13 @@ pub(crate) fn page<R: Rows, V: Visitor>(
 }
 
 /// Reads the next entries of a room, and returns the part that follows them.
-fn read_part<R: Rows>(
+fn read_part<R: Rows, V: Visitor>(
     rows: &R,
     room @ Room { life, row }: &Room,
     part: Part,
-    reads_app_rows: bool,
+    visitor: &V,
 ) -> Result<(Vec<Entry>, Option<Part>), RowsError> {
-    let following = |table| Part::after(table, room, reads_app_rows);
+    let following = |table| Part::after::<V>(table, room);
     Ok(match part {
         Part::Begin => (vec![Entry::Begin], Some(following(Table::Room))),
         Part::Cursors(from) => {
@@ -251,6 +277,11 @@ fn read_part<R: Rows>(
             let next = found.last().map_or(following(Table::App), |(key, _)| Part::AppRows(key_after(key)));
             (found.into_iter().map(|(key, value)| Entry::AppRow { key, value }).collect(), Some(next))
         }
+        Part::Files(at) => {
+            let FileRead { entry, next } = at.read(rows, *life, |file| visitor.wants_file(room, file))?;
+            let next = next.map_or_else(|| following(Table::File), Part::Files);
+            (entry.into_iter().map(Entry::File).collect(), Some(next))
+        }
         Part::Items(from) => {
             let items = read::history(rows, *life, from, row.next, usize::MAX, READ_BYTES)?;
             let next = items.last().map(|last| last.offset.next()).filter(|next| *next < row.next);
@@ -264,7 +295,10 @@ impl Entry {
     fn size(&self) -> usize {
         match self {
             Self::Begin | Self::End => 0,
-            Self::Cursor(..) => OVERHEAD_BYTES,
+            Self::Cursor(..) | Self::File(FileEntry::Begin { .. } | FileEntry::Removed(_)) => OVERHEAD_BYTES,
+            Self::File(FileEntry::Embedded { bytes, .. }) => OVERHEAD_BYTES + bytes.len(),
+            // It ends its page, however small it is.
+            Self::File(FileEntry::Object(_)) => PAGE_BYTES,
             Self::Hold(hold) => hold.items.iter().map(Item::size).sum(),
             Self::AppRow { key, value } => OVERHEAD_BYTES + key.len() + value.len(),
             Self::Item(item) => item.size(),
