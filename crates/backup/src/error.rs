@@ -28,6 +28,9 @@ pub enum Error {
         /// The words of the server or the system.
         reason: String,
     },
+    /// The objects of a message's file cannot be read.
+    #[error(transparent)]
+    File(#[from] roomkeeper_objects::Error),
     /// Stored bytes are missing or have changed.
     #[error("{object} is damaged: {reason}")]
     Damaged {

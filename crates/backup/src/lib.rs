@@ -6,6 +6,9 @@
 
 // Operations on a repository.
 mod create;
+mod files;
+#[cfg(test)]
+mod files_test;
 mod newer;
 mod prune;
 mod restore;
@@ -28,11 +31,13 @@ mod protocol;
 
 pub use create::{Created, Sharing};
 pub use error::Error;
+pub use files::CheckedFiles;
 pub use newer::OwnKeys;
 pub use node::Service;
 pub use protocol::{Cut, Source};
 pub use prune::{Pruned, Selection};
 pub use restore::{Eraser, NewCluster};
+pub use room::FileSource;
 pub use schedule::{Metrics, Schedule, ScheduleState};
 #[cfg(feature = "fuzzing")]
 pub use store::fuzzing;

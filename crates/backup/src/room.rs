@@ -10,10 +10,11 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use roomkeeper_export::Writer;
 use roomkeeper_export::removals::{AsOf, Erased};
+use roomkeeper_export::{Segment, Writer};
+use roomkeeper_objects::FileStore;
 use roomkeeper_room::{Rows, RowsError, Visitor, read};
-use roomkeeper_types::{RoomName, ShardCount, ShardId};
+use roomkeeper_types::{FileId, RoomName, ShardCount, ShardId};
 use tokio::runtime::Handle;
 
 use crate::chunk;
@@ -25,33 +26,52 @@ const PAGE_BYTES: usize = 4 << 20;
 /// A scan reads one chunk, then twice as many each time, up to this number.
 const READ_AHEAD_MAX: usize = 64;
 
+/// Where the export of a room gets the files that the backup only names.
+#[derive(Debug, Clone, Default)]
+pub struct FileSource {
+    /// The place of files of the cluster that was backed up.
+    pub store: Option<FileStore>,
+    /// The files whose messages keep only the description.
+    pub left_out: Vec<FileId>,
+}
+
 impl Repository {
     /// The export of a room as a backup has it, with later `erasures` for the import to apply. `None`: the backup has no such room. For `has_lineage`, see [`Writer::open`].
     ///
     /// # Errors
-    /// The storage failed, or what the room needs of the backup is damaged. The stream fails for the same reasons.
+    /// The storage failed, or what the room needs of the backup is damaged. The stream fails for the same reasons, and if
+    /// a file cannot be read.
     pub async fn export_room(
         &self,
         manifest: &Manifest,
         room: &RoomName,
         has_lineage: bool,
         erasures: Vec<Erased>,
+        files: FileSource,
     ) -> Result<Option<BoxStream<'static, Result<Bytes, Error>>>, Error> {
-        let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
-        let mut shard = self.shard(manifest, room.hash_shard(shards)).await?;
-        let name = room.clone();
-        if let Some(placed) = shard.read(move |rows| read::forward(rows, &name)).await? {
-            shard = self.shard(manifest, placed).await?;
-        }
+        let shard = self.shard_of(manifest, room).await?;
         let name = room.clone();
         let Some(mut writer) = shard.read(move |rows| Writer::open(rows, &name, has_lineage)).await? else {
             return Ok(None);
         };
         writer.set_as_of(AsOf { time: manifest.time, erasures });
-        let pages = stream::try_unfold(writer, move |mut writer| {
+        let FileSource { store, left_out } = files;
+        writer.leave_out(left_out.into_iter().collect());
+        let segments = stream::try_unfold(writer, move |mut writer| {
             shard.read(move |rows| Ok(writer.page(rows, PAGE_BYTES)?.map(|page| (page, writer))))
         });
-        Ok(Some(pages.boxed()))
+        Ok(Some(segments.and_then(move |segment| lines_of(segment, store.clone())).boxed()))
+    }
+
+    /// The shard that holds the room, or would hold it.
+    pub(crate) async fn shard_of(&self, manifest: &Manifest, room: &RoomName) -> Result<Arc<Shard>, Error> {
+        let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
+        let shard = self.shard(manifest, room.hash_shard(shards)).await?;
+        let name = room.clone();
+        match shard.read(move |rows| read::forward(rows, &name)).await? {
+            Some(placed) => self.shard(manifest, placed).await,
+            None => Ok(shard),
+        }
     }
 
     async fn shard(&self, manifest: &Manifest, shard: ShardId) -> Result<Arc<Shard>, Error> {
@@ -65,6 +85,17 @@ impl Repository {
         let (repository, runtime) = (self.clone(), Handle::current());
         Ok(Arc::new(Shard { repository, index, runtime, first_keys: Mutex::default() }))
     }
+}
+
+async fn lines_of(segment: Segment, store: Option<FileStore>) -> Result<Bytes, Error> {
+    let piece = match segment {
+        Segment::Lines(lines) => return Ok(lines),
+        Segment::Object(piece) => piece,
+    };
+    let file = piece.file;
+    let store = store.ok_or_else(|| Error::Input(format!("file {file} is in S3, and its place was not given")))?;
+    let bytes = store.get(&piece.name, &piece.key.0, piece.position).await?;
+    blocking(move || piece.lines(&bytes).map_err(|error| Error::damaged(format!("file {file}"), error))).await
 }
 
 /// The rows of one shard of a backup, or of its meta. Reading them blocks.

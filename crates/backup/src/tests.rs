@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::protocol::{Answer, Group, Step, Viewed, decode_request, encode};
 use crate::store::Lock;
 use crate::{
-    Created, Credentials, Cut, Error, Key, Manifest, Place, Repository, Selection, Sharing, Source, chunk,
+    Created, Credentials, Cut, Error, FileSource, Key, Manifest, Place, Repository, Selection, Sharing, Source, chunk,
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -32,10 +32,10 @@ const SHARING: Sharing = Sharing::Unchanged { repack_after: DAY };
 type Hook = Box<dyn Fn(usize) -> Result<(), String> + Send + Sync>;
 
 /// One shard, and an empty meta.
-struct Fake {
+pub(crate) struct Fake {
     cluster: ClusterId,
     time: Timestamp,
-    rows: MemRows,
+    pub(crate) rows: MemRows,
     page: Mutex<Vec<Bytes>>,
     scans: AtomicUsize,
     fetched_bytes: AtomicUsize,
@@ -44,7 +44,7 @@ struct Fake {
 }
 
 impl Fake {
-    fn with(rooms: u64, messages: u64) -> Self {
+    pub(crate) fn with(rooms: u64, messages: u64) -> Self {
         let (rows, page, scans, fetched_bytes) = Default::default();
         let before_scan = Box::new(|_| Ok(()));
         let mut fake = Self {
@@ -106,13 +106,13 @@ impl Source for Fake {
     }
 }
 
-fn open(dir: &TempDir, key: Option<u8>) -> Repository {
+pub(crate) fn open(dir: &TempDir, key: Option<u8>) -> Repository {
     let place = Place::Folder(dir.path().to_owned());
     place.prepare().unwrap();
     place.open(key.map(|key| Key([key; 32])), Credentials::Keys, reqwest::Client::builder()).unwrap()
 }
 
-async fn create(repository: &Repository, fake: &Fake) -> Result<Created, Error> {
+pub(crate) async fn create(repository: &Repository, fake: &Fake) -> Result<Created, Error> {
     repository.create(fake, SHARING, &|_| {}, &CancellationToken::new()).await
 }
 
@@ -366,7 +366,7 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
     let Created { manifest, .. } = create(&repository, &fake).await.unwrap();
     assert!(
         repository
-            .export_room(&manifest, &"other".parse().unwrap(), true, Vec::new())
+            .export_room(&manifest, &"other".parse().unwrap(), true, Vec::new(), FileSource::default())
             .await
             .unwrap()
             .is_none()
@@ -374,9 +374,12 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
 
     let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room, true).unwrap().unwrap();
     writer.set_as_of(roomkeeper_export::removals::AsOf { time: manifest.time, erasures: Vec::new() });
-    let expected: Vec<_> = std::iter::from_fn(|| writer.page(&fake.rows, 1 << 20).unwrap()).collect();
+    let mut expected = Vec::new();
+    while let Some(roomkeeper_export::Segment::Lines(lines)) = writer.page(&fake.rows, 1 << 20).unwrap() {
+        expected.push(lines);
+    }
     let export = async || {
-        let pages = repository.export_room(&manifest, &room, true, Vec::new()).await?.unwrap();
+        let pages = repository.export_room(&manifest, &room, true, Vec::new(), FileSource::default()).await?.unwrap();
         pages.try_collect::<Vec<_>>().await.map(|pages| pages.concat())
     };
     let index = repository.index(&manifest.shards[0]).await.unwrap();

@@ -1,5 +1,6 @@
 //! `roomkeeper backup …`: creates, lists, verifies and prunes backups, and restores single rooms (`docs/backup.md`).
 
+mod files;
 mod remote;
 
 use std::num::NonZeroUsize;
@@ -15,10 +16,12 @@ use roomkeeper_backup::{
 };
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
+use roomkeeper_objects::FileStore;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use self::files::FilesArgs;
 use self::remote::Remote;
 use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
@@ -65,6 +68,8 @@ pub(crate) enum BackupCommand {
         /// Verify every backup
         #[arg(long, conflicts_with = "backup")]
         all: bool,
+        #[command(flatten)]
+        files: FilesArgs,
     },
     /// Restore one room into a running cluster. `serve --bootstrap --restore` restores a whole cluster
     Restore(Box<RestoreArgs>),
@@ -114,6 +119,11 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "WHICH")]
     grants: Option<Grants>,
     #[command(flatten)]
+    files: FilesArgs,
+    /// Restore the room even if S3 no longer has some of its files. Their messages keep only the descriptions
+    #[arg(long, requires = "files_place")]
+    skip_lost_files: bool,
+    #[command(flatten)]
     connect: ConnectArgs,
 }
 
@@ -127,7 +137,7 @@ fn count(text: &str) -> Result<NonZeroUsize, &'static str> {
     input::value(text).map_err(|_| "expected 1 or more; to delete the last backup, name it with --delete")
 }
 
-/// Runs it. Exit code 1: a backup is damaged.
+/// Runs it. Exit code 1: a backup is damaged, or names a lost file.
 pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
     match command {
         BackupCommand::Create { place, full, connect, admin } => {
@@ -153,7 +163,10 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
             Ok(FINE)
         }
         BackupCommand::List { place, json } => list(&place.open()?, json).await,
-        BackupCommand::Verify { place, backup, all } => verify(&place.open()?, backup, all).await,
+        BackupCommand::Verify { place, backup, all, files } => {
+            let store = files.open(place.s3_credentials)?;
+            verify(&place.open()?, backup, all, store.as_ref()).await
+        }
         BackupCommand::Restore(args) => restore(*args).await,
         BackupCommand::Prune { place, keep, delete } => {
             let selection = Selection { keep, delete };
@@ -177,7 +190,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
 }
 
 async fn restore(
-    RestoreArgs { place, room, backup, name, replace, grants, connect }: RestoreArgs,
+    RestoreArgs { place, room, backup, name, replace, grants, files, skip_lost_files, connect }: RestoreArgs,
 ) -> Result<u8> {
     let (repository, client) = (place.open()?, connect.client("cli").await?);
     let (id, manifest) = repository.choose_to_restore(backup).await?;
@@ -185,11 +198,15 @@ async fn restore(
     let grants = grants.or(name.as_ref().map(|_| Grants::Current));
     let name = name.as_ref().unwrap_or(&room);
     let erasures = repository.later_erasures(id, &manifest).await?;
+    let store = files.open(place.s3_credentials)?;
+    let checked = repository.check_files_of(&manifest, &room, store.as_ref()).await?;
+    let files =
+        files::source(checked, store, skip_lost_files).with_context(|| format!("cannot restore {room}"))?;
     let has_lineage =
         client.room(name.clone()).connect().await?.features.iter().any(|feature| feature == "lineage");
     let mut attempt = 1;
     let imported = loop {
-        let export = repository.export_room(&manifest, &room, has_lineage, erasures.clone()).await?;
+        let export = repository.export_room(&manifest, &room, has_lineage, erasures.clone(), files.clone()).await?;
         let export = export.with_context(|| {
             format!("backup {id} has no room {room}: choose another one with --backup ID")
         })?;
@@ -264,23 +281,31 @@ fn age(manifest: &Manifest) -> String {
     indicatif::HumanDuration(age).to_string()
 }
 
-async fn verify(repository: &Repository, id: Option<BackupId>, all: bool) -> Result<u8> {
+async fn verify(repository: &Repository, id: Option<BackupId>, all: bool, store: Option<&FileStore>) -> Result<u8> {
     let mut ids = vec![id];
     if all && let listed @ [_, ..] = &repository.list().await?[..] {
         ids = listed.iter().map(|listed| Some(listed.id)).collect();
     }
     let mut code = FINE;
+    let mut has_lost_files = false;
     for id in ids {
         let (id, verified) = match repository.choose(id).await {
             Ok((id, manifest)) => {
                 let bar = Bar::default();
-                (Some(id), repository.verify(&manifest, &|at| bar.show(at)).await.map(|()| manifest.bytes()))
+                (Some(id), repository.verify(&manifest, &|at| bar.show(at)).await.map(|()| manifest))
             }
             Err(error) => (id, Err(error)),
         };
         let name = id.map_or("The newest backup".to_owned(), |id| format!("Backup {id}"));
         match verified {
-            Ok(bytes) => println!("{name} is intact: {} of data.", HumanBytes(bytes)),
+            Ok(manifest) => {
+                println!("{name} is intact: {} of data.", HumanBytes(manifest.bytes()));
+                let checked = repository.check_files(&manifest, store).await?;
+                has_lost_files |= !checked.lost.is_empty();
+                if let Some(line) = files::verdict(&checked, store.is_some()) {
+                    println!("{line}");
+                }
+            }
             Err(error @ Error::Damaged { .. }) => {
                 println!("{name} cannot be restored: {error}.");
                 code = NO;
@@ -291,5 +316,5 @@ async fn verify(repository: &Repository, id: Option<BackupId>, all: bool) -> Res
     if code == NO {
         println!("Other backups may share the damage. The next one that is created will not.");
     }
-    Ok(code)
+    Ok(if has_lost_files { NO } else { code })
 }
