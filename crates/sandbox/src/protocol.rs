@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use roomkeeper_types::AppLine as Line;
 use roomkeeper_types::{
-    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Handled, Mentions, MessageId, Offset,
+    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Attachment, Handled, Mentions, MessageId, Offset,
     RefusalCause, RoomName, RowWrite, Since, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Serialize, Serializer};
@@ -175,13 +175,15 @@ pub struct Event {
     pub kind: EventKind,
     /// Whom a message mentions.
     pub mentions: Option<Mentions>,
+    /// The descriptions of a message's files.
+    pub files: Vec<Attachment>,
 }
 
 impl Event {
     /// A message that refers to no other one.
     #[must_use]
     pub fn new(id: MessageId, data: Bytes) -> Self {
-        Self { id, data, kind: EventKind::Message(None), mentions: None }
+        Self { id, data, kind: EventKind::Message(None), mentions: None, files: Vec::new() }
     }
 
     /// The message that it edits or redacts.
@@ -193,12 +195,13 @@ impl Event {
         }
     }
 
-    /// Bytes of its data, its mentions and its target's data.
+    /// Bytes of its data, its mentions, its files' descriptions and its target's data.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let mentioned = self.mentions.iter().flat_map(|mentions| &mentions.users);
         let names: usize = mentioned.map(|user| user.as_str().len()).sum();
-        self.data.len() + names + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
+        let files: usize = self.files.iter().map(Attachment::description_bytes).sum();
+        self.data.len() + names + files + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
     }
 }
 

@@ -253,7 +253,7 @@ pub(crate) struct Call<'a> {
     pub(crate) via: &'a str,
     pub(crate) now: f64,
     pub(crate) room: &'a str,
-    /// The JSON text of what few events have: `{ ref, mentions, canManage, change, target }`.
+    /// The JSON text of what few events have: `{ ref, mentions, files, canManage, change, target }`.
     pub(crate) details: Option<&'a str>,
 }
 

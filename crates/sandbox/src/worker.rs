@@ -371,7 +371,9 @@ impl Worker {
 /// See [`sandbox::Call::details`].
 fn details(publish: &Publish, event: &Event) -> Option<String> {
     let (reference, change) = match &event.kind {
-        EventKind::Message(None) if !publish.can_manage && event.mentions.is_none() => return None,
+        EventKind::Message(None) if !publish.can_manage && event.mentions.is_none() && event.files.is_empty() => {
+            return None;
+        }
         EventKind::Message(reference) => (*reference, None),
         EventKind::Edit(target) => (Some(target.id), Some("edit")),
         EventKind::Redaction(target) => (Some(target.id), Some("redact")),
@@ -383,6 +385,7 @@ fn details(publish: &Publish, event: &Event) -> Option<String> {
     let details = json!({
         "ref": reference,
         "mentions": event.mentions,
+        "files": event.files,
         "canManage": publish.can_manage,
         "change": change,
         "target": target,

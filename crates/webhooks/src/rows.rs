@@ -15,10 +15,17 @@ use roomkeeper_types::{LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use crate::webhook::Webhook;
 
-/// By [`Item::size`]. With base64 it stays below 100 KB, the default limit of common body parsers.
+/// By [`counted_bytes`]. With base64 it stays below 100 KB, the default limit of common body parsers.
 pub(crate) const BATCH_BYTES: usize = 64 << 10;
+/// A file's description grows by at most this in JSON, apart from escapes.
+const FILE_GROWTH_BYTES: usize = 128;
 /// Room names that a scan reads at a time.
 const PAGE_NAMES: usize = 256;
+
+/// What an item counts for in a request's limit.
+pub(crate) fn counted_bytes(item: &Item) -> usize {
+    item.size() + item.payload.files().len() * FILE_GROWTH_BYTES
+}
 
 /// Where a webhook is in a room.
 #[derive(Debug, Clone)]
@@ -172,6 +179,13 @@ pub(crate) fn read_batch<R: Rows>(
     let end = webhook.next_skip(life, from).map_or(end, |skipped| skipped.min(end));
     let items_max = webhook.batch.items.map_or(items_max, |items| items_max.min(items.get()));
     let bytes_max = webhook.batch.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
-    let items = read::history(rows, life, from, Offset(end.get() - 1), items_max, bytes_max)?;
+    let mut items = read::history(rows, life, from, Offset(end.get() - 1), items_max, bytes_max)?;
+    let mut bytes = 0;
+    let fitting = items.iter().take_while(|item| {
+        bytes += counted_bytes(item);
+        bytes <= bytes_max
+    });
+    let count = fitting.count();
+    items.truncate(count.max(1));
     Ok(Some(Batch { missed: next..from, items, room_end: room.next }))
 }

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use roomkeeper_room::{NewMessage, PayloadKind};
-use roomkeeper_types::{ItemKind, Mentions, MessageId, RoomName, StreamStep, UserId};
+use roomkeeper_types::{Attachment, ItemKind, Mentions, MessageId, RoomName, StreamStep, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -35,6 +35,8 @@ struct Message {
     #[serde(skip_serializing_if = "Option::is_none")]
     thread: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    files: Option<Vec<Attachment>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     unread: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stream: Option<StreamStep>,
@@ -58,6 +60,7 @@ impl Message {
             unread: attributes.is_quiet.then_some(false),
             stream: attributes.stream,
             mentions: attributes.mentions,
+            files: attributes.files,
         }
     }
 }
@@ -129,7 +132,10 @@ mod tests {
         let mut reply = Attributes::of_message(Some(id), false).in_stream(Some(StreamStep::Open));
         reply.mentions = Some(Mentions { users: vec!["bob".parse().unwrap()], all: false });
         reply.in_thread = true;
+        let files = json!([{ "id": id, "name": "a.png", "type": "image/png", "size": 5 }]);
+        let with_files = Attributes::default().with_files(serde_json::from_str(&files.to_string()).unwrap());
         let messages = [
+            message(&with_files, PayloadKind::Json, "{}"),
             message(&Attributes::default(), PayloadKind::Json, "[1.50, null]"),
             message(&reply, PayloadKind::Json, "null"),
             message(&Attributes::of_message(None, true), PayloadKind::Binary, "hi"),
@@ -138,6 +144,7 @@ mod tests {
         let request = encode(&"dm:1".parse().unwrap(), &"ann".parse().unwrap(), &messages);
         assert!(std::str::from_utf8(&request).unwrap().contains("[1.50, null]"));
         let expected = json!([
+            { "id": id, "data": {}, "files": files },
             { "id": id, "data": [1.5, null] },
             { "id": id, "ref": id, "data": null, "mentions": { "users": ["bob"] }, "thread": true, "stream": "open" },
             { "id": id, "data_b64": "aGk=", "unread": false },

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::audience::{Audience, read_position};
 use super::query::{Next, Query, Rest};
 use super::round::{Reason, Round};
-use crate::rows::BATCH_BYTES;
+use crate::rows::{BATCH_BYTES, counted_bytes};
 
 /// Most users that one decision considers.
 const CANDIDATES_MAX: usize = 500;
@@ -162,7 +162,7 @@ impl<'a, R: Rows> Draft<'a, R> {
         let bytes_max = limits.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
         let user_bytes = RECIPIENT_BYTES + user.as_str().len();
         let message_bytes = message
-            .map_or(0, |message| message.item.size() + message.parts.iter().map(Bytes::len).sum::<usize>());
+            .map_or(0, |message| counted_bytes(&message.item) + message.parts.iter().map(Bytes::len).sum::<usize>());
         if self.recipients.is_empty() {
             // Otherwise a large message would need one request for each of its users.
             self.bytes = user_bytes + message_bytes.min(bytes_max / 2);

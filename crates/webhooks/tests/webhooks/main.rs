@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod chat;
+mod files;
 mod fixture;
 
 mod batches;

@@ -9,7 +9,7 @@ use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender,
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
-    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS,
+    Access, Action, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS,
     Timestamp, UserId, Via,
 };
 
@@ -190,8 +190,7 @@ impl Facts {
     /// The message as the worker takes it, or why no handler can.
     fn event(&self, new: &NewMessage, room: &RoomName, can_manage: bool) -> Result<Event, &'static str> {
         let (attributes, content) = new.payload.split();
-        let (kind, reference, mentions) =
-            attributes.map_or((ItemKind::Message, None, None), |it| (it.kind, it.reference, it.mentions));
+        let Attributes { kind, reference, mentions, files, .. } = attributes.map(|it| *it).unwrap_or_default();
         let target = || {
             let target = reference.and_then(|id| self.target(id, kind, room, can_manage));
             target.map(Box::new).ok_or("ref names no stored message of this room")
@@ -204,7 +203,7 @@ impl Facts {
             ItemKind::Edit => (EventKind::Edit(target()?), content.bytes),
             _ => (EventKind::Message(reference), content.bytes),
         };
-        Ok(Event { id: new.id, data, kind, mentions })
+        Ok(Event { id: new.id, data, kind, mentions, files: files.unwrap_or_default() })
     }
 
     /// The message that a change of this kind names. A trimmed one has no data, and can only be redacted.
