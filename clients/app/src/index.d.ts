@@ -335,7 +335,7 @@ export interface OpenCall {
   fail(error: Exclude<CallError, "status">): void;
 }
 
-type Publisher = Caller & { id?: string; ref?: string; mentions?: { users?: readonly string[]; all?: boolean } };
+type Publisher = Caller & { id?: string; ref?: string; mentions?: { users?: readonly string[]; all?: boolean }; files?: readonly MessageFile[] };
 
 /** Rooms in memory, for tests. A room's first client creates it. Without a grant, calls throw an error that begins with "no grant". */
 export interface Rooms {

@@ -462,13 +462,14 @@ export function library(host) {
         /**
          * Runs the handler of an event. Returns its answer, if it has one.
          *
-         * `details` may be missing, or is `{ ref, mentions, canManage, change: "edit" | "redact", target: { from, via, json, redacted } }`.
+         * `details` may be missing, or is `{ ref, mentions, files, canManage, change: "edit" | "redact", target: { from, via, json, redacted } }`.
          */
         handle(event, id, from, via, now, room, details) {
           const data = read(event, "the event");
-          const { ref, mentions, canManage, change, target } = details ? parse(details) : NO_DETAILS;
+          const { ref, mentions, files, canManage, change, target } = details ? parse(details) : NO_DETAILS;
           const context = { id, from, via, now, room: roomOf(room), ref: ref ?? undefined, canManage };
           if (mentions?.all || mentions?.users?.length) context.mentions = { users: [], all: false, ...mentions };
+          if (files?.length) context.files = files;
           const isResult = via === "room" && from === CALLS;
           running = isResult ? { told: groups.told, depth: data.depth, isOverLimit: data.error === "too_many_calls" } : outsideChain;
           try {

@@ -156,7 +156,7 @@ export class Memory {
     };
 
     /** Runs the events of one publish. `change` is "edit" or "redact" if they are such, and `ref` then names the target. */
-    const run = (room, events, from, via, { id, ref, mentions, manage = false, change } = {}) => {
+    const run = (room, events, from, via, { id, ref, mentions, files, manage = false, change } = {}) => {
       const { handle, inputs } = appOf(room);
       const before = stateOf(room, via === "client" ? from : undefined);
       const { messages } = before;
@@ -164,7 +164,7 @@ export class Memory {
       const canManage = via === "client" && (manage || Boolean(before.grants?.get(from).includes("manage")));
       const target = change && messages.get(ref);
       if (change && !target) throw new Error(`${room} has no message ${ref}: pass the same { id } to publish()`);
-      const details = stringify({ ref, mentions, canManage, change, target });
+      const details = stringify({ ref, mentions, files, canManage, change, target });
       const ids = events.map((_, index) => (index === 0 && id) || idOf());
       // Copies, which a refusal or an error discards.
       const state = { ...before, rows: new Map(before.rows), grants: before.grants && new Map(before.grants) };
@@ -219,9 +219,9 @@ export class Memory {
     };
 
     return {
-      publish(room, event, { from = "ann", id, ref, mentions, manage } = {}) {
+      publish(room, event, { from = "ann", id, ref, mentions, files, manage } = {}) {
         const events = Array.isArray(event) ? event : [event];
-        const answers = submit(room, events, from, { id, ref, mentions, manage });
+        const answers = submit(room, events, from, { id, ref, mentions, files, manage });
         return Array.isArray(event) ? answers : answers[0];
       },
       edit: (room, ref, data, { from = "ann", manage } = {}) => submit(room, [data], from, { ref, manage, change: "edit" })[0],

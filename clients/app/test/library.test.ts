@@ -117,3 +117,9 @@ test("a handler sees whom an event mentions", () => {
   const answers = [{ users: ["bob"] }, { all: true }, {}].map((mentions) => publish("test:1", { type: "say" }, { mentions }));
   expect(answers).toEqual([{ users: ["bob"], all: false }, { users: [], all: true }, "nobody"]);
 });
+
+test("a handler sees the descriptions of an event's files", () => {
+  const { publish } = rooms({ test: app({ on: { say: (_, { files }) => files ?? "none" } }) });
+  const photo = { id: "1", name: "a.jpg", type: "image/jpeg", size: 5 };
+  expect([[photo], []].map((files) => publish("test:1", { type: "say" }, { files }))).toEqual([[photo], "none"]);
+});
