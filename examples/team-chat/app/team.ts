@@ -12,7 +12,7 @@ export default app({
   access: "granted",
   on: {
     say({ text }: { text: string }, context) {
-      checkText(text);
+      if (text !== "" || !context.files) checkText(text);
       // The bot's answer is no `say`, so it cannot ask the bot again.
       if (mentions(text, BOT)) ask(text, context);
     },

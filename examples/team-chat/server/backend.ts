@@ -13,6 +13,7 @@ import { BACKEND, GENERAL, type Team } from "../app/model.ts";
 import { readBody } from "./body.ts";
 import { Cluster, HttpError, MEMBER } from "./cluster.ts";
 import { Notifier } from "./notifier.ts";
+import { policyFor } from "./policy.ts";
 import { WebPush } from "./push.ts";
 import { addReceipts, admit, member, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
@@ -44,6 +45,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     throw error.status === 401 ? new Error(`${url}: ${error.message}. Set CHAT_KEY to the file of the private key "main".`) : error;
   });
   const page = readPage();
+  const pageHeaders = { "Content-Security-Policy": policyFor(cluster.nodes), "X-Content-Type-Options": "nosniff" };
   const push = new WebPush(Boolean(process.env["CHAT_PUSH_LOOPBACK"]));
   let notifier: Notifier | undefined;
 
@@ -73,7 +75,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     }
     const file = page.get(pathname);
     if (!file) throw new HttpError(404, "There is no such page.");
-    response.writeHead(200, { "Content-Type": file.type }).end(file.content);
+    response.writeHead(200, { ...pageHeaders, "Content-Type": file.type }).end(file.content);
   }
 
   const server = createServer(async (request, response) => {

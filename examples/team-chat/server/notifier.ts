@@ -1,9 +1,10 @@
 /** Receives the notifying webhook. Roomkeeper has already chosen the users, by what they have read, their level and their mute. */
 import type { IncomingMessage } from "node:http";
-import { answerOf, type Json } from "@roomkeeper/client";
+import { answerOf, type Json, type MessageFile } from "@roomkeeper/client";
 import { Webhook } from "standardwebhooks";
 
 import { BACKEND, BOT, conversationOf, type Entry, type Notice } from "../app/model.ts";
+import { describeFiles } from "../web/files.ts";
 import { plainText } from "../web/markdown.ts";
 import { readBody } from "./body.ts";
 import { HttpError } from "./cluster.ts";
@@ -27,7 +28,16 @@ interface Unread {
   life: string;
   tag: string;
   meta?: Record<string, Json>;
-  messages?: { offset: number; id: string; from: string; via?: string; ref?: string; data?: Entry; parts?: Json[] }[];
+  messages?: {
+    offset: number;
+    id: string;
+    from: string;
+    via?: string;
+    ref?: string;
+    data?: Entry;
+    files?: MessageFile[];
+    parts?: Json[];
+  }[];
   users: Recipient[];
 }
 
@@ -35,13 +45,13 @@ function noticeOf({ room, tag, meta, messages }: Unread, { user, reason, offset 
   const conversation = conversationOf(room, user, meta);
   const message = messages?.find((message) => message.offset === offset);
   if (!conversation || !message) return undefined;
-  const { id, from, ref, data } = message;
+  const { id, from, ref, data, files } = message;
   const answer = answerOf({ ...message, data });
   const text = answer?.text ?? (data?.type === "say" ? data.text : "");
   const place = conversation.kind === "direct" ? "a direct message" : `#${conversation.title}`;
   return {
     title: `${answer ? BOT : from} ${VERBS[reason]} in ${place}`,
-    body: [...plainText(text)].slice(0, PREVIEW_MAX).join(""),
+    body: `${[...plainText(text)].slice(0, PREVIEW_MAX).join("")} ${describeFiles(files)}`.trim(),
     tag,
     url: `/?user=${user}#${room}?${new URLSearchParams({ ...(ref && { thread: ref }), message: id })}`,
   };

@@ -6,6 +6,7 @@ import {
   answerOf,
   type Item,
   type Mentions,
+  type MessageFile,
   type ReactionTally,
   type Relations,
   type RoomkeeperError,
@@ -14,6 +15,7 @@ import {
 } from "@roomkeeper/client";
 
 import { BOT, type Entry, EVERYBODY, mentions } from "../app/model.ts";
+import { describeSize } from "./files.ts";
 import { proseOf } from "./markdown.ts";
 import { exactly } from "./time.ts";
 
@@ -23,6 +25,7 @@ export interface Content {
   /** Unknown for a message that cannot be read. */
   time: number | undefined;
   text: string;
+  files?: readonly MessageFile[] | undefined;
   /** Which tool the bot called, or why its answer is incomplete. */
   note?: string | undefined;
   /** The id of the call that writes an answer. */
@@ -59,7 +62,7 @@ export function contentOf(item: Item<unknown> & Partial<Pick<Relations, "parts" 
   const answer = answerOf(item);
   if (answer) return { from: BOT, time, ...describeAnswer(answer, item.progress) };
   const data = item.data as Entry;
-  if (data.type === "say") return { kind: "text", from, time, text: data.text };
+  if (data.type === "say") return { kind: "text", from, time, text: data.text, files: item.files };
   return { kind: "notice", from, time, text: data.type === "stop" ? "Stopped the bot's answer" : "This message cannot be shown" };
 }
 
@@ -103,7 +106,11 @@ export function isOutdated(id: string, view: Pick<WindowSnapshot<unknown>, "stat
 export const describeMute = (until: number): string => `A manager has muted you here until ${exactly(until)}.`;
 
 /** Why a message was refused: in the words of the app or of a check, if one of them did it. */
-export function reasonOf({ reason, message }: RoomkeeperError): string {
+export function reasonOf({ code, reason, message }: RoomkeeperError, files: readonly { name: string }[] = []): string {
+  const [, index, limit] = /^files\[(\d+)\] .* at most (\d+)$/.exec(message) ?? [];
+  const large = code === "too_large" && files[Number(index)];
+  if (large) return `${large.name} is larger than ${describeSize(Number(limit))}.`;
+  if (code === "client_storage_full") return "This device has no space for more unsent files. Wait for the uploads, or cancel some.";
   const until = /^restricted until (\d+)/.exec(message)?.[1];
   return reason ?? (until ? describeMute(Number(until)) : message);
 }

@@ -1,5 +1,5 @@
 /** The field that writes or edits a message. It completes mentions. */
-import { type KeyboardEvent, type RefObject, useId, useState } from "react";
+import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject, useId, useState } from "react";
 
 import { BOT, EVERYBODY, TEXT_MAX } from "../app/model.ts";
 import { Avatar, IconButton, Problem } from "./parts.tsx";
@@ -7,16 +7,21 @@ import { me } from "./session.ts";
 
 const SUGGESTIONS_MAX = 6;
 
-interface EditorProps {
+export interface EditorProps {
   field: RefObject<HTMLTextAreaElement | null>;
   label: string;
   initial: string | (() => string);
   users: string[];
-  onSubmit: (text: string) => void;
+  mayBeEmpty?: boolean;
+  /** Returns whether the text was accepted, which clears the field. */
+  onSubmit: (text: string) => boolean;
+  onPaste?: (event: ClipboardEvent) => void;
   onInput?: (text: string) => void;
   onCancel?: () => void;
   /** Called for the up arrow in an empty field. */
   onUp?: () => void;
+  /** Further buttons. */
+  children?: ReactNode;
 }
 
 export function focusAtEnd(field: HTMLTextAreaElement | null): void {
@@ -24,7 +29,7 @@ export function focusAtEnd(field: HTMLTextAreaElement | null): void {
   field?.setSelectionRange(field.value.length, field.value.length);
 }
 
-export function Editor({ field, label, initial, users, onSubmit, onInput, onCancel, onUp }: EditorProps) {
+export function Editor({ field, label, initial, users, mayBeEmpty, onSubmit, onPaste, onInput, onCancel, onUp, children }: EditorProps) {
   const [text, setText] = useState(initial);
   // The caret's position after the last input. It is 0 once the suggestions are dismissed.
   const [caret, setCaret] = useState(0);
@@ -50,9 +55,8 @@ export function Editor({ field, label, initial, users, onSubmit, onInput, onCanc
   }
 
   function submit(): void {
-    if (!text.trim() || excess > 0) return;
-    onSubmit(text.trim());
-    setText("");
+    if (!(text.trim() || mayBeEmpty) || excess > 0) return;
+    if (onSubmit(text.trim())) setText("");
   }
 
   function onKeyDown(event: KeyboardEvent): void {
@@ -108,7 +112,9 @@ export function Editor({ field, label, initial, users, onSubmit, onInput, onCanc
           onSelect={({ currentTarget: { selectionStart } }) => setCaret((old) => (old === selectionStart ? old : 0))}
           onBlur={() => setCaret(0)}
           onKeyDown={onKeyDown}
+          onPaste={onPaste}
         />
+        {children}
         {onCancel && <IconButton icon="close" label="Cancel" onClick={onCancel} />}
         <IconButton icon="send" label={onCancel ? "Save" : "Send"} onClick={submit} />
       </div>

@@ -6,7 +6,7 @@ import { type KeyboardEvent, memo, type RefObject, useRef, useState } from "reac
 import { conversationOf, directRoom, GENERAL } from "../app/model.ts";
 import { Account } from "./account.tsx";
 import { contentOf } from "./content.ts";
-import { plainText } from "./markdown.ts";
+import { previewOf } from "./files.ts";
 import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
 import { goTo, isPhone, usePlace } from "./place.tsx";
 import { Hits } from "./search.tsx";
@@ -47,7 +47,7 @@ const RoomEntry = memo(function RoomEntry({ info, isCurrent, isOnline, isTabStop
         <span>
           <small>
             {preview &&
-              `${preview.from === me ? "You" : preview.from}: ${plainText(preview.text.slice(0, PREVIEW_MAX)) || preview.note || "…"}`}
+              `${preview.from === me ? "You" : preview.from}: ${previewOf(preview.text.slice(0, PREVIEW_MAX), preview.files) || preview.note || "…"}`}
           </small>
           {mentions > 0 && <b title="Unread mentions">@{mentions}</b>}
           {unread > 0 && <mark title="Unread messages">{unread > 999 ? "999+" : unread}</mark>}

@@ -138,7 +138,7 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
     if (event.target instanceof HTMLTextAreaElement) return;
     const step = ROWS_BY_KEY[event.key];
     if (event.key === "Escape") scope.focusComposer();
-    else if (step) focusRow(active + step);
+    else if (step && !(event.target instanceof HTMLMediaElement)) focusRow(active + step);
     else return;
     event.preventDefault();
     event.stopPropagation();

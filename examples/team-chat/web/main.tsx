@@ -12,6 +12,7 @@ import "./style.css";
 import "./workspace.css";
 import "./chat.css";
 import "./message.css";
+import "./files.css";
 
 function SignIn({ users }: { users: string[] }) {
   return (

@@ -1,12 +1,14 @@
 /** A row of a conversation or a thread. */
-import type { Message, WindowItem } from "@roomkeeper/client";
-import { useClient, useSeen } from "@roomkeeper/react";
+import type { WindowItem } from "@roomkeeper/client";
+import { useSeen } from "@roomkeeper/react";
 import { type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
 
 import { type Entry, REACTIONS } from "../app/model.ts";
-import { type Content, contentOf, isMentioned, reactionsOf, reasonOf } from "./content.ts";
+import { Attachments } from "./attachments.tsx";
+import { type Content, contentOf, isMentioned, reactionsOf } from "./content.ts";
+import { Delivery } from "./delivery.tsx";
 import { Editor, focusAtEnd } from "./editor.tsx";
-import { plainText } from "./markdown.ts";
+import { previewOf } from "./files.ts";
 import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
 import { addressOf, goTo, PlaceLink } from "./place.tsx";
 import { me, useAction, useRoom } from "./session.ts";
@@ -43,24 +45,6 @@ interface RowProps {
 export const threadOf = (item: WindowItem<Entry> | undefined) => item?.ref;
 const countReplies = (count: number) => (count === 1 ? "1 reply" : `${count} replies`);
 
-/** The state of a message, or of its edit, that the server has not stored. */
-function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">) {
-  const { outbox } = useClient()!;
-  if (state === "stored") return null;
-  if (state === "queued" || state === "sending") return <small className="pending">Waiting to be sent</small>;
-  return (
-    <p role="alert">
-      {state === "refused" ? "Not sent" : "Possibly not sent"}: {error && reasonOf(error)}{" "}
-      <button type="button" onClick={() => outbox.retry(id)}>
-        Retry
-      </button>{" "}
-      <button type="button" onClick={() => outbox.discard(id)}>
-        Discard
-      </button>
-    </p>
-  );
-}
-
 function Receipt({ room, partner, offset }: { room: string; partner: string; offset: number }) {
   const seen = useSeen(room)[partner] ?? 0;
   return <small className="receipt">{seen >= offset ? "Seen" : "Sent"}</small>;
@@ -73,7 +57,7 @@ function MentionLine({ scope, item, content, isActive }: RowProps & { content: C
     <PlaceLink to={place} className="reply mentioned" data-id={item.id} tabIndex={isActive ? 0 : -1}>
       <Icon name="thread" />
       <span>
-        <b>{content.from}</b> mentioned you in a thread: {plainText(content.text)}
+        <b>{content.from}</b> mentioned you in a thread: {previewOf(content.text, content.files)}
       </span>
     </PlaceLink>
   );
@@ -91,7 +75,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
   }, [isEditing]);
 
   const { id, replies, unreadReplies } = item;
-  const { kind, from, time, text, note, call } = content;
+  const { kind, from, time, text, files, note, call } = content;
   const message = item.kind === "message" && kind !== "notice" ? item : undefined;
   const reactions = message ? reactionsOf(message) : [];
   const tabIndex = isActive ? 0 : -1;
@@ -107,10 +91,11 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
     keepFocus();
   }
 
-  function finishEditing(edited: string): void {
+  function finishEditing(edited: string): boolean {
     if (edited !== text) room.edit(id, { type: "say", text: edited });
     setEditing(false);
     keepFocus();
+    return true;
   }
 
   function stopAnswer(call: string): void {
@@ -167,6 +152,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
           {message?.edited !== undefined && <small> (edited)</small>}
         </div>
       )}
+      {files && <Attachments room={scope.room} files={files} tabIndex={tabIndex} />}
       {note && <small className="note">{note}</small>}
       {reactions.map(({ key, count, users, own }) => (
         <button
@@ -192,7 +178,7 @@ function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: R
           Stop
         </button>
       )}
-      {message && <Delivery {...(message.state === "stored" ? (message.change ?? message) : message)} />}
+      {message && <Delivery {...(message.state === "stored" ? (message.change ?? message) : message)} onCancel={scope.focusComposer} />}
       <Problem>{error && `The link was not copied (${error}): ${address}`}</Problem>
       {message && !isEditing && (
         <div className="actions">

@@ -3,9 +3,10 @@ import { useConnection, useWindow } from "@roomkeeper/react";
 import { useEffect, useMemo, useRef, useState } from "react";
 
 import type { Entry } from "../app/model.ts";
+import { Composer } from "./composer.tsx";
 import { describeMute, mentionsIn } from "./content.ts";
 import { readDraft, writeDraft } from "./drafts.ts";
-import { Editor, focusAtEnd } from "./editor.tsx";
+import { focusAtEnd } from "./editor.tsx";
 import { Log, type LogHandle } from "./log.tsx";
 import { Question } from "./message.tsx";
 import { dropMessageFromAddress, usePlace } from "./place.tsx";
@@ -63,8 +64,8 @@ export function Pane({ room, thread, label, introduction, users, isManager, mute
     scope.focusComposer();
   }
 
-  function say(text: string): void {
-    send({ type: "say", text }, { mentions: mentionsIn(text, users), ...(thread && { ref: thread, thread: true }) });
+  function say(text: string, files: File[]): void {
+    send({ type: "say", text }, { files, mentions: mentionsIn(text, users), ...(thread && { ref: thread, thread: true }) });
     writeDraft(draftKey, "");
     announceTyping(false);
     showLatest();
@@ -103,12 +104,12 @@ export function Pane({ room, thread, label, introduction, users, isManager, mute
         )}
         {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
         {canWrite ? (
-          <Editor
+          <Composer
             field={field}
             label={label}
             initial={() => readDraft(draftKey)}
             users={users}
-            onSubmit={say}
+            onSend={say}
             onInput={keepDraft}
             onUp={() => log.current?.focus()}
           />

@@ -14,6 +14,8 @@ const ICONS = {
   edit: "m4 20 1-5L16 4l4 4L9 19zM14 6l4 4",
   delete: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
   down: "M12 5v14M6 13l6 6 6-6",
+  attach: "m20 11-8 8a5 5 0 0 1-7-7l8-8a3.3 3.3 0 0 1 4.7 4.7l-8 8a1.6 1.6 0 0 1-2.3-2.3L15 7",
+  download: "M12 4v11M7 10l5 5 5-5M5 20h14",
   done: "m5 13 5 5 9-11",
   thread: "M4 5h16v11H10l-4 4v-4H4z",
   link: "M10 7H7a5 5 0 0 0 0 10h3M14 7h3a5 5 0 0 1 0 10h-3M8 12h8",
@@ -65,7 +67,8 @@ function showModal(dialog: HTMLDialogElement | null): void {
 
 export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }) {
   return (
-    <dialog ref={showModal} onClose={onClose} aria-label={title}>
+    // The list or thread around it must not react to its keys.
+    <dialog ref={showModal} onClose={onClose} onKeyDown={(event) => event.stopPropagation()} aria-label={title}>
       <header>
         <h2>{title}</h2>
         {/* Closing the element returns the focus to the button that opened it. */}

@@ -4,7 +4,7 @@ import { useConnection, useSearch } from "@roomkeeper/react";
 
 import { conversationOf, type Entry, PREFIX } from "../app/model.ts";
 import { contentOf } from "./content.ts";
-import { plainSnippet } from "./markdown.ts";
+import { excerptOf } from "./files.ts";
 import { Problem } from "./parts.tsx";
 import { PlaceLink } from "./place.tsx";
 import { me, useAction } from "./session.ts";
@@ -16,6 +16,7 @@ const highlight = (part: string, index: number) => (index % 2 ? <mark key={index
 function Hit({ hit: { room, message, snippet }, rooms }: { hit: SearchHit<Entry>; rooms: RoomInfo[] }) {
   const conversation = conversationOf(room, me, rooms.find(({ name }) => name === room)?.meta);
   if (!conversation) return null;
+  const { parts, files } = excerptOf(snippet, message.files);
   return (
     <PlaceLink className="hit" to={{ room, thread: message.ref, message: message.id }}>
       <small>
@@ -23,7 +24,8 @@ function Hit({ hit: { room, message, snippet }, rooms }: { hit: SearchHit<Entry>
         {conversation.kind === "direct" ? `your chat with ${conversation.title}` : `#${conversation.title}`}
       </small>
       <time>{briefly(message.time)}</time>
-      <p dir="auto">{plainSnippet(snippet).map(highlight)}</p>
+      <p dir="auto">{parts.map(highlight)}</p>
+      {files && <p>{files}</p>}
     </PlaceLink>
   );
 }

@@ -6,6 +6,7 @@ import { flushSync } from "react-dom";
 import { type Conversation, conversationOf, GENERAL } from "../app/model.ts";
 import { Chat } from "./chat.tsx";
 import { AddChannel } from "./dialogs.tsx";
+import { describeFiles } from "./files.ts";
 import { Inbox } from "./inbox.tsx";
 import { Problem } from "./parts.tsx";
 import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
@@ -127,9 +128,9 @@ function Closed({ room, children }: ClosedProps) {
   return (
     <main className="empty">
       {children}
-      {unsent.map(({ id, data }) => (
+      {unsent.map(({ id, data, files }) => (
         <p key={id} role="alert">
-          Not sent: {(data as { text?: string } | null)?.text ?? "a change"}{" "}
+          Not sent: {(data as { text?: string } | null)?.text ?? "a change"} {describeFiles(files)}{" "}
           <button type="button" onClick={() => discard(id)}>
             Discard
           </button>

@@ -63,6 +63,13 @@ test("each user gets only their own message, once, and nothing when it is cleare
   ]);
 });
 
+test("a notification names the message's files", async () => {
+  const { post, received } = await start("bob/phone");
+  const files = ["__init__.py", "b.txt"].map((name) => ({ id: name, name, type: "text/plain", size: 1 }));
+  await post("room.unread", { messages: [{ ...said(1, ""), files }], users: [{ user: "bob", reason: "message", offset: 1 }] });
+  expect(received).toMatchObject([{ body: "📎 __init__.py and 1 more" }]);
+});
+
 test("a failing device holds up no other, and one that has unsubscribed is forgotten", async () => {
   const { post, received, statuses } = await start("bob/broken", "bob/gone", "bob/phone");
   const report = vi.spyOn(console, "error").mockReturnValue();

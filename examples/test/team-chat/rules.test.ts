@@ -29,6 +29,14 @@ test.each([" \n", "x".repeat(4001), 7, undefined])("a message and its edit need 
   expect(() => edit(ROOM, "hello", say(text), { from: "bob" })).toThrow(/1 to 4000 characters/);
 });
 
+test("a message with a file needs no text", () => {
+  const { publish } = channel();
+  const files = [{ id: "1", name: "a.jpg", type: "image/jpeg", size: 5 }];
+  expect(() => publish(ROOM, say(""), { files })).not.toThrow();
+  expect(() => publish(ROOM, say(""))).toThrow(/1 to 4000 characters/);
+  expect(() => publish(ROOM, say(7), { files })).toThrow(/1 to 4000 characters/);
+});
+
 test("only its author edits a message, and it stays a text", () => {
   const { edit } = channel();
   edit(ROOM, "hello", say("hi"), { from: "bob" });
