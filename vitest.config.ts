@@ -20,6 +20,7 @@ const SLOW = [
   "examples/test/team-chat/proxy.test.ts",
   "examples/test/team-chat/reading.test.ts",
   "examples/test/team-chat/restore.test.ts",
+  "examples/test/team-chat/sharing.test.ts",
   "examples/test/tutorial.test.ts",
   "model-tests/stories.test.ts",
 ];

@@ -3,13 +3,12 @@ import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
 import { killNode } from "../../../clients/typescript/test/support/nodes.js";
-import { act, button, inspect, link, message, openBrowser, PHONE, say, thread } from "./pages.js";
+import { act, button, inspect, inspectPhone, link, message, openBrowser, PHONE, say, thread } from "./pages.js";
 import { startPushService } from "./push-service.js";
 import { startChat } from "./start.js";
 
 const DELAY_SECONDS = 30;
 const TEXT = "Can @bob and @dan check the **release notes**?";
-const TARGET_PX = 44;
 
 /** Turns notifications on. The browser gets this subscription, instead of one from its vendor's push service. */
 async function subscribe(page: Page, subscription: object): Promise<void> {
@@ -34,20 +33,6 @@ async function deliver(page: Page, notice: object): Promise<() => Promise<string
       const [registration] = await navigator.serviceWorker.getRegistrations();
       return (await registration!.getNotifications()).map(({ title }) => title);
     });
-}
-
-/** Inspects a step, and expects that a thumb can hit every control. Links within a text are exempt. */
-async function inspectPhone(page: Page, step: string): Promise<void> {
-  const small = await page.locator("button, input, select, textarea, a:not(.body a)").evaluateAll(
-    (controls, sizeMin) =>
-      controls
-        .filter((control) => control.checkVisibility({ visibilityProperty: true }))
-        .filter((control) => Math.min(control.getBoundingClientRect().width, control.getBoundingClientRect().height) < sizeMin - 0.5)
-        .map((control) => control.outerHTML),
-    TARGET_PX,
-  );
-  expect.soft(small, step).toEqual([]);
-  await inspect(page, step);
 }
 
 test("the absent user is notified although the owner dies during the delay, and the one who read is not", {

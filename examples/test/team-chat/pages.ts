@@ -7,6 +7,7 @@ import { launch, picture } from "../../../console/test/chromium.js";
 import { PATIENCE_MS } from "../support/program.js";
 
 export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
+const TARGET_PX = 44;
 
 export const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
 export const link = (page: Page, title: string) => page.locator("nav .room", { has: page.locator(".title", { hasText: title }) });
@@ -42,6 +43,20 @@ export async function inspect(page: Page, step: string): Promise<void> {
   const size = page.viewportSize()!;
   await picture(page, step);
   await page.setViewportSize(size);
+}
+
+/** Inspects a step, and expects that a thumb can hit every control. Links within a text are exempt. */
+export async function inspectPhone(page: Page, step: string): Promise<void> {
+  const small = await page.locator("button, input, select, textarea, a:not(.body a)").evaluateAll(
+    (controls, sizeMin) =>
+      controls
+        .filter((control) => control.checkVisibility({ visibilityProperty: true }))
+        .filter((control) => Math.min(control.getBoundingClientRect().width, control.getBoundingClientRect().height) < sizeMin - 0.5)
+        .map((control) => control.outerHTML),
+    TARGET_PX,
+  );
+  expect.soft(small, step).toEqual([]);
+  await inspect(page, step);
 }
 
 const offline = new Set<Page>();
