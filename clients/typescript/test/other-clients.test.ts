@@ -1,6 +1,8 @@
-/** Clients that others wrote, while nodes die: Chromium's EventSource and npm's `centrifuge`. */
+/** Clients that others wrote, while nodes die: Chromium's EventSource, and npm's `centrifuge` and `tus-js-client`. */
+import { randomBytes, randomUUID } from "node:crypto";
 import { Centrifuge } from "centrifuge";
 import { Centrifuge as ProtobufCentrifuge } from "centrifuge/build/protobuf";
+import { Upload } from "tus-js-client";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 import { type Client, createClient } from "../src/index.js";
@@ -48,6 +50,53 @@ async function ownerOf(room: string): Promise<string> {
   const response = await fetch(`${nodes.url}/v1/rooms/${room}`, { headers: { Authorization: `Bearer ${BACKEND}` } });
   return nodes.urls[(await response.json()).owner - 1]!;
 }
+
+it.each(["the owner", "another node"])("tus-js-client uploads through %s while the owner is killed", async (entry) => {
+  const MIB = 2 ** 20;
+  const room = newRoom();
+  await publish(room, -1);
+  const owner = await ownerOf(room);
+  const node = entry === "the owner" ? owner : nodes.urls.find((url) => url !== owner)!;
+  const headers = { Authorization: `Bearer ${token("ann")}` };
+  const content = randomBytes(6 * MIB + 123);
+  const file = { id: randomUUID(), name: "noise.bin", type: "application/octet-stream", size: content.length };
+
+  let killedAt: number | undefined;
+  const offsets: number[] = [];
+  await new Promise((onSuccess, onError) => {
+    new Upload(content, {
+      endpoint: `${node}/v1/rooms/${room}/uploads`,
+      headers,
+      metadata: { id: file.id },
+      chunkSize: MIB,
+      retryDelays: Array(400).fill(250),
+      onProgress(sent) {
+        if (killedAt !== undefined || sent <= 2 * MIB) return;
+        killedAt = sent;
+        killNode(owner, nodes.log);
+      },
+      onAfterResponse(_request, response) {
+        const offset = response.getHeader("Upload-Offset");
+        if (offset && response.getStatus() < 300) offsets.push(Number(offset));
+      },
+      onSuccess,
+      onError,
+    }).start();
+  });
+  expect(killedAt).toBeLessThan(content.length);
+  // No acknowledged byte was lost.
+  expect(offsets).toEqual(offsets.toSorted((one, other) => one - other));
+
+  await allReady();
+  const body = JSON.stringify({ messages: [{ id: randomUUID(), data: {}, files: [file] }] });
+  const request = { method: "POST", headers: { ...headers, "Content-Type": "application/json" }, body };
+  const published = await fetch(`${node}/v1/rooms/${room}/messages`, request);
+  expect(published.status, await published.text()).toBe(200);
+  for (const url of nodes.urls) {
+    const response = await fetch(`${url}/v1/rooms/${room}/files/${file.id}`, { headers, redirect: "error" });
+    expect([response.status, content.equals(Buffer.from(await response.arrayBuffer()))], url).toEqual([200, true]);
+  }
+});
 
 it("an EventSource with a ticket resumes when its node dies, and stops when the room is deleted", async () => {
   const room = newRoom();
