@@ -15,6 +15,7 @@
 //! - [`Vouching`]: from node to node, in the name of a client.
 //! - [`SessionGrant`]: what the token of an app's session says.
 //! - [`Ticket`], [`CentrifugeToken`]: the credentials of event streams and of Centrifuge's clients.
+//! - [`LinkHolder`]: the tickets in links to files.
 //! - [`Revocations`]: tokens that are taken back.
 //! - [`Note`]: what the cluster says of a room's log, for anybody to check.
 //!
@@ -25,6 +26,7 @@
 mod audience;
 mod centrifuge;
 mod claims;
+mod file_ticket;
 mod holder;
 mod identity;
 mod key;
@@ -46,6 +48,7 @@ mod vouch;
 
 pub use centrifuge::{CentrifugeToken, CentrifugoTokens};
 pub use claims::Claims;
+pub use file_ticket::LinkHolder;
 pub use holder::api_sender;
 pub use identity::{Identity, RoomRange};
 pub use key::{Algorithm, KeyError, KeyPair, SigningKey, VerifyingKey};
