@@ -10,6 +10,7 @@ mod channel;
 mod commands;
 mod connect;
 mod exchange;
+mod files;
 pub mod link;
 mod outcome;
 mod peers;

@@ -1,8 +1,8 @@
 //! The protocol's errors for refused commands.
 
 use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
-use roomkeeper_room::{Refusal, RowsError, TargetError};
-use roomkeeper_types::{Action, AppName, LifeId, NodeId, Offset, RoomName};
+use roomkeeper_room::{Refusal, RowsError, TargetError, UploadError};
+use roomkeeper_types::{Action, AppName, FileId, LifeId, NodeId, Offset, RoomName};
 
 use crate::fanout::Full;
 use crate::host::SubmitError;
@@ -13,7 +13,7 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
         (Refusal::Invalid { index, id, reason, .. }, _) => {
             vec![RefusedItem { id: *id, index: *index, reason: reason.clone() }]
         }
-        (Refusal::Target { index, id, .. }, _) => {
+        (Refusal::Target { index, id, .. } | Refusal::Attachment { index, id, .. }, _) => {
             vec![RefusedItem { id: *id, index: *index, reason: refusal.to_string() }]
         }
         (_, Some((ids, reason))) => {
@@ -58,6 +58,7 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
             TargetError::NotMessage => Error::bad_request(text),
             TargetError::TooManyEdits | TargetError::StreamFull => Error::new(ErrorCode::TooLarge, text),
         },
+        Refusal::Upload(error) | Refusal::Attachment { error, .. } => upload(*error),
         Refusal::Quota(_) => Error::new(ErrorCode::RateLimited, text),
         Refusal::Invalid { .. } => Error::new(ErrorCode::Invalid, text),
         Refusal::AppRests(ms) => {
@@ -77,6 +78,31 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         // The gateway asked a shard that the room does not belong to.
         Refusal::WrongShard(_) => Error::new(ErrorCode::Internal, text),
     }
+}
+
+/// The error for an upload that cannot be created, continued, dropped or attached.
+pub(crate) fn upload(error: UploadError) -> Error {
+    let code = match error {
+        UploadError::Unknown(_) => ErrorCode::NotFound,
+        UploadError::IdInUse(_)
+        | UploadError::Attached(_)
+        | UploadError::Incomplete { .. }
+        | UploadError::OtherSize { .. }
+        | UploadError::Gap { .. }
+        | UploadError::OtherPlace => ErrorCode::Conflict,
+        // A full shard is final, like a customer's full account: an outbox would retry without end.
+        UploadError::LargeThumbnail(_)
+        | UploadError::TooLarge { .. }
+        | UploadError::BeyondEnd { .. }
+        | UploadError::TooManyPieces
+        | UploadError::ShardFull { .. } => ErrorCode::TooLarge,
+    };
+    Error::new(code, error.to_string())
+}
+
+/// The file is unknown, unattached, removed or hidden. The client must not learn which.
+pub(crate) fn no_file(id: FileId) -> Error {
+    Error::new(ErrorCode::NotFound, format!("there is no file {id} that you may read"))
 }
 
 /// The error for a command without an outcome. Always unknown to the client, which sends it again with the same ids.
@@ -153,10 +179,10 @@ pub(crate) fn needs_format_4() -> Error {
     )
 }
 
-/// The cluster may still have nodes that know no conversations and search.
+/// The cluster may still have nodes that know no conversations, search and files.
 pub(crate) fn needs_format_5() -> Error {
     Error::bad_request(
-        "the commands and fields of conversations and search need format 5: an operator has to run `roomkeeper upgrade finish`",
+        "the commands and fields of conversations, search and files need format 5: an operator has to run `roomkeeper upgrade finish`",
     )
 }
 

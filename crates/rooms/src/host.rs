@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use cluster::{
-    Clients, ClusterMap, Completion, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
+    Clients, ClusterMap, Completion, DiskUsage, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
     SubmitError, Tenure,
 };
 use cluster::{Clock, ProofKey, Relayed, SessionSecret};
@@ -69,6 +69,11 @@ pub trait Host: Send + Sync + 'static {
     /// Whether the cluster has format 5.
     fn has_format_5(&self) -> bool {
         self.has_format_4()
+    }
+
+    /// How full this node's disk is. All zero while that is unknown.
+    fn disk_usage(&self) -> DiskUsage {
+        DiskUsage::default()
     }
 
     /// The records of erasures, as far as this node has applied them.
@@ -301,6 +306,10 @@ impl Host for cluster::Node {
 
     fn has_format_5(&self) -> bool {
         self.has_format_5()
+    }
+
+    fn disk_usage(&self) -> DiskUsage {
+        self.disk_usage()
     }
 
     fn erasures(&self) -> Vec<Bytes> {

@@ -13,6 +13,7 @@ mod audit_writer;
 mod client;
 mod connection;
 mod feeder;
+mod file_transfers;
 mod import;
 mod import_files;
 mod import_removals;
@@ -58,7 +59,8 @@ pub use connection::{
 };
 pub use draining::Draining;
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
-pub use files::{FilePlace, FileSettings, folder_prefix};
+pub use file_transfers::{Credential, Download, Upload};
+pub use files::{FileInfo, FilePlace, FileSettings, UploadState, folder_prefix};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};

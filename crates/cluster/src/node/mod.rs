@@ -39,7 +39,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::config::Tuning;
-use crate::disk::space::Space;
+use crate::disk::space::{DiskUsage, Space};
 use crate::failover::leadership::Leadership;
 use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
@@ -136,6 +136,12 @@ impl Node {
     #[must_use]
     pub fn jobs(&self) -> &JobRegistry {
         &self.shared.jobs
+    }
+
+    /// The last measurement of its data directory's file system.
+    #[must_use]
+    pub fn disk_usage(&self) -> DiskUsage {
+        self.shared.space.usage()
     }
 
     /// Who this node is.

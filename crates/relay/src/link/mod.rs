@@ -26,6 +26,8 @@ pub const CHANNEL_PATH: &str = "/v1/channel";
 pub const MIRRORS_PATH: &str = "/v1/mirrors";
 /// Where a node follows the summaries of a shard, whose number is the next segment. On a link only, from format 5 on.
 pub const SUMMARIES_PATH: &str = "/v1/summaries";
+/// Where a node sends a step of an upload or a download, in the room of the next segment. On a link only, from format 5 on.
+pub const FILES_PATH: &str = "/v1/files";
 
 /// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.
 pub const LINK_WINDOW: u32 = (1 << 31) - 1;

@@ -196,6 +196,8 @@ pub struct Client {
     limits: Limits,
     sends_heartbeats: AtomicBool,
     is_in_background: AtomicBool,
+    /// Whether any `hello` has named the feature `files`.
+    knows_files: AtomicBool,
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
@@ -233,6 +235,7 @@ impl Client {
             limits: rooms.config().limits,
             sends_heartbeats: AtomicBool::new(false),
             is_in_background: AtomicBool::new(false),
+            knows_files: AtomicBool::new(false),
             stop: rooms.stop.child_token(),
             publishes: rooms.publishes.for_socket(),
             rooms,
@@ -345,6 +348,7 @@ impl Client {
             self.resumed.get_or_init(|| earlier.clone());
         }
         self.is_in_background.store(hello.background, Ordering::Relaxed);
+        self.knows_files.fetch_or(hello.features.files, Ordering::Relaxed);
         self.renewed.notify_one();
         let Some(peer) = &self.peer else { return Ok(()) };
         let party = if self.is_relay { Party::Relay } else { Party::Client };

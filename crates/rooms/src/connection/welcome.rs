@@ -1,6 +1,6 @@
 //! The reply to `hello`.
 
-use roomkeeper_protocol::{CONVERSATIONS_FEATURE, Hello, HelloOk, SEARCH_FEATURE};
+use roomkeeper_protocol::{CONVERSATIONS_FEATURE, FILES_FEATURE, Hello, HelloLimits, HelloOk, SEARCH_FEATURE};
 use roomkeeper_types::UserId;
 
 use crate::client::Client;
@@ -17,7 +17,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let user = principal.identity().user().clone();
     // Until format 4, a room's owner may not know these.
     let newer = ["lineage", "pages", "summaries"].into_iter().filter(|_| rooms.host.has_format_4());
-    let newest = [CONVERSATIONS_FEATURE, SEARCH_FEATURE].into_iter().filter(|_| rooms.host.has_format_5());
+    let newest = [CONVERSATIONS_FEATURE, SEARCH_FEATURE, FILES_FEATURE].into_iter().filter(|_| rooms.host.has_format_5());
     HelloOk {
         node: rooms.host.identity().node,
         cluster: rooms.host.identity().cluster,
@@ -26,7 +26,10 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         session: format!("{:032x}", client.id),
         time: rooms.access.now(),
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
-        limits: if client.is_relay { rooms.config().limits.into() } else { client.limits().into() },
+        limits: HelloLimits {
+            requests: if client.is_relay { rooms.config().limits } else { client.limits() },
+            max_file_bytes: rooms.host.has_format_5().then(|| rooms.max_file_bytes()),
+        },
         features: ["apps", "views", "grants", "edits"]
             .into_iter()
             .chain(newer)

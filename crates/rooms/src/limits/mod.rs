@@ -9,6 +9,7 @@ mod backlog;
 mod bucket;
 mod checked;
 mod connections;
+mod files;
 mod replies;
 mod searches;
 mod shares;
@@ -28,6 +29,7 @@ use crate::config::GatewayConfig;
 use crate::metrics::{Limit, Limited};
 use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
+use files::FileQueues;
 use replies::Replies;
 use shares::QueueShares;
 use starts::Starts;
@@ -37,6 +39,7 @@ pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};
 pub use connections::Peer;
+pub(crate) use files::{FilePermit, SHARD_FLIGHT_BYTES};
 pub use replies::Charge;
 pub(crate) use replies::{REPLY_BYTES, hit_size, item_size, member_size, reply_size, room_size};
 pub(crate) use searches::SearchQueue;
@@ -62,6 +65,7 @@ pub struct Limiter {
     replies: Arc<Replies>,
     pub(crate) work: Arc<WorkAccounts>,
     shares: QueueShares,
+    files: FileQueues,
     sessions: Starts,
     sign_ins: Starts,
     limited: Limited,
@@ -135,6 +139,7 @@ impl Limiter {
             replies: Replies::new(config.max_unread_bytes),
             work: WorkAccounts::new(limited.clone()),
             shares: QueueShares::default(),
+            files: FileQueues::new(),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
             limited,
@@ -271,6 +276,7 @@ impl Limiter {
             self.sign_ins.sweep(now);
             self.work.sweep(now);
             self.shares.sweep();
+            self.files.sweep();
             self.users.sweep(now);
             self.rooms.sweep(now);
         }

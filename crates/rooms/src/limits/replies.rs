@@ -147,6 +147,7 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
             page.grants.iter().map(|grant| ITEM_OVERHEAD + grant.user.as_str().len()).sum()
         }
         Reply::Unread(badges) => badges.users.keys().map(|user| MEMBER_OVERHEAD + user.as_str().len()).sum(),
+        Reply::Links(ok) => ok.links.values().map(|link| MEMBER_OVERHEAD + link.len()).sum(),
         Reply::Watch(view) => view.value.len(),
         Reply::Hello(_)
         | Reply::Join(_)

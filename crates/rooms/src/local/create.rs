@@ -99,6 +99,16 @@ impl LocalRoom {
             .filter(|options| options.access == Access::Token || !self.rooms.host.has_format_2())
     }
 
+    /// The options with which an upload creates the room, if it may. No app sees an upload, so the app's access is asked for here.
+    pub(super) async fn options_for_upload(&self, identity: &Identity) -> Result<Option<RoomOptions>, Error> {
+        if !self.may_be_created_by(identity) {
+            return Ok(None);
+        }
+        let mut options = self.own_options();
+        options.access = self.access_of_new(options.access, None).await?;
+        Ok(self.may_found(identity, options).then_some(options))
+    }
+
     /// The state of a room that a client joins. Creates the room if needed and allowed, but not if the client names a
     /// life, as that life is over.
     ///

@@ -103,6 +103,20 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
+    /// Charges a new upload as one message of its whole size.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::admit_publish`].
+    pub(super) async fn admit_upload(&self, identity: &Identity, size: u64) -> Result<Reservation, Error> {
+        let bounds = self.bounds(identity);
+        if bounds.is_empty() {
+            return Ok(Reservation::default());
+        }
+        // It may create its room.
+        let load = Load { messages: 1, bytes: size.max(ROOM_BYTES_MIN), arrived: Instant::now() };
+        Box::pin(self.charge(&bounds, load)).await.map_err(|denial| self.refuse(identity, denial).error)
+    }
+
     /// Counts a grant, a description or a user's setting as one message against the rates.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ mod checked;
 mod conversation;
 mod create;
 mod cursors;
+mod downloads;
 mod grants;
 mod holds;
 mod join;
@@ -18,13 +19,14 @@ mod read;
 mod search;
 mod signal;
 mod transfer;
+mod uploads;
 mod write;
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use roomkeeper_auth::Identity;
+use roomkeeper_auth::{Identity, LinkHolder};
 use roomkeeper_cluster::from_memory;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
@@ -278,6 +280,10 @@ impl LocalRoom {
             Command::History(history) => Reply::History(self.history(identity, &history).await?),
             Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
             Command::Search(search) => Reply::Search(self.search(identity, &search).await?),
+            Command::Links(links) => {
+                let holder = LinkHolder::new(identity, &self.name, self.rooms.access.now());
+                Reply::Links(self.links(identity, links.room.life, links.files, &holder).await?)
+            }
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => Reply::Create(self.create(identity, create).await?),
             Command::Delete(room) => {

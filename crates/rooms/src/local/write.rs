@@ -96,7 +96,7 @@ impl LocalRoom {
     }
 
     /// Keeps `held` until the log has decided.
-    async fn submit_until(
+    pub(super) async fn submit_until(
         &self,
         command: Command,
         deadline: Instant,

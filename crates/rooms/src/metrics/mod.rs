@@ -115,6 +115,22 @@ label! {
         UserCursors = "user_cursors",
         /// `quotas.holds_per_user` or `quotas.held_bytes_per_user`.
         UserHolds = "user_holds",
+        /// A user's unsent uploads in one shard: no setting.
+        UserUploads = "user_uploads",
+        /// The memory of uploads and downloads in progress: no setting.
+        FileTransfers = "file_transfers",
+        /// An embedded piece waited too long for its turn: no setting.
+        UploadQueue = "upload_queue",
+        /// An embedded upload found the disk over 80% full.
+        UploadDisk = "upload_disk",
+    }
+}
+
+label! {
+    /// Which way the bytes of a file go.
+    pub(crate) Direction, "direction" {
+        Up = "up",
+        Down = "down",
     }
 }
 
@@ -137,6 +153,7 @@ impl From<&QuotaError> for Limit {
             QuotaError::Rooms(..) => Self::UserRooms,
             QuotaError::Cursors(..) => Self::UserCursors,
             QuotaError::Holds(..) | QuotaError::HeldBytes(..) => Self::UserHolds,
+            QuotaError::Uploads(..) | QuotaError::UploadBytes(..) => Self::UserUploads,
         }
     }
 }
@@ -153,6 +170,7 @@ pub struct Metrics {
     pub(crate) resumptions: Counter,
     pub(crate) resumptions_failed: Counter,
     pub(crate) limited: Limited,
+    pub(crate) file_bytes: Table<Direction, Counter>,
     fan_out: FanOut,
 }
 
@@ -168,6 +186,7 @@ impl Metrics {
             resumptions: Counter::default(),
             resumptions_failed: Counter::default(),
             limited: Limited::default(),
+            file_bytes: Table::default(),
             fan_out,
         }
     }
@@ -191,6 +210,8 @@ impl Metrics {
         let help = "Times that this node could not continue a client's subscription or views under a new owner, and told the client to join again";
         registry.register("resumptions_failed", help, self.resumptions_failed.clone());
         registry.register("limited", "Times that a client reached a limit", self.limited.clone());
+        let help = "Bytes of files that this node's clients have uploaded and downloaded";
+        registry.register_with_unit("files_transferred", help, Unit::Bytes, self.file_bytes.clone());
         registry.register("feeds", "Rooms with subscribers on this node", self.fan_out.feeds.clone());
         registry.register("subscriptions", "Open subscriptions", self.fan_out.subscriptions.clone());
     }

@@ -107,6 +107,10 @@ pub enum Asked {
     Room,
     /// How far a consumer has come, neither.
     Cursor,
+    /// A request of an upload.
+    Upload,
+    /// A file.
+    Download,
     /// Input that was not a command.
     Unreadable,
 }
@@ -125,12 +129,14 @@ pub enum Outcome {
 }
 
 impl Asked {
-    const COUNT: usize = CommandKind::ALL.len() + 3;
+    const COUNT: usize = CommandKind::ALL.len() + 5;
 
     fn all() -> impl Iterator<Item = Self> {
         CommandKind::ALL.iter().map(|kind| Self::Command(*kind)).chain([
             Self::Room,
             Self::Cursor,
+            Self::Upload,
+            Self::Download,
             Self::Unreadable,
         ])
     }
@@ -140,7 +146,9 @@ impl Asked {
             Self::Command(kind) => kind as usize,
             Self::Room => CommandKind::ALL.len(),
             Self::Cursor => CommandKind::ALL.len() + 1,
-            Self::Unreadable => CommandKind::ALL.len() + 2,
+            Self::Upload => CommandKind::ALL.len() + 2,
+            Self::Download => CommandKind::ALL.len() + 3,
+            Self::Unreadable => CommandKind::ALL.len() + 4,
         }
     }
 
@@ -149,6 +157,8 @@ impl Asked {
             Self::Command(kind) => kind.name(),
             Self::Room => "room",
             Self::Cursor => "cursor",
+            Self::Upload => "upload",
+            Self::Download => "download",
             Self::Unreadable => "unreadable",
         }
     }

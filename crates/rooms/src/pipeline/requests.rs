@@ -1,10 +1,11 @@
 //! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, or is queued in order
 //! at the relay. A slow search continues in its own task.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use roomkeeper_identity::is_of_another;
-use roomkeeper_protocol::{Command, Effect, Error, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, Links, Reply};
 use tokio::time::{Instant, timeout};
 
 use super::Pipeline;
@@ -47,6 +48,9 @@ impl Pipeline {
             && let Some(room) = command.room_mut()
         {
             room.life = room.life.or(self.life());
+        }
+        if let Command::Links(links) = command {
+            return self.links(links, responder);
         }
         if let Command::Commit(commit) = &command
             && !is_of_another(commit, &self.client.user())
@@ -91,6 +95,20 @@ impl Pipeline {
             (responder, stale) = (unanswered, self.upstream.as_ref().map(Upstream::tenure));
             Box::pin(self.lose()).await;
         }
+    }
+
+    /// Makes links in a task. They take their own way to the owner, so the pipeline needs no upstream for them.
+    fn links(&self, links: Links, responder: Responder) {
+        let rooms = self.client.rooms.clone();
+        let room = self.room.clone();
+        let identity = self.client.principal().current_in(Some(&room), &rooms.access).map(Cow::into_owned);
+        self.client.rooms.spawn_for_client(async move {
+            let made = match identity {
+                Ok(identity) => rooms.links(&room, &identity, links).await,
+                Err(error) => Err(error),
+            };
+            responder.answer(made.map(Reply::Links));
+        });
     }
 
     /// Runs a command that this node makes in the client's name.

@@ -1,0 +1,121 @@
+//! Uploads, downloads and links at the client's node. Each is a series of short steps at the room's owner, so it outlasts that owner.
+//!
+//! This node watches the client's token, and talks to S3. The owner checks grants and tickets, and holds the embedded bytes.
+//!
+//! - `upload`, `pieces`: an upload, and how its body is cut.
+//! - `download`: a file, read piece by piece.
+
+mod download;
+mod pieces;
+mod upload;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use roomkeeper_auth::{Identity, LinkHolder};
+use roomkeeper_identity::invalid;
+use roomkeeper_objects::FileStore;
+use roomkeeper_protocol::{Error, ErrorCode, Links, LinksOk};
+use roomkeeper_relay::Failure;
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use crate::call::{Attempt, Call, CallError, Deadline};
+use crate::errors;
+use crate::files::{Answer, Parcel, Read, Request, Step};
+use crate::host::Owner;
+use crate::local::LocalRoom;
+use crate::rooms::Rooms;
+
+pub use download::{Credential, Download};
+pub use upload::Upload;
+
+impl Rooms {
+    /// Runs an encoded step that another node relays, and encodes the answer. That may have a file's key, so it is only for nodes.
+    ///
+    /// # Errors
+    /// As the step.
+    pub async fn serve_file_step(
+        self: &Arc<Self>,
+        room: &RoomName,
+        identity: &Identity,
+        step: &Bytes,
+    ) -> Result<Bytes, CallError> {
+        let request: Parcel<Request> = Parcel::decode(step)?;
+        Ok(self.call_file_step(room, identity, &request, true).await?.encode())
+    }
+
+    /// Runs the command `links` of a connected client. A channel to the owner would not carry its token, which a ticket needs.
+    pub(crate) async fn links(
+        self: &Arc<Self>,
+        room: &RoomName,
+        identity: &Identity,
+        links: Links,
+    ) -> Result<LinksOk, Error> {
+        let holder = Box::new(LinkHolder::new(identity, room, self.access.now()));
+        let request = Request { life: links.room.life, step: Step::Links { files: links.files, holder } };
+        match self.file_step(room, identity, Parcel::bare(request)).await?.head {
+            Answer::Links(links) => Ok(links),
+            Answer::Upload(_) | Answer::Dropped | Answer::File { .. } => Err(errors::mixed_up()),
+        }
+    }
+
+    /// Runs a step for a client of this node, unless its token has ended since the last one.
+    async fn file_step(
+        self: &Arc<Self>,
+        room: &RoomName,
+        identity: &Identity,
+        request: Parcel<Request>,
+    ) -> Result<Parcel<Answer>, Error> {
+        if !self.host.has_format_5() {
+            return Err(errors::needs_format_5());
+        }
+        if !self.access.is_valid(identity) {
+            return Err(invalid());
+        }
+        self.call_file_step(room, identity, &request, false).await.map_err(|error| Failure::from(error).error)
+    }
+
+    async fn call_file_step(
+        self: &Arc<Self>,
+        name: &RoomName,
+        identity: &Identity,
+        request: &Parcel<Request>,
+        is_relayed: bool,
+    ) -> Result<Parcel<Answer>, CallError> {
+        let deadline = Deadline::of_command(&self.config(), Instant::now());
+        let step = &request.head.step;
+        // A transfer was admitted as a whole, and `links` by its connection.
+        let is_read = matches!(step, Step::Status(_) | Step::Read(Read { range: None, .. }));
+        let messages = usize::from(matches!(step, Step::Begin { .. } | Step::Drop(_)));
+        let local = |room: LocalRoom, attempt: Attempt| async move {
+            room.check_rates(identity, messages, attempt)?;
+            let answer = room.run_file_step(identity, request.clone(), deadline.reply).await?;
+            Ok::<_, Error>(Ok(answer))
+        };
+        let remote = |owner: Owner, _: Attempt| async move {
+            let relayed = self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
+            relayed.map(|answer| answer.and_then(|encoded| Parcel::<Answer>::decode(&encoded)))
+        };
+        let call = Call { is_relayed, is_repeatable: true, is_read, ..Call::new(name, deadline) };
+        // Boxed, because each transfer has this future in several places.
+        let answer: Result<Parcel<Answer>, Error> = Box::pin(self.call(call, local, remote)).await?;
+        answer.map_err(CallError::from)
+    }
+
+    /// The store for a file that has a folder.
+    fn required_file_store(&self) -> Result<&FileStore, Error> {
+        self.file_store().ok_or_else(|| {
+            Error::new(ErrorCode::Unavailable, "the file is in S3, but this node lacks the setting files.place")
+        })
+    }
+}
+
+/// The client's error when S3 fails. The reason names the bucket, so it is only logged.
+fn storage_failed(error: &roomkeeper_objects::Error) -> Error {
+    tracing::warn!(%error, "the storage of files failed");
+    match error.is_lost() {
+        true => Error::new(ErrorCode::Internal, "a part of the file is missing or damaged in its storage"),
+        false => Error::new(ErrorCode::Unavailable, "the storage of files is unavailable; try again"),
+    }
+}

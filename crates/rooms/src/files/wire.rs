@@ -1,0 +1,153 @@
+//! The steps of uploads and downloads, and their answers, as nodes send them to each other. They need format 5.
+//!
+//! ```text
+//! parcel    its head as one line of JSON │ line feed │ embedded bytes
+//! ```
+//!
+//! Steps have tickets, and answers have keys, so none of these types has `Debug`.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use roomkeeper_auth::LinkHolder;
+use roomkeeper_protocol::{Error, ErrorCode, LinksOk};
+use roomkeeper_room::row::FileRow;
+use roomkeeper_types::{FileId, LifeId, Offset, Timestamp, UserId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// Most embedded bytes of one answer.
+pub(crate) const READ_BYTES: u64 = 1 << 20;
+
+/// A request or an answer, with the bytes of a file that belong to it.
+#[derive(Clone)]
+pub(crate) struct Parcel<T> {
+    pub(crate) head: T,
+    pub(crate) bytes: Bytes,
+}
+
+impl<T: Serialize + DeserializeOwned> Parcel<T> {
+    pub(crate) fn bare(head: T) -> Self {
+        Self { head, bytes: Bytes::new() }
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut encoded = serde_json::to_vec(&self.head).expect("the keys of its maps are text");
+        encoded.push(b'\n');
+        encoded.extend_from_slice(&self.bytes);
+        encoded.into()
+    }
+
+    pub(crate) fn decode(encoded: &Bytes) -> Result<Self, Error> {
+        let unreadable = || Error::new(ErrorCode::Internal, "two nodes misunderstand each other about a file");
+        let end = encoded.iter().position(|byte| *byte == b'\n').ok_or_else(unreadable)?;
+        let head = serde_json::from_slice(&encoded[..end]).map_err(|_| unreadable())?;
+        Ok(Self { head, bytes: encoded.slice(end + 1..) })
+    }
+}
+
+/// A step in a room.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Request {
+    /// Only this life of the room.
+    pub(crate) life: Option<LifeId>,
+    pub(crate) step: Step,
+}
+
+/// Each may be repeated after an unknown outcome.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Step {
+    Status(FileId),
+    Begin { file: FileId, size: u64 },
+    /// Without an object, the parcel has the bytes.
+    Append { file: FileId, position: u64, object: Option<NewObject> },
+    Drop(FileId),
+    Read(Read),
+    Links { files: Vec<FileId>, holder: Box<LinkHolder> },
+}
+
+/// A piece that is durable in S3.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct NewObject {
+    pub(crate) name: String,
+    pub(crate) size: u32,
+}
+
+/// Asks for an attached file.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Read {
+    pub(crate) file: FileId,
+    /// Its holder reads, and not the identity for which the step is sent.
+    pub(crate) ticket: Option<String>,
+    /// The answer has the start of this range. `None`: it has only the description.
+    pub(crate) range: Option<Range<u64>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Answer {
+    Upload(UploadState),
+    Dropped,
+    /// Without an object, the parcel has the bytes from the range's start on.
+    File { info: Box<FileInfo>, object: Option<StoredObject> },
+    Links(LinksOk),
+}
+
+/// How far an upload has come.
+#[derive(Serialize, Deserialize)]
+pub struct UploadState {
+    /// Its bytes once it is complete.
+    pub size: u64,
+    /// The bytes that are durable.
+    pub received: u64,
+    /// When it is dropped unless it gets more bytes. `None` once it is attached.
+    pub expires: Option<Timestamp>,
+    pub(crate) life: LifeId,
+    /// `None`: its bytes are embedded.
+    pub(crate) folder: Option<Folder>,
+}
+
+/// Where a file's objects go, and the key that seals them.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Folder {
+    pub(crate) name: String,
+    pub(crate) key: [u8; 32],
+}
+
+impl UploadState {
+    pub(crate) fn new(life: LifeId, file: FileRow) -> Self {
+        let expires = file.expires();
+        let FileRow { size, received, key, folder, .. } = file;
+        Self { size, received, expires, life, folder: folder.map(|name| Folder { name, key: key.0 }) }
+    }
+}
+
+/// An attached file or thumbnail.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct FileInfo {
+    /// The user who reads it.
+    pub reader: UserId,
+    /// The life of its room.
+    pub life: LifeId,
+    /// The offset of its message. An id may be used again, but not with the same life and offset.
+    pub offset: Offset,
+    /// Its bytes.
+    pub size: u64,
+    /// Its name. For a thumbnail, that of the file which it shows.
+    pub name: String,
+    /// Its type as the sender states it. For a thumbnail, that of the file which it shows.
+    pub media_type: String,
+    /// Whether it is a thumbnail.
+    pub is_thumbnail: bool,
+    pub(crate) is_embedded: bool,
+}
+
+/// A piece to fetch from S3.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredObject {
+    pub(crate) name: String,
+    pub(crate) key: [u8; 32],
+    /// The number of the file's bytes before it.
+    pub(crate) position: u64,
+}

@@ -1,0 +1,181 @@
+//! The owner's part of uploads. The log checks the uploader's grant for each step that writes.
+
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::forbidden;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::{
+    Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits, UploadStep, read,
+};
+use roomkeeper_types::{FILES_MAX, FileId, LifeId, THUMBNAIL_BYTES_MAX};
+use tokio::time::Instant;
+
+use super::LocalRoom;
+use super::write::unexpected;
+use crate::customers::Reservation;
+use crate::errors;
+use crate::files::{Answer, FilePlace, NewObject, Parcel, Request, Step, UploadState};
+use crate::metrics::Limit;
+
+/// The unattached uploads of one user in one shard, and their embedded bytes.
+const UPLOADS_PER_USER: u32 = 100;
+const EMBEDDED_BYTES_PER_USER: u64 = 100 << 20;
+/// Embedded uploads leave this part of the disk to messages.
+const FREE_DISK_PART: u64 = 5;
+
+/// One upload of one client.
+#[derive(Clone, Copy)]
+struct Target<'i> {
+    identity: &'i Identity,
+    life: Option<LifeId>,
+    id: FileId,
+}
+
+impl LocalRoom {
+    /// Runs a step of an upload or a download.
+    pub(crate) async fn run_file_step(
+        &self,
+        identity: &Identity,
+        request: Parcel<Request>,
+        deadline: Instant,
+    ) -> Result<Parcel<Answer>, Error> {
+        let Parcel { head: Request { life, step }, bytes } = request;
+        let target = |id: FileId| match identity.allows(Action::Publish, &self.name) {
+            true => Ok(Target { identity, life, id }),
+            false => Err(forbidden(&self.name)),
+        };
+        let answer = match step {
+            Step::Status(file) => Answer::Upload(self.upload_status(target(file)?).await?),
+            Step::Begin { file, size } => Answer::Upload(self.begin_upload(target(file)?, size, deadline).await?),
+            Step::Append { file, position, object } => {
+                let content = match object {
+                    Some(NewObject { name, size }) => PieceContent::Object { name, size },
+                    None => PieceContent::Embedded(bytes),
+                };
+                Answer::Upload(self.append_piece(target(file)?, Piece { position, content }, deadline).await?)
+            }
+            Step::Drop(file) => self.drop_upload(target(file)?, deadline).await.map(|()| Answer::Dropped)?,
+            Step::Read(read) => return self.read_file(identity, life, read, deadline).await,
+            Step::Links { files, holder } => Answer::Links(self.links(identity, life, files, &holder).await?),
+        };
+        Ok(Parcel::bare(answer))
+    }
+
+    /// It checks all that the log would, so that a node stores no object in S3 for a client that may not upload.
+    async fn upload_status(&self, target: Target<'_>) -> Result<UploadState, Error> {
+        let Target { identity, life, id } = target;
+        let view = self.current_view().await?;
+        let room = self.visible_in(&view, identity, &[Action::Publish], life).await?.info;
+        let life = room.life;
+        let user = identity.user().clone();
+        let (restriction, file) = self
+            .read(&view, move |view| Ok((read::restriction(view, &room, &user)?, read::upload(view, life, &user, id)?)))
+            .await?;
+        if let Some(until) = restriction.filter(|until| *until > self.owned.now() && !self.is_exempt(identity)) {
+            return Err(errors::refused(&Refusal::Restricted { until }));
+        }
+        file.map(|file| UploadState::new(life, file)).ok_or_else(|| errors::upload(UploadError::Unknown(id)))
+    }
+
+    async fn begin_upload(&self, target: Target<'_>, size: u64, deadline: Instant) -> Result<UploadState, Error> {
+        let FilePlace { key, folder } = self.rooms.new_file_place(self.owned.shard());
+        let limits = self.upload_limits();
+        // A repeated creation stores nothing, so no limit may refuse it.
+        let reservation = if self.has_upload(target).await? {
+            Reservation::default()
+        } else if size > limits.file_bytes {
+            return Err(errors::upload(UploadError::TooLarge { max: limits.file_bytes }));
+        } else {
+            if folder.is_none() && size > 0 {
+                self.check_disk()?;
+            }
+            self.admit_upload(target.identity, size).await?
+        };
+        let create = match target.life {
+            Some(_) => None,
+            None => self.options_for_upload(target.identity).await?,
+        };
+        // As after a join, the room's name decides its app.
+        let new = NewUpload { size, key, folder, limits, create, placed: self.is_placed(), app: None };
+        uploaded(self.submit_upload(target, UploadStep::Begin(new), deadline, reservation).await?)
+    }
+
+    async fn has_upload(&self, target: Target<'_>) -> Result<bool, Error> {
+        let view = self.current_view().await?;
+        let Some(life) = self.find_in(&view, target.life).await?.map(|room| room.life) else { return Ok(false) };
+        let user = target.identity.user().clone();
+        let id = target.id;
+        self.read(&view, move |view| Ok(read::upload(view, life, &user, id)?.is_some())).await
+    }
+
+    fn upload_limits(&self) -> UploadLimits {
+        let file_bytes = self.rooms.max_file_bytes();
+        let largest_message = FILES_MAX as u64 * (file_bytes + THUMBNAIL_BYTES_MAX);
+        UploadLimits {
+            file_bytes,
+            uploads_per_user: UPLOADS_PER_USER,
+            embedded_bytes_per_user: EMBEDDED_BYTES_PER_USER.max(largest_message),
+            embedded_bytes_per_shard: self.rooms.config().files.shard_max_bytes,
+        }
+    }
+
+    fn check_disk(&self) -> Result<(), Error> {
+        let disk = self.rooms.host.disk_usage();
+        if disk.free >= disk.size / FREE_DISK_PART {
+            return Ok(());
+        }
+        self.rooms.metrics.limited(Limit::UploadDisk);
+        Err(Error::new(
+            ErrorCode::Unavailable,
+            "the disk of the room's owner is over 80% full, so it takes no uploads: an operator has to free space, or set files.place",
+        ))
+    }
+
+    async fn append_piece(&self, target: Target<'_>, piece: Piece, deadline: Instant) -> Result<UploadState, Error> {
+        self.wait_until_paid(target.identity, deadline).await?;
+        let permit = match &piece.content {
+            PieceContent::Embedded(bytes) => {
+                self.check_disk()?;
+                Some(self.rooms.limiter.admit_piece(self.owned.shard(), target.identity.user(), bytes.len()).await?)
+            }
+            PieceContent::Object { .. } => None,
+        };
+        uploaded(self.submit_upload(target, UploadStep::Append(piece), deadline, permit).await?)
+    }
+
+    async fn drop_upload(&self, target: Target<'_>, deadline: Instant) -> Result<(), Error> {
+        match self.submit_upload(target, UploadStep::Drop, deadline, ()).await? {
+            Outcome::UploadDropped { existed: true } => Ok(()),
+            Outcome::UploadDropped { existed: false } => Err(errors::upload(UploadError::Unknown(target.id))),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Keeps `held` until the log has decided.
+    async fn submit_upload(
+        &self,
+        target: Target<'_>,
+        step: UploadStep,
+        deadline: Instant,
+        held: impl Send + 'static,
+    ) -> Result<Outcome, Error> {
+        let upload = Upload {
+            room: self.name.clone(),
+            life: target.life,
+            from: target.identity.user().clone(),
+            is_exempt: self.is_exempt(target.identity),
+            id: target.id,
+            step,
+        };
+        match self.submit_until(Command::Upload(Box::new(upload)), deadline, held).await? {
+            Outcome::Refused(refusal) => Err(self.refused(&refusal)),
+            outcome => Ok(outcome),
+        }
+    }
+}
+
+fn uploaded(outcome: Outcome) -> Result<UploadState, Error> {
+    match outcome {
+        Outcome::Uploaded { life, file, .. } => Ok(UploadState::new(life, *file)),
+        other => Err(unexpected(&other)),
+    }
+}
