@@ -8,6 +8,7 @@
 //! - `socket`: WebSocket handshakes and frames.
 //! - `events`: one room as server-sent events. `fallback`: a socket's frames over plain HTTP. `sse`: the format of both.
 //! - `centrifuge`: Centrifuge's socket and Centrifugo's API.
+//! - `files`: uploads and downloads.
 //! - `follower`: a subscription that the node keeps up for its client.
 //! - `link`: the links of other nodes, and their channels.
 //! - `http`: the REST forms of commands, credentials, redirects.
@@ -20,6 +21,7 @@ mod edge;
 mod events;
 mod fallback;
 mod fallback_table;
+mod files;
 mod follower;
 mod http;
 mod link;

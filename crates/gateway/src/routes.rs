@@ -8,14 +8,14 @@ use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, post};
+use axum::routing::{any, get, head, post};
 use http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{HeaderName, Method, StatusCode, request};
 use roomkeeper_admin::Routes;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
-use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
+use roomkeeper_relay::link::{CHANNEL_PATH, FILES_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
@@ -26,6 +26,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 use crate::admin::guarded;
 use crate::centrifuge::{self, Centrifuge, CentrifugeConfig};
 use crate::edge::Edge;
+use crate::files::{self, FILE, UPLOAD, UPLOADS, download, tus};
 use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
@@ -72,6 +73,9 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(ROWS, get(manage::rows))
         .route(EXPORT, get(transfer::export))
         .route(IMPORT, post(transfer::import))
+        .route(UPLOADS, post(tus::create))
+        .route(UPLOAD, head(tus::resume).patch(tus::resume).delete(tus::resume).post(tus::resume))
+        .route(FILE, get(download::serve))
         .route(CHECKPOINT, get(proofs::checkpoint))
         .route(PROOFS, get(proofs::proofs))
         .route(CONSISTENCY, get(proofs::consistency))
@@ -91,6 +95,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(edge.clone(), handshake::tell_pages))
         .layer(cors(edge.clone()))
+        .layer(from_fn_with_state(edge.clone(), files::add_headers))
         .with_state(edge)
 }
 
@@ -119,6 +124,7 @@ pub(crate) fn link(edge: Arc<Edge>) -> Router {
         .route(CHANNEL_PATH, post(link::channel))
         .route(&format!("{MIRRORS_PATH}/{{shard}}"), post(link::mirror))
         .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(link::summaries))
+        .route(&format!("{FILES_PATH}/{{room}}"), post(files::relayed_step))
         .merge(centrifuge::link_paths())
         .with_state(edge.clone());
     client(edge).merge(channels).layer(map_response(word_refusal))
@@ -204,7 +210,9 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
             edge.rooms.metrics.answered_as(asked, Outcome::Redirected);
             return response;
         }
-        (None, status) if status.is_success() => edge.rooms.metrics.answered(asked, None),
+        (None, status) if status.is_success() || status == StatusCode::NOT_MODIFIED => {
+            edge.rooms.metrics.answered(asked, None);
+        }
         (None, _) => edge.rooms.metrics.answered_as(asked, Outcome::RefusedThere),
     }
     if is_publish {
@@ -254,7 +262,8 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (_, SEND) => &["seq"],
         (_, POLL) => &["after", "wait_ms"],
         (_, CENTRIFUGE_SOCKET) => &["format", "cf_protocol", "cf_protocol_version", "cf_ws_frame_ping_pong"],
-        (_, EXPORT) => &["life"],
+        (_, EXPORT | UPLOADS | UPLOAD) => &["life"],
+        (_, FILE) => &["life", "ticket", "download"],
         (_, IMPORT) => &["replace", "grants"],
         (_, SESSIONS) => &["id", "timeout_ms"],
         (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
@@ -275,6 +284,8 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
             return Some(Asked::Room);
         }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
+        (_, UPLOADS | UPLOAD) => return Some(Asked::Upload),
+        (_, FILE) => return Some(Asked::Download),
         (&Method::GET, ROOMS) => CommandKind::Rooms,
         (&Method::POST, SEARCH) => CommandKind::Search,
         (&Method::POST, UNREAD) => CommandKind::Unread,
@@ -295,10 +306,12 @@ fn cors(edge: Arc<Edge>) -> CorsLayer {
         edge.origins.read().allow(origin.as_bytes(), &parts.headers)
     };
     let ours = [USER_HEADER, TRACEPARENT_HEADER, CONNECTION_HEADER, events::LAST_EVENT_ID]
+        .into_iter()
+        .chain(files::REQUEST_HEADERS)
         .map(HeaderName::from_static);
     CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(allow))
-        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
+        .allow_methods([Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(
             [AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE].into_iter().chain(ours).collect::<Vec<_>>(),
         )

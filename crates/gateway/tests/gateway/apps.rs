@@ -85,7 +85,8 @@ async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
                 "pages",
                 "summaries",
                 "conversations",
-                "search"
+                "search",
+                "files"
             ])
         );
         client.ok("publish", publish(room, &[start("a", 1)])).await;

@@ -182,6 +182,13 @@ fn example(kind: CommandKind) -> Option<Example> {
             needs_upgrade: true,
             ..plain
         },
+        CommandKind::Links => Example {
+            fields: json!({ "files": [NEW] }),
+            http: post("/links"),
+            shows: Some(("/links", json!({}))),
+            needs_upgrade: true,
+            ..plain
+        },
     })
 }
 

@@ -375,3 +375,14 @@ async fn activity_counts_own_rooms_and_names_each_limited_client_once() {
     let listed = nodes.exchange.list().await.own_rooms;
     assert_eq!((listed[0].subject.as_str(), listed[0].usage.unwrap().bytes), ("~ann:", 2 * SIZE));
 }
+
+#[tokio::test(start_paused = true)]
+async fn unsent_uploads_count_as_stored() {
+    let nodes = Limited::start("user:ann", json!({ "bytes": 1_500 })).await;
+    let mut ann = crate::files::User::named(&nodes.other.url, "ann");
+    ann.room = "~ann:a";
+    let id = uuid();
+    assert_eq!(ann.create(&id, 1_000).await.status, 201);
+    assert_eq!(ann.create(&uuid(), 1_000).await.code(), "too_large");
+    assert_eq!(ann.create(&id, 1_000).await.status, 201, "a retry passes");
+}

@@ -32,6 +32,7 @@ mod drain;
 mod edits;
 mod events;
 mod fallback;
+mod files;
 mod ghosts;
 mod grants;
 mod handover;

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
 /// Every metric of docs/reference/metrics.md, with its type.
-const DOCUMENTED: [(&str, &str); 23] = [
+const DOCUMENTED: [(&str, &str); 24] = [
     ("app_calls_total", "counter"),
     ("app_events_total", "counter"),
     ("app_run_duration_seconds", "histogram"),
@@ -21,6 +21,7 @@ const DOCUMENTED: [(&str, &str); 23] = [
     ("connections", "gauge"),
     ("connections_max", "gauge"),
     ("feeds", "gauge"),
+    ("files_transferred_bytes_total", "counter"),
     ("limited_total", "counter"),
     ("log_pages_total", "counter"),
     ("messages_delivered_total", "counter"),

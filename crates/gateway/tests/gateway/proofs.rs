@@ -110,3 +110,19 @@ async fn proof_that_there_cannot_be_is_a_bad_request() {
     }
     assert_eq!(rest.get("/v1/rooms/a/proofs?from=2").await.body["items"], json!([]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn proof_covers_the_descriptions_of_files() {
+    let (cluster, node) = one_node().await;
+    cluster.enable_proofs();
+    let mut ann = crate::files::User::named(&node.url, "ann");
+    ann.room = "a";
+    let rest = ann.rest();
+    rest.send(Method::PUT, "/v1/rooms/a", &json!({ "options": { "proofs": true } }).to_string()).await;
+    let id = ann.send("x").await;
+    let proven = rest.get("/v1/rooms/a/proofs").await.body["items"][0].take();
+    let message = proven["message"].as_str().unwrap();
+    assert_eq!(serde_json::from_str::<Value>(message).unwrap()["files"], json!([crate::files::photo(&id, 1)]));
+    let proof = InclusionProof::try_from_bytes(hashes(&proven["proof"])).unwrap();
+    assert!(checkpoint(&rest).await.verify_inclusion(&message, 0, &proof).is_ok(), "{message}");
+}

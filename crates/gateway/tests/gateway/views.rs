@@ -108,7 +108,8 @@ async fn watcher_is_shown_each_change_whichever_way_it_comes() {
                 "pages",
                 "summaries",
                 "conversations",
-                "search"
+                "search",
+                "files"
             ])
         );
         let ok = client.ok("watch", one(room, "a")).await;

@@ -5,6 +5,7 @@ mod audit;
 mod centrifuge;
 mod centrifuge_api;
 mod conversations;
+mod files;
 mod grants;
 mod life;
 mod limits;

@@ -36,7 +36,7 @@ pub(crate) use clock::now;
 pub(crate) use cluster::{Cluster, FakeNode, Log};
 pub(crate) use gate::Gate;
 pub(crate) use moderator::Moderator;
-pub(crate) use rest::Rest;
+pub(crate) use rest::{Answer, Rest};
 pub(crate) use scrape::Scrape;
 pub(crate) use services::{Body, Posted};
 pub(crate) use sse::{Events, Fallback};

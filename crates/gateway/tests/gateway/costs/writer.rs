@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Served, uuid};
+use crate::files::{User, photo};
 
 /// The size of the longest string that a message may have, about.
 pub(super) const LARGE: usize = 65_000;
@@ -26,6 +27,7 @@ fn ids(messages: &[Value]) -> Vec<Value> {
 
 pub(super) struct Writer {
     pub(super) client: Client,
+    uploader: User,
 }
 
 impl Writer {
@@ -33,7 +35,9 @@ impl Writer {
     pub(super) async fn new(node: &Served, user: &str) -> Self {
         let mut client = node.client("/v1/ws").await;
         client.ok("hello", json!({ "user": user, "session": "earlier" })).await;
-        Self { client }
+        let mut uploader = User::named(&node.url, user);
+        uploader.room = "a";
+        Self { client, uploader }
     }
 
     pub(super) async fn create(&mut self, options: Value) {
@@ -63,6 +67,19 @@ impl Writer {
         self.fill(1, LARGE, json!({ "stream": "end", "ref": stream })).await;
         self.fill(100, 480, json!({ "unread": false, "ref": stream })).await;
         stream
+    }
+
+    /// Publishes so many large messages with ten files each, and returns the files' ids.
+    pub(super) async fn send_files(&mut self, messages: usize) -> Vec<String> {
+        let mut ids = Vec::new();
+        for _ in 0..10 * messages {
+            ids.push(self.uploader.upload("").await);
+        }
+        for chunk in ids.chunks(10) {
+            let files: Vec<Value> = chunk.iter().map(|id| photo(id, 0)).collect();
+            self.fill(1, LARGE - 2_000, json!({ "files": files })).await;
+        }
+        ids
     }
 
     /// Holds a frame full of messages, and returns their ids.

@@ -11,7 +11,7 @@ use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, Se
 use roomkeeper_room::Command;
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{
-    ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
+    ClusterMap, Completion, DiskUsage, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
     Route, SubmitError, Tenure, View,
 };
 use roomkeeper_types::{
@@ -36,13 +36,14 @@ pub(crate) struct FakeNode {
     sparse: Arc<AtomicBool>,
     /// Written while a backup pauses its outbox.
     pub(crate) outbox_pause: Arc<tokio::sync::RwLock<()>>,
+    pub(crate) disk: Arc<Mutex<DiskUsage>>,
 }
 
 impl FakeNode {
     /// A node that believes the truth.
     pub(super) fn new(cluster: Cluster, identity: Identity) -> Self {
-        let (believes, sparse, outbox_pause) = Default::default();
-        Self { cluster, identity, believes, sparse, outbox_pause }
+        let (believes, sparse, outbox_pause, disk) = Default::default();
+        Self { cluster, identity, believes, sparse, outbox_pause, disk }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -89,6 +90,10 @@ impl Host for FakeNode {
 
     fn has_format_5(&self) -> bool {
         self.has_format_4() && !self.cluster.0.has_format_4.load(Ordering::Relaxed)
+    }
+
+    fn disk_usage(&self) -> DiskUsage {
+        *self.disk.lock()
     }
 
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {

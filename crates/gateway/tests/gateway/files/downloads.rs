@@ -1,0 +1,129 @@
+//! Downloads and links follow the message and the reader's current grant.
+
+use futures::TryStreamExt;
+use http::Method;
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::ErrorCode;
+use roomkeeper_rooms::{Credential, Download};
+use serde_json::json;
+
+use super::{User, assert_refused, content, link, photo};
+use crate::common::{one_node, two_nodes, uuid};
+use crate::grants::{create, grant, revoke};
+
+#[tokio::test(start_paused = true)]
+async fn download_has_ranges_a_validator_and_the_headers_for_browsers() {
+    let (_cluster, _owner, other) = two_nodes().await;
+    let ann = User::named(&other.url, "ann");
+    let id = ann.send("abcdefghij").await;
+    let path = ann.path(&format!("files/{id}"));
+    let whole = ann.download(&id).await;
+    let head = ann.rest().send(Method::HEAD, &path, "").await;
+    assert_eq!((&whole.body, &head.body), (&json!("abcdefghij"), &json!("")));
+    for (name, value) in [
+        ("content-type", "image/png"),
+        ("content-length", "10"),
+        ("content-disposition", "inline; filename=\"a.png\"; filename*=UTF-8''a.png"),
+        ("accept-ranges", "bytes"),
+        ("x-content-type-options", "nosniff"),
+        ("content-security-policy", "default-src 'none'; media-src 'self'; sandbox allow-same-origin"),
+        ("cache-control", "private, no-cache"),
+        ("referrer-policy", "no-referrer"),
+    ] {
+        assert_eq!((whole.header(name), head.header(name)), (value, value), "{name}");
+    }
+    let saved = ann.rest().get(&format!("{path}?download=1")).await;
+    assert!(saved.header("content-disposition").starts_with("attachment;"), "{saved:?}");
+
+    let etag = whole.header("etag");
+    assert_eq!(ann.rest().with("if-none-match", format!("\"other\", W/{etag}")).get(&path).await.status, 304);
+    let part = ann.rest().with("range", "bytes=-3").with("if-range", etag).get(&path).await;
+    assert_eq!((part.status.as_u16(), part.header("content-range"), &part.body), (206, "bytes 7-9/10", &json!("hij")));
+    let changed = ann.rest().with("range", "bytes=-3").with("if-range", "\"other\"").get(&path).await;
+    assert_eq!((changed.status, &changed.body), (whole.status, &whole.body));
+    let outside = ann.rest().with("range", "bytes=10-").get(&path).await;
+    assert_eq!((outside.status.as_u16(), outside.header("content-range")), (416, "bytes */10"));
+
+    let empty = ann.download(&ann.send("").await).await;
+    assert_eq!((empty.status.as_u16(), empty.header("content-length")), (200, "0"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn thumbnail_has_its_own_type_and_a_page_is_only_saved() {
+    let (_cluster, node) = one_node().await;
+    let ann = User::named(&node.url, "ann");
+    let page = ann.upload("<svg/>").await;
+    let thumbnail = ann.upload("RIFF....WEBP").await;
+    let file = json!({ "id": page, "name": "a.svg", "type": "image/svg+xml", "size": 6, "thumbnail": thumbnail });
+    ann.attach(&uuid(), file).await;
+    assert_eq!(ann.download(&page).await.header("content-type"), "application/octet-stream");
+    let part = ann.rest().with("range", "bytes=8-").get(&ann.path(&format!("files/{thumbnail}"))).await;
+    assert_eq!((part.header("content-type"), &part.body), ("image/webp", &json!("WEBP")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unattached_removed_hidden_and_unknown_files_look_the_same() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut manager = owner.client("/v1/ws?user=ann").await;
+    create(&mut manager, "team").await;
+    let ann = User::named(&owner.url, "ann");
+    let hidden = ann.send("x1").await;
+    manager.ok("grant", json!({ "room": "team", "user": "bob", "since": "now" })).await;
+    let shown = ann.send("x2").await;
+    let removed = ann.send("x3").await;
+    manager.ok("redact", json!({ "room": "team", "messages": [{ "id": uuid(), "ref": removed }] })).await;
+    let bob = User::named(&other.url, "bob");
+    let missing = [hidden, removed, bob.upload("x4").await, uuid()];
+
+    for id in &missing {
+        let answer = bob.download(id).await;
+        assert_refused(&answer, 404, "not_found");
+        assert_eq!(answer.body["error"]["message"], format!("there is no file {id} that you may read"));
+    }
+    let asked: Vec<&String> = missing.iter().chain([&shown]).collect();
+    let links = bob.rest().post(&bob.path("links?route=proxy"), json!({ "files": asked })).await.body;
+    assert_eq!(links["links"].as_object().unwrap().len(), 1, "{links}");
+    assert_eq!(other.rest().get(&link(&links, &shown)).await.body, "x2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn link_opens_one_file_while_its_holder_has_a_grant() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut manager = owner.client("/v1/ws?user=ann").await;
+    create(&mut manager, "team").await;
+    grant(&mut manager, "bob").await;
+    let ann = User::named(&owner.url, "ann");
+    let id = ann.send("x1").await;
+    let second = ann.send("x2").await;
+    let mut bob = other.client("/v1/ws?user=bob").await;
+    let path = link(&bob.ok("links", json!({ "room": "team", "files": [id] })).await, &id);
+    for node in [&owner, &other] {
+        assert_eq!(node.rest().get(&path).await.body, "x1");
+        for wrong in [path.replace(&id, &second), path.replace("/team/", "/none/"), format!("{path}AA")] {
+            let answer = node.rest().get(&wrong).await;
+            assert_refused(&answer, 404, "not_found");
+            assert!(answer.body.to_string().contains("there is no file"), "{answer:?}");
+        }
+    }
+    revoke(&mut manager, "bob").await;
+    assert_refused(&other.rest().get(&path).await, 403, "forbidden");
+}
+
+#[tokio::test(start_paused = true)]
+async fn download_outlasts_its_owner_but_not_its_file() {
+    let (cluster, owner, other) = two_nodes().await;
+    let ann = User::named(&owner.url, "ann");
+    let id = ann.send(&content((2 << 20) + 1)).await;
+    let credential = Credential::Client { identity: Identity::at_its_word("bob".parse().unwrap()), life: None };
+    let opened = Download::open(other.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential).await;
+    let mut pieces = opened.unwrap().read(0..(2 << 20) + 1).await.unwrap();
+    assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1 << 20);
+    cluster.set_owner(cluster.shard_of("team"), Some(other.id()));
+    assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1 << 20);
+
+    // Another file takes the id.
+    ann.rest().post(&ann.path("redact?route=proxy"), json!({ "messages": [{ "id": uuid(), "ref": id }] })).await;
+    ann.create(&id, 0).await;
+    assert_eq!(ann.attach(&uuid(), photo(&id, 0)).await.status, 200);
+    assert_eq!(pieces.try_next().await.unwrap_err().code, ErrorCode::NotFound);
+}
