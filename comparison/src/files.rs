@@ -36,7 +36,8 @@ pub(crate) async fn rates(cluster: &impl Cluster, settings: &Settings) -> Result
     let mib = (files.len() * FILE_MIB) as f64;
     cluster.create_bucket().await?;
     let began = Instant::now();
-    let uploads = stream::iter(files).map(|file| async move { anyhow::Ok((file, cluster.upload(file).await?)) });
+    let uploads =
+        stream::iter(files).map(|file| async move { anyhow::Ok((file, cluster.upload(file).await?)) });
     let stored: Vec<(File, String)> = uploads.buffer_unordered(AT_ONCE).try_collect().await?;
     let uploaded = Instant::now();
     let downloads = stream::iter(stored).map(|(file, id)| async move { cluster.download(file, &id).await });

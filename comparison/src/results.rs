@@ -149,7 +149,8 @@ mod tests {
         for (commit, name) in [("old", "chat"), ("old", "search"), ("new", "chat")] {
             results(commit).save(name, &json!({}), None).unwrap();
         }
-        let kept = |commit: &str| ["chat", "search", "files"].map(|name| results(commit).keeps(name).unwrap());
+        let kept =
+            |commit: &str| ["chat", "search", "files"].map(|name| results(commit).keeps(name).unwrap());
         assert_eq!(kept("old"), [false, true, false]);
         assert_eq!(kept("new"), [true, false, false]);
         assert!(!Results { resumes: false, ..results("new") }.keeps("chat").unwrap());

@@ -43,7 +43,13 @@ pub(crate) async fn output_of(program: &Path, arguments: &[&str]) -> Result<Stri
     let mut command = tokio::process::Command::from(bound_command(program));
     let output = command.args(arguments).kill_on_drop(true).output().await?;
     let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`{} {}` failed: {}", program.display(), arguments.join(" "), error.trim());
+    ensure!(
+        output.status.success(),
+        "`{} {}` failed: {}",
+        program.display(),
+        arguments.join(" "),
+        error.trim()
+    );
     Ok(String::from_utf8(output.stdout)?)
 }
 

@@ -65,7 +65,10 @@ impl<'a> Run<'a, Roomkeeper> {
     }
 
     /// Measures the p99 of a chat's acks, first alone and then during `work`, each for the duration.
-    pub(crate) async fn chat_during(&self, work: impl Future<Output = Result<Infallible>>) -> Result<Figures> {
+    pub(crate) async fn chat_during(
+        &self,
+        work: impl Future<Output = Result<Infallible>>,
+    ) -> Result<Figures> {
         let epochs_before = self.cluster.sum_epochs().await?;
         let quiet = self.chat_p99("quiet", std::future::pending()).await?;
         let busy = self.chat_p99("busy", work).await?;

@@ -63,7 +63,10 @@ pub(crate) async fn measure(args: &Args, settings: &Settings, results: &Results)
         match run_turns(trial, args, settings).await {
             Ok(runs) => {
                 let median = |&figure: &Figure| Some((figure, Summary::of(&runs, figure)?.median));
-                println!("{name}: {}", format_figures(&runs[0].keys().filter_map(median).collect::<Figures>()));
+                println!(
+                    "{name}: {}",
+                    format_figures(&runs[0].keys().filter_map(median).collect::<Figures>())
+                );
                 results.save(&name, &json!({"Roomkeeper": runs}), None)?;
             }
             Err(error) => {

@@ -5,7 +5,8 @@ use roomkeeper_meta::MetaState;
 use roomkeeper_room::message_log::keys::read_message_key;
 use roomkeeper_room::message_log::{KnownId, TreeRow};
 use roomkeeper_room::row::{
-    CountRow, CursorRow, FileRow, FileState, GrantRow, HoldRow, NameRow, RoomRow, ShareRow, SlotRow, TellRow, decode_app_row,
+    CountRow, CursorRow, FileRow, FileState, GrantRow, HoldRow, NameRow, RoomRow, ShareRow, SlotRow, TellRow,
+    decode_app_row,
 };
 use roomkeeper_room::{FileKey, Item, keys};
 use roomkeeper_types::Offset;

@@ -54,7 +54,10 @@ impl Cluster for JetStream {
         // A load on one room connects to the leader. A load on many rooms uses all nodes, as it does with Roomkeeper.
         let node = |role: Role| if load.rooms == 1 { leader } else { role.index % NODES };
         let secrets = self.secrets.as_ref();
-        Ok(load.roles().map(|role| endpoint(self.nodes[node(role)], secrets, group, load.access, role)).collect())
+        Ok(load
+            .roles()
+            .map(|role| endpoint(self.nodes[node(role)], secrets, group, load.access, role))
+            .collect())
     }
 
     async fn count_stored(&self, group: &str) -> Result<Option<u64>> {
@@ -69,7 +72,10 @@ impl Cluster for JetStream {
     async fn create_bucket(&self) -> Result<()> {
         let stream = object_store::STREAM;
         self.api(&format!("STREAM.CREATE.{stream}"), Some(&object_store::stream_config())).await?;
-        timeout(API_TIMEOUT, self.settled_leader(stream)).await.context("the stream's replicas lag")?.map(drop)
+        timeout(API_TIMEOUT, self.settled_leader(stream))
+            .await
+            .context("the stream's replicas lag")?
+            .map(drop)
     }
 
     async fn upload(&self, file: File) -> Result<String> {
@@ -92,7 +98,8 @@ impl JetStream {
             let mut route_tls = String::new();
             let mut authorization = String::new();
             if let Some(Secrets { folder, .. }) = &cluster.secrets {
-                let files = format!("cert_file: \"{folder}/n{index}.crt\", key_file: \"{folder}/n{index}.key\"");
+                let files =
+                    format!("cert_file: \"{folder}/n{index}.crt\", key_file: \"{folder}/n{index}.key\"");
                 websocket_tls = format!("tls {{ {files} }}");
                 route_tls = format!(", tls {{ {files}, ca_file: \"{folder}/ca.crt\" }}");
                 authorization = format!("authorization {{ token: {TOKEN} }}\n");
@@ -122,8 +129,13 @@ impl JetStream {
             Nats { subject: String::new(), inbox: format!("_INBOX.admin{}", rand::random::<u64>()) };
         let request = dialect.api(operation, &body.map(Value::to_string).unwrap_or_default());
         let greeting = vec![dialect.connect(None, self.secrets.is_some().then_some(TOKEN))];
-        let endpoint =
-            Endpoint { address: self.address(), roots: None, upgrade: None, dialect: Box::new(dialect), greeting };
+        let endpoint = Endpoint {
+            address: self.address(),
+            roots: None,
+            upgrade: None,
+            dialect: Box::new(dialect),
+            greeting,
+        };
         let exchange = async { Connection::open(endpoint).await?.request(&request).await };
         let reply = timeout(API_TIMEOUT, exchange).await.context("no response").flatten();
         Ok(serde_json::from_slice(&reply.with_context(|| operation.to_owned())?)?)

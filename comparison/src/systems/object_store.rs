@@ -52,7 +52,8 @@ pub(super) async fn upload(node: SocketAddr, file: File) -> Result<String> {
     }
     let info = json!({"name": id, "bucket": "files", "nuid": id, "size": file.size, "chunks": chunks});
     let info = info.to_string();
-    connection.send(format!("PUB $O.files.M.{id} _INBOX.{id}.{chunks} {}\r\n{info}\r\n", info.len()).as_bytes());
+    connection
+        .send(format!("PUB $O.files.M.{id} _INBOX.{id}.{chunks} {}\r\n{info}\r\n", info.len()).as_bytes());
     let mut acks = 0;
     while acks <= chunks {
         exchange(&mut connection).await?;

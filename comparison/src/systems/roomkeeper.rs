@@ -66,7 +66,8 @@ impl Cluster for Roomkeeper {
         let mut endpoints: Vec<Endpoint> = load.roles().map(endpoint).collect();
         if let Some(secrets) = &self.secrets {
             for (index, session) in endpoints.iter_mut().enumerate() {
-                let token = secrets.token(&format!("user{index}"), &["--actions", "publish,subscribe"]).await?;
+                let token =
+                    secrets.token(&format!("user{index}"), &["--actions", "publish,subscribe"]).await?;
                 session.greeting[0] = json!({"id": 1, "hello": {"token": token}}).to_string().into();
                 session.roots = Some(secrets.roots.clone());
             }
@@ -117,7 +118,12 @@ impl Roomkeeper {
         Self::launch(program, servers, config, None).await
     }
 
-    async fn launch(program: &Path, servers: &mut Servers, config: &str, secrets: Option<Secrets>) -> Result<Self> {
+    async fn launch(
+        program: &Path,
+        servers: &mut Servers,
+        config: &str,
+        secrets: Option<Secrets>,
+    ) -> Result<Self> {
         let addresses = free_addresses(3 * NODES)?;
         let (by_node, _) = addresses.as_chunks();
         let mut cluster = Self {

@@ -60,7 +60,8 @@ impl<'a> Request<'a> {
         let mut socket = TcpStream::connect(*address).await?;
         socket.set_nodelay(true)?;
         let length = body.len();
-        let head = format!("{target} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {length}\r\n{headers}\r\n");
+        let head =
+            format!("{target} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {length}\r\n{headers}\r\n");
         socket.write_all(head.as_bytes()).await?;
         // A server may refuse before it has read the body. Its response then says more than this error.
         let sent = timeout(TIMEOUT, socket.write_all(body)).await.context("the server reads nothing")?;

@@ -112,7 +112,8 @@ mod tests {
         let opened = LinkHolder::of_ticket(&ticket, &KEY, LIFE).unwrap();
         assert_eq!(opened.expires(), Timestamp(9));
         for revoked in ["own", "further"] {
-            let is_valid = |it: &Identity| it.token().is_none_or(|token| token.id.as_deref() != Some(revoked));
+            let is_valid =
+                |it: &Identity| it.token().is_none_or(|token| token.id.as_deref() != Some(revoked));
             assert_eq!(opened.clone().verified(is_valid), None);
         }
         assert!(opened.verified(|_| true).unwrap().allows(Action::Subscribe, &room));

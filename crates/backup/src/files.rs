@@ -51,7 +51,11 @@ impl Repository {
     ///
     /// # Errors
     /// A storage failed, or the backup is damaged.
-    pub async fn check_files(&self, manifest: &Manifest, store: Option<&FileStore>) -> Result<CheckedFiles, Error> {
+    pub async fn check_files(
+        &self,
+        manifest: &Manifest,
+        store: Option<&FileStore>,
+    ) -> Result<CheckedFiles, Error> {
         let mut checked = CheckedFiles::default();
         for part in &manifest.shards {
             checked.add(&self.rows_of(part).await?, Table::File.range(), store).await?;
@@ -80,7 +84,12 @@ impl Repository {
 }
 
 impl CheckedFiles {
-    async fn add(&mut self, shard: &Arc<Shard>, keys: Range<Vec<u8>>, store: Option<&FileStore>) -> Result<(), Error> {
+    async fn add(
+        &mut self,
+        shard: &Arc<Shard>,
+        keys: Range<Vec<u8>>,
+        store: Option<&FileStore>,
+    ) -> Result<(), Error> {
         let mut next = Some(keys.start);
         while let Some(from) = next {
             let to = keys.end.clone();

@@ -6,12 +6,12 @@ use roomkeeper_export::{Part, Reader};
 use roomkeeper_objects::FileStore;
 use roomkeeper_room::transfer::{FileRecord, Header, Record, Step};
 use roomkeeper_room::{
-    Applier, Batch, Command, FileKey, Import, Item, MemRows, Outcome, PIECE_BYTES, Payload, PayloadKind, Piece,
-    PieceContent,    Quotas, RoomOptions, Rules,
+    Applier, Batch, Command, FileKey, Import, Item, MemRows, Outcome, PIECE_BYTES, Payload, PayloadKind,
+    Piece, PieceContent, Quotas, RoomOptions, Rules,
 };
 use roomkeeper_types::{
-    Attachment, Attributes, Epoch, FileId, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount,
-    ShardId, Timestamp, Via,
+    Attachment, Attributes, Epoch, FileId, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName,
+    ShardCount, ShardId, Timestamp, Via,
 };
 use tempfile::TempDir;
 

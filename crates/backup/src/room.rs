@@ -93,7 +93,8 @@ async fn lines_of(segment: Segment, store: Option<FileStore>) -> Result<Bytes, E
         Segment::Object(piece) => piece,
     };
     let file = piece.file;
-    let store = store.ok_or_else(|| Error::Input(format!("file {file} is in S3, and its place was not given")))?;
+    let store =
+        store.ok_or_else(|| Error::Input(format!("file {file} is in S3, and its place was not given")))?;
     let bytes = store.get(&piece.name, &piece.key.0, piece.position).await?;
     blocking(move || piece.lines(&bytes).map_err(|error| Error::damaged(format!("file {file}"), error))).await
 }

@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 use crate::protocol::{Answer, Group, Step, Viewed, decode_request, encode};
 use crate::store::Lock;
 use crate::{
-    Created, Credentials, Cut, Error, FileSource, Key, Manifest, Place, Repository, Selection, Sharing, Source, chunk,
+    Created, Credentials, Cut, Error, FileSource, Key, Manifest, Place, Repository, Selection, Sharing,
+    Source, chunk,
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -379,7 +380,8 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
         expected.push(lines);
     }
     let export = async || {
-        let pages = repository.export_room(&manifest, &room, true, Vec::new(), FileSource::default()).await?.unwrap();
+        let pages =
+            repository.export_room(&manifest, &room, true, Vec::new(), FileSource::default()).await?.unwrap();
         pages.try_collect::<Vec<_>>().await.map(|pages| pages.concat())
     };
     let index = repository.index(&manifest.shards[0]).await.unwrap();

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, Data, History, HoldOk, HoldRef, Isolation, Member, Placement,
-    Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
+    self as current, Command, Commit, Data, History, HoldOk, HoldRef, Isolation, Member, Placement, Presence,
+    Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};

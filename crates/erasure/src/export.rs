@@ -140,7 +140,8 @@ impl Exporter {
             let bytes = self.rooms.read_for_export(&piece).await;
             let bytes = bytes.map_err(|error| format!("room {room}: {}", error.message))?;
             let write = move || {
-                piece_lines(&room, piece.file, piece.position, &bytes).try_for_each(|line| line.write(&mut lines))?;
+                piece_lines(&room, piece.file, piece.position, &bytes)
+                    .try_for_each(|line| line.write(&mut lines))?;
                 Ok::<_, serde_json::Error>(lines)
             };
             let encoded = spawn_blocking(write).await.map_err(|error| error.to_string())?;

@@ -12,8 +12,16 @@ use serde::{Deserialize, Serialize};
 /// What a walk finds of a file.
 pub(crate) enum FileEntry {
     /// Its pieces follow. An unattached upload has no offset.
-    Begin { id: FileId, offset: Option<Offset>, size: u64 },
-    Embedded { id: FileId, position: u64, bytes: Bytes },
+    Begin {
+        id: FileId,
+        offset: Option<Offset>,
+        size: u64,
+    },
+    Embedded {
+        id: FileId,
+        position: u64,
+        bytes: Bytes,
+    },
     Object(SealedPiece),
     /// It was removed before its last piece was read.
     Removed(FileId),

@@ -77,7 +77,11 @@ fn send(from: &str, number: u8) -> Vec<Command> {
 fn rows() -> MemRows {
     let unfinished = vec![step("b", "eve", 4, begin(9, None))];
     let mut rows = MemRows::default();
-    apply(&mut rows, 1, [send("eve", 1), send("bob", 2), upload("b", "eve", 3, b"draft"), unfinished].concat());
+    apply(
+        &mut rows,
+        1,
+        [send("eve", 1), send("bob", 2), upload("b", "eve", 3, b"draft"), unfinished].concat(),
+    );
     rows
 }
 
@@ -128,7 +132,11 @@ fn file_that_is_replaced_between_two_pages_is_reported_as_removed() {
     let mut rows = MemRows::default();
     apply(&mut rows, 1, upload("a", "eve", 1, &bytes));
     let next = walk::page(&rows, Position::default(), PIECE_BYTES, &mut Collector::new(eve())).unwrap();
-    apply(&mut rows, 2, [vec![step("a", "eve", 1, UploadStep::Drop)], upload("a", "eve", 1, &bytes)].concat());
+    apply(
+        &mut rows,
+        2,
+        [vec![step("a", "eve", 1, UploadStep::Drop)], upload("a", "eve", 1, &bytes)].concat(),
+    );
     let mut collector = Collector::new(eve());
     walk::page(&rows, next.unwrap(), PAGE_BYTES, &mut collector).unwrap();
     assert_eq!(parse(&collector.lines), [json!({ "removed_file": { "room": "a", "id": id(1) } })]);

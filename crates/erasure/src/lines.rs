@@ -6,8 +6,8 @@ use roomkeeper_export::SealedPiece;
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{Item, PIECE_BYTES, PayloadKind, Rows, RowsError, read};
 use roomkeeper_types::{
-    Actions, Attachment, ConsumerId, FileId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting, Offset, RoomName,
-    Timestamp, UserId, Via,
+    Actions, Attachment, ConsumerId, FileId, ItemKind, Mentions, MessageId, NotifyLevel, NotifySetting,
+    Offset, RoomName, Timestamp, UserId, Via,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -159,7 +159,12 @@ pub(crate) fn piece_lines<'a>(
     bytes: &'a [u8],
 ) -> impl Iterator<Item = Line<'a>> {
     let chunks = (start..).step_by(PIECE_BYTES).zip(bytes.chunks(PIECE_BYTES));
-    chunks.map(move |(position, chunk)| Line::Piece { room, file, position, data_b64: STANDARD.encode(chunk) })
+    chunks.map(move |(position, chunk)| Line::Piece {
+        room,
+        file,
+        position,
+        data_b64: STANDARD.encode(chunk),
+    })
 }
 
 /// Writes the lines for what a walk finds of one user.
@@ -217,7 +222,9 @@ impl Visitor for Collector {
             Entry::Cursor(cursor, offset) if cursor.user == *user => {
                 write(Line::Cursor { room, consumer: &cursor.consumer, offset })?;
             }
-            Entry::File(FileEntry::Begin { id, offset, size }) => write(Line::File { room, id, offset, size })?,
+            Entry::File(FileEntry::Begin { id, offset, size }) => {
+                write(Line::File { room, id, offset, size })?
+            }
             Entry::File(FileEntry::Embedded { id, position, bytes }) => {
                 piece_lines(room, id, position, &bytes).try_for_each(write)?;
             }

@@ -92,9 +92,8 @@ impl Part {
             Table::Cursor => Some(Self::Cursors(table.of_life(room.life).start)),
             Table::Hold => Some(Self::Holds(None)),
             Table::App => (V::READS_APP_ROWS && room.row.app.is_some()).then_some(Self::AppRows(Vec::new())),
-            Table::File => {
-                (V::READS_FILES && room.row.files.is_some()).then(|| Self::Files(FilePosition::start(room.life)))
-            }
+            Table::File => (V::READS_FILES && room.row.files.is_some())
+                .then(|| Self::Files(FilePosition::start(room.life))),
             // They are read with their files.
             Table::Piece => None,
             // Items come last.

@@ -1,7 +1,9 @@
 //! The attributes of items and the actions of grants, as an export writes them.
 
 use roomkeeper_room::Payload;
-use roomkeeper_types::{Action, Actions, Attachment, Attributes, ItemKind, Mentions, MessageId, StreamStep, UserId};
+use roomkeeper_types::{
+    Action, Actions, Attachment, Attributes, ItemKind, Mentions, MessageId, StreamStep, UserId,
+};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]

@@ -59,7 +59,8 @@ impl Sweeper {
         let now = self.node.clock().now();
         let mut due = owned_shards(&self.node);
         due.retain(|ownership| {
-            ownership.begun().elapsed() >= every.min(OWNED_MIN) && self.schedule.is_due(ownership.shard(), now, every)
+            ownership.begun().elapsed() >= every.min(OWNED_MIN)
+                && self.schedule.is_due(ownership.shard(), now, every)
         });
         (!due.is_empty()).then(|| due.swap_remove(rand::random_range(0..due.len())))
     }
@@ -99,7 +100,8 @@ impl Sweeper {
                 cluster,
             };
             let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
-            let Swept { marked, unmarked, deleted, .. } = self.store.sweep(&prefix, keep_removed, find_named).await?;
+            let Swept { marked, unmarked, deleted, .. } =
+                self.store.sweep(&prefix, keep_removed, find_named).await?;
             if marked + unmarked + deleted > 0 {
                 tracing::info!(%shard, %cluster, marked, unmarked, deleted, "swept removed files");
             }

@@ -74,8 +74,10 @@ impl Meter {
             registry.register_with_unit(name, help, Unit::Bytes, gauge.clone());
             gauge
         };
-        let embedded = register("embedded", "Size of the embedded files and uploads in the shards that this node owns");
-        let fullest_shard = register("fullest_shard", "The most bytes of embedded files in one shard that this node owns");
+        let embedded =
+            register("embedded", "Size of the embedded files and uploads in the shards that this node owns");
+        let fullest_shard =
+            register("fullest_shard", "The most bytes of embedded files in one shard that this node owns");
         let shard_max = register("shard_max", "The setting files.shard_max_bytes");
         let (published, shown) = watch::channel(Bytes::new());
         node.serve_progress(TABLE, move || shown.borrow().clone());

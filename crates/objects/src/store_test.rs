@@ -66,7 +66,10 @@ async fn oversized_piece_and_name_that_would_be_listed_differently_are_refused()
     let oversized = Bytes::from(vec![0_u8; PIECE_BYTES_MAX + 1]);
     assert!(matches!(store.put("f", &KEY, 0, oversized).await, Err(Error::Input(_))));
     for folder in ["", "/a", "a/", "a//b", "a/../b", "a#b"] {
-        assert!(matches!(store.put(folder, &KEY, 0, Bytes::from_static(TEXT)).await, Err(Error::Input(_))), "{folder}");
+        assert!(
+            matches!(store.put(folder, &KEY, 0, Bytes::from_static(TEXT)).await, Err(Error::Input(_))),
+            "{folder}"
+        );
     }
 }
 
@@ -127,7 +130,11 @@ async fn scripted(responses: Vec<String>) -> (FileStore, JoinHandle<Vec<String>>
 async fn outage_and_refusal_are_not_taken_for_a_lost_object() {
     // The first request and its quick retries.
     let mut responses = vec![response(503, "SlowDown"); 3];
-    responses.extend([response(403, "AccessDenied"), response(404, "NoSuchBucket"), response(404, "NoSuchKey")]);
+    responses.extend([
+        response(403, "AccessDenied"),
+        response(404, "NoSuchBucket"),
+        response(404, "NoSuchKey"),
+    ]);
     let (store, _serving) = scripted(responses).await;
     for (text, is_lost) in [
         ("s3://b/p is unavailable: SlowDown: scripted", false),

@@ -15,8 +15,8 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use object_store::path::Path;
 use object_store::ObjectMeta;
+use object_store::path::Path;
 
 use crate::error::Error;
 use crate::store::{FileStore, parse_name};
@@ -135,7 +135,8 @@ impl Sweep {
             }
         }
         let store = self.store.clone();
-        let requests = stream::iter(changes).map(move |(folder, change)| apply(store.clone(), folder, change));
+        let requests =
+            stream::iter(changes).map(move |(folder, change)| apply(store.clone(), folder, change));
         let mut results = requests.buffer_unordered(CONCURRENT_FOLDERS_MAX);
         while let Some(deleted_pieces) = results.next().await {
             self.counts.deleted_pieces += deleted_pieces?;

@@ -24,9 +24,9 @@ pub use message::*;
 pub use properties::{Effect, Properties, ReplySize};
 pub use rest::{
     append_json_line, decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json,
-    decode_error_json, decode_grant_json, decode_hold_json, decode_links_json, decode_notify_json, decode_options_json,
-    decode_publish_json, decode_redact_json, decode_reply_json, decode_restrict_json, decode_revoke_json,
-    decode_search_json, decode_signal_json, decode_summary_args_json, decode_unread_json,
+    decode_error_json, decode_grant_json, decode_hold_json, decode_links_json, decode_notify_json,
+    decode_options_json, decode_publish_json, decode_redact_json, decode_reply_json, decode_restrict_json,
+    decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, decode_unread_json,
     encode_command_json, encode_error_json, encode_item_json, encode_message_json, encode_redirect_json,
     encode_reply_json, encode_room_json, encode_signal_json, encode_summary_json,
 };

@@ -17,7 +17,8 @@ pub(crate) fn check_files(message: &NewMessage) -> Result<(), Error> {
         "files: not allowed in an edit or a redaction; a message keeps the files that it was published with"
             .to_owned()
     } else if attributes.is_part() {
-        "files: not allowed in a part of a stream; attach them to the message that opens the stream".to_owned()
+        "files: not allowed in a part of a stream; attach them to the message that opens the stream"
+            .to_owned()
     } else if attributes.role(Via::Client, true) != ItemRole::Message {
         "files: not allowed in a reaction, which has ref and \"unread\": false".to_owned()
     } else if count > FILES_MAX {
@@ -33,7 +34,9 @@ pub(crate) fn check_files(message: &NewMessage) -> Result<(), Error> {
 /// The index of the first message that names an upload a second time.
 pub(crate) fn repeated_upload(messages: &[NewMessage]) -> Option<usize> {
     let mut seen = HashSet::new();
-    messages.iter().position(|message| message.files().iter().flat_map(Attachment::ids).any(|id| !seen.insert(id)))
+    messages
+        .iter()
+        .position(|message| message.files().iter().flat_map(Attachment::ids).any(|id| !seen.insert(id)))
 }
 
 pub(crate) fn check_links(links: &Links) -> Result<(), Error> {

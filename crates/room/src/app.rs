@@ -47,8 +47,12 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, Stop> {
         self.check_upon(slot, (&publish, &ran), stamp)?;
         self.overlay.run().check_refusals(&publish)?;
-        if publish.messages.iter().zip(&ran.handled).any(|(new, it)| it.is_private && new.payload.has_files()) {
-            return Err(Refusal::Malformed("files: the room's app keeps this message private, so it cannot have any").into());
+        if publish.messages.iter().zip(&ran.handled).any(|(new, it)| it.is_private && new.payload.has_files())
+        {
+            return Err(Refusal::Malformed(
+                "files: the room's app keeps this message private, so it cannot have any",
+            )
+            .into());
         }
         let change = self.change(slot, &publish.room, &ran)?;
         self.check_grants(slot, &ran, options)?;

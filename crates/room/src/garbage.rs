@@ -18,8 +18,17 @@ use crate::{Effect, Item, Rows, RowsError, Write};
 pub type KeyRange = Range<Vec<u8>>;
 
 /// The tables in which a room can take much space. Their keys begin with a life, and their rows are deleted with the room.
-pub const BULK_TABLES: [Table; 9] =
-    [Table::Message, Table::Id, Table::Cursor, Table::Hold, Table::App, Table::Tree, Table::Sender, Table::File, Table::Piece];
+pub const BULK_TABLES: [Table; 9] = [
+    Table::Message,
+    Table::Id,
+    Table::Cursor,
+    Table::Hold,
+    Table::App,
+    Table::Tree,
+    Table::Sender,
+    Table::File,
+    Table::Piece,
+];
 
 /// The keys that have held content which a run redacted, or deleted with its room. The ranges are unordered and may overlap.
 /// Those of files come from [`Applier::take_discarded`](crate::Applier::take_discarded) instead.

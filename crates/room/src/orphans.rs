@@ -59,7 +59,11 @@ impl DueKind {
     /// Whether its row holds names or data of the room.
     pub(crate) fn has_content(&self) -> bool {
         match self {
-            Self::Cursor(_) | Self::FormerCursor(_) | Self::Tell(_) | Self::Restriction(_) | Self::Upload(..) => true,
+            Self::Cursor(_)
+            | Self::FormerCursor(_)
+            | Self::Tell(_)
+            | Self::Restriction(_)
+            | Self::Upload(..) => true,
             Self::Hold(_)
             | Self::Id(_)
             | Self::Parts(_)

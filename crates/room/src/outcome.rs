@@ -10,7 +10,9 @@ use roomkeeper_types::{
 };
 
 use crate::row::FileRow;
-use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RESTRICTIONS_MAX, RoomOptions, SETTINGS_MAX, UploadError};
+use crate::{
+    EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RESTRICTIONS_MAX, RoomOptions, SETTINGS_MAX, UploadError,
+};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,7 +14,9 @@
 //! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
 
 use bytes::BufMut;
-use roomkeeper_types::{Attachment, Attributes, FileId, ItemKind, ItemRole, MENTIONS_MAX, Mentions, StreamStep, Via};
+use roomkeeper_types::{
+    Attachment, Attributes, FileId, ItemKind, ItemRole, MENTIONS_MAX, Mentions, StreamStep, Via,
+};
 
 use crate::file_codec::{put_attachments, read_attachments};
 use crate::wire::{Reader, Reason, WriteExt};
@@ -157,7 +159,8 @@ impl Payload {
         let may_notify = read.kind == ItemKind::Message && !read.is_quiet && !read.is_part();
         let is_valid = fits_kind
             && (read.mentions.is_none() || (may_notify && !read.is_redacted))
-            && (read.files.is_none() || (read.role(Via::Client, true) == ItemRole::Message && !read.is_redacted))
+            && (read.files.is_none()
+                || (read.role(Via::Client, true) == ItemRole::Message && !read.is_redacted))
             && (!read.in_thread || (may_notify && read.reference.is_some()))
             && (read.stream.is_none() || read.kind == ItemKind::Message)
             && (!read.is_part() || (read.reference.is_some() && content.kind != PayloadKind::Binary))

@@ -214,7 +214,10 @@ impl Staging {
         let is_streamed =
             |new: &crate::NewMessage| new.payload.attributes().is_some_and(|it| it.stream.is_some());
         require(!hold.messages.iter().any(is_streamed), "streams cannot be held")?;
-        require(!hold.messages.iter().any(|new| new.payload.has_files()), "messages with files cannot be held")?;
+        require(
+            !hold.messages.iter().any(|new| new.payload.has_files()),
+            "messages with files cannot be held",
+        )?;
         let mut ids: Vec<_> = hold.messages.iter().map(|new| new.id).collect();
         ids.sort_unstable();
         require(ids.windows(2).all(|pair| pair[0] != pair[1]), "two of its messages have the same id")?;

@@ -164,7 +164,9 @@ impl Table {
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
             Self::Name | Self::Rooms | Self::Granted | Self::Uploads => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
-            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName | Self::FileBytes => Deletion::Never,
+            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName | Self::FileBytes => {
+                Deletion::Never
+            }
         }
     }
 

@@ -14,12 +14,16 @@ impl Rooms {
     pub async fn read_for_export(&self, piece: &SealedPiece) -> Result<Bytes, Error> {
         let SealedPiece { file, key, name, position, .. } = piece;
         let Some(store) = self.file_store() else {
-            let text = format!("file {file} is in S3, but the room's owner has no files.place: set it on every node");
+            let text = format!(
+                "file {file} is in S3, but the room's owner has no files.place: set it on every node"
+            );
             return Err(Error::new(ErrorCode::Internal, text));
         };
         store.get(name, &key.0, *position).await.map_err(|error| {
             if error.is_lost() {
-                let text = format!("file {file} is lost: {error}. Restore that object, or redact the file's message");
+                let text = format!(
+                    "file {file} is lost: {error}. Restore that object, or redact the file's message"
+                );
                 Error::new(ErrorCode::Internal, text)
             } else {
                 Error::new(ErrorCode::Unavailable, format!("file {file} cannot be read: {error}"))

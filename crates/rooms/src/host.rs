@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use cluster::{
-    Clients, ClusterMap, Completion, DiskUsage, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
-    SubmitError, Tenure,
+    Clients, ClusterMap, Completion, DiskUsage, Identity, LocateError, NodeClients, OpenStreams, Owner,
+    Sequence, SubmitError, Tenure,
 };
 use cluster::{Clock, ProofKey, Relayed, SessionSecret};
 use futures::future::BoxFuture;

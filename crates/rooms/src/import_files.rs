@@ -62,7 +62,9 @@ impl<'a> FileCopier<'a> {
         let invalid = |reason: &str| Error::bad_request(format!("line {line}: {reason}"));
         let record = match record {
             Record::Message(item) if item.payload.has_files() && !self.rooms.host.has_format_5() => {
-                return Err(invalid("files need format 5: an operator has to run `roomkeeper upgrade finish`"));
+                return Err(invalid(
+                    "files need format 5: an operator has to run `roomkeeper upgrade finish`",
+                ));
             }
             Record::File(FileRecord { id, offset, size, .. }) => {
                 let FilePlace { key, folder } = self.rooms.new_file_place(self.shard);
@@ -103,6 +105,9 @@ impl<'a> FileCopier<'a> {
             Error::new(ErrorCode::Unavailable, text)
         })?;
         file.stored += size as u64;
-        Ok(Record::Piece(file.id, Piece { position, content: PieceContent::Object { name, size: size as u32 } }))
+        Ok(Record::Piece(
+            file.id,
+            Piece { position, content: PieceContent::Object { name, size: size as u32 } },
+        ))
     }
 }

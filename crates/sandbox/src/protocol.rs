@@ -15,8 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use roomkeeper_types::AppLine as Line;
 use roomkeeper_types::{
-    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Attachment, Handled, Mentions, MessageId, Offset,
-    RefusalCause, RoomName, RowWrite, Since, Timestamp, UserId, Via,
+    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Attachment, Handled, Mentions,
+    MessageId, Offset, RefusalCause, RoomName, RowWrite, Since, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -201,7 +201,10 @@ impl Event {
         let mentioned = self.mentions.iter().flat_map(|mentions| &mentions.users);
         let names: usize = mentioned.map(|user| user.as_str().len()).sum();
         let files: usize = self.files.iter().map(Attachment::description_bytes).sum();
-        self.data.len() + names + files + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
+        self.data.len()
+            + names
+            + files
+            + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
     }
 }
 

@@ -371,7 +371,9 @@ impl Worker {
 /// See [`sandbox::Call::details`].
 fn details(publish: &Publish, event: &Event) -> Option<String> {
     let (reference, change) = match &event.kind {
-        EventKind::Message(None) if !publish.can_manage && event.mentions.is_none() && event.files.is_empty() => {
+        EventKind::Message(None)
+            if !publish.can_manage && event.mentions.is_none() && event.files.is_empty() =>
+        {
             return None;
         }
         EventKind::Message(reference) => (*reference, None),

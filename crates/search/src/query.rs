@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn search_for_files_needs_a_file_and_no_term() {
-        let matches = |typed: &str, text: &Text<'_>| Query::parse_with_file(typed, &[]).unwrap().matches(text);
+        let matches =
+            |typed: &str, text: &Text<'_>| Query::parse_with_file(typed, &[]).unwrap().matches(text);
         let mut text = Text::default();
         text.add(br#""soup""#);
         assert!(!matches("", &text) && !matches("soup", &text));

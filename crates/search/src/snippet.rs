@@ -21,7 +21,8 @@ impl Query {
     #[must_use]
     pub fn snippet(&self, text: &Text<'_>) -> Vec<String> {
         let terms_in = |value: &Value<'_>| self.required.iter().filter(|term| term.occurs_in(value)).count();
-        let best = self.values(text).filter(|it| !it.original.is_empty()).min_by_key(|it| Reverse(terms_in(it)));
+        let best =
+            self.values(text).filter(|it| !it.original.is_empty()).min_by_key(|it| Reverse(terms_in(it)));
         best.map_or_else(Vec::new, |value| cut(&value.original, &self.folded_matches(value.folded())))
     }
 

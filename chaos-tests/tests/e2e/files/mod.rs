@@ -25,7 +25,8 @@ impl File {
     /// Creates an upload without bytes.
     async fn create(cluster: &Cluster, node: usize, room: &'static str, bytes: Vec<u8>) -> Self {
         let request = tus(cluster, node).with_text("upload-length", &bytes.len().to_string());
-        let created = request.send(Method::POST, &format!("/v1/rooms/{room}/uploads?user=ann"), "").await.unwrap();
+        let created =
+            request.send(Method::POST, &format!("/v1/rooms/{room}/uploads?user=ann"), "").await.unwrap();
         assert_eq!(created.status, 201, "{created:?}");
         let id = created.header("location").trim_start_matches("uploads/").split('?').next().unwrap();
         Self { room, id: id.parse().unwrap(), message: MessageId::generate(), bytes }

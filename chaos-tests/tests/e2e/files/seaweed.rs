@@ -53,7 +53,8 @@ impl Seaweed {
         });
         let log_path = scratch.path().join("log");
         let log = fs::File::create(&log_path).unwrap();
-        let process = command.stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true).spawn().unwrap();
+        let process =
+            command.stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true).spawn().unwrap();
 
         let bucket = format!("http://{s3}/files");
         let started = async {
@@ -93,8 +94,10 @@ impl Seaweed {
         let listing = text_at(&format!("{}?list-type=2&prefix=chat/", self.bucket)).await.unwrap();
         assert!(listing.contains("<ListBucketResult"), "{listing}");
         let names = listing.split("<Key>").skip(1).filter_map(|rest| rest.split('<').next());
-        let mut objects: Vec<String> =
-            names.filter(|name| !name.ends_with("/clock") && !name.ends_with('/')).map(str::to_owned).collect();
+        let mut objects: Vec<String> = names
+            .filter(|name| !name.ends_with("/clock") && !name.ends_with('/'))
+            .map(str::to_owned)
+            .collect();
         objects.sort();
         objects
     }

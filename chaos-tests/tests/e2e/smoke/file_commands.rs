@@ -55,7 +55,10 @@ async fn file_is_published_found_downloaded_and_redacted() {
     let hit: Value = serde_json::from_str(&reader.run("search --has file --json").await).unwrap();
     let files = &hit["message"]["files"];
     let id = files[0]["id"].as_str().unwrap();
-    assert_eq!(files[0], json!({ "id": id, "name": "résumé.txt", "type": "text/plain", "size": report.len() }));
+    assert_eq!(
+        files[0],
+        json!({ "id": id, "name": "résumé.txt", "type": "text/plain", "size": report.len() })
+    );
     for line in ["read team", "tail team --from 2 --count 1"] {
         let shown = reader.run(line).await;
         assert!(shown.contains(&format!("\n  file {id}  ")) && shown.contains("résumé.txt\n"), "{shown}");

@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn name_is_decoded_and_never_a_path() {
-        for (encoded, name) in [("%C3%A9%20a+b.txt", "é a+b.txt"), ("..%2F..%2Fa%0A", "a_"), ("..", "file")] {
+        for (encoded, name) in [("%C3%A9%20a+b.txt", "é a+b.txt"), ("..%2F..%2Fa%0A", "a_"), ("..", "file")]
+        {
             let disposition = format!("attachment; filename=\"x\"; filename*=UTF-8''{encoded}");
             assert_eq!(name_in(&disposition).as_deref(), Some(name));
         }

@@ -67,7 +67,8 @@ pub(super) async fn send_file(
             Err(error) if may_resume(&error) => {
                 tracing::debug!(%room, %error, "an upload is interrupted");
                 policy.pause(client, position.offset, error).await?;
-                position = client.until_answered(Purpose::Write, |node, _| upload.locate(node).boxed()).await?;
+                position =
+                    client.until_answered(Purpose::Write, |node, _| upload.locate(node).boxed()).await?;
             }
             Err(error) => return Err(error),
         }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
-    CommandId, CommitOk, Credit, Data, From, Heartbeat, History, HoldOk, HoldRef, Isolation, Limits,
-    Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef, Seen, Signal,
-    SignalPush, ViewPush, Watch, WatchOk,
+    CommandId, CommitOk, Credit, Data, From, Heartbeat, History, HoldOk, HoldRef, Isolation, Limits, Member,
+    OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef, Seen, Signal, SignalPush,
+    ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
-    AppName, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, Token,
-    UserId, Via,
+    AppName, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp,
+    Token, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -61,7 +61,10 @@ async fn upload_is_sent_in_pieces_and_resumes_where_it_broke_off() {
     assert!(is_whole);
 
     client.upload(&room(), &mut file).await.unwrap();
-    assert_eq!(cluster.files().requests, ["POST", "PATCH 0", "HEAD", "PATCH 2097152", "PATCH 6291456", "POST"]);
+    assert_eq!(
+        cluster.files().requests,
+        ["POST", "PATCH 0", "HEAD", "PATCH 2097152", "PATCH 6291456", "POST"]
+    );
 }
 
 #[tokio::test]
@@ -86,7 +89,10 @@ async fn publish_uploads_again_what_the_room_has_lost() {
         cluster.files().loses_uploads = true;
         let (_, handle) = open(&cluster, |config| config.codec = codec);
         let mut files = [NewFile::from_bytes("a.png", "abc"), NewFile::from_bytes("empty", "")];
-        handle.publish_with_files(MessageId::generate(), Draft::message(text("a")), &mut files).await.unwrap();
+        handle
+            .publish_with_files(MessageId::generate(), Draft::message(text("a")), &mut files)
+            .await
+            .unwrap();
         assert_eq!(cluster.files().requests, ["POST", "PATCH 0", "POST"].repeat(2));
         let log = handle.read_log(From::Beginning, 10).await.unwrap().items;
         assert_eq!(log[0].files(), files.map(|file| file.attachment().clone()));

@@ -56,7 +56,8 @@ async fn even_load_on_many_shards_stays_out_of_the_tables() {
     for shard in 0..8 {
         let voter = Member { replica: ReplicaId(100 + u64::from(shard)), ..node.member };
         let id = GroupId::Shard(ShardId(shard));
-        node.group = node.consensus.open(id, voter.replica, cluster.timing, Counters, &[voter]).await.unwrap();
+        node.group =
+            node.consensus.open(id, voter.replica, cluster.timing, Counters, &[voter]).await.unwrap();
         elect(std::slice::from_ref(&node)).await;
         groups.push(node.group.clone());
     }

@@ -7,7 +7,8 @@ use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{FileRecord, Header, Record, erasure_timer_id, redaction_timer_id};
 use roomkeeper_room::{Item, Payload, Sender};
 use roomkeeper_types::{
-    Actions, Attachment, Attributes, Epoch, FileId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+    Actions, Attachment, Attributes, Epoch, FileId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId,
+    Via,
 };
 
 use super::erased::redacted_event;

@@ -70,7 +70,8 @@ fn export_from_objects(left_out: HashSet<FileId>) -> String {
             piece.lines(piece.name.strip_prefix("folder/").unwrap().as_bytes()).unwrap()
         }
     };
-    let pages: Vec<_> = std::iter::from_fn(|| writer.page(&shard.rows, 1 << 20).unwrap()).map(lines).collect();
+    let pages: Vec<_> =
+        std::iter::from_fn(|| writer.page(&shard.rows, 1 << 20).unwrap()).map(lines).collect();
     String::from_utf8(pages.concat()).unwrap()
 }
 

@@ -50,7 +50,9 @@ impl<'n> Content<'n> {
         let (name, inline_type) = match bytes {
             [0x89, b'P', b'N', b'G', b'\r', b'\n', 0x1a, b'\n', ..] => ("thumbnail.png", Some("image/png")),
             [0xff, 0xd8, 0xff, ..] => ("thumbnail.jpg", Some("image/jpeg")),
-            [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => ("thumbnail.webp", Some("image/webp")),
+            [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => {
+                ("thumbnail.webp", Some("image/webp"))
+            }
             _ => ("thumbnail", None),
         };
         Self { name, inline_type }
@@ -89,7 +91,10 @@ mod tests {
     #[test]
     fn name_cannot_leave_its_parameter() {
         let disposition = Content::of_file("a\"; b=%ü.txt", "text/plain").disposition(false);
-        assert_eq!(disposition, "attachment; filename=\"a__ b___.txt\"; filename*=UTF-8''a%22%3B%20b%3D%25%C3%BC.txt");
+        assert_eq!(
+            disposition,
+            "attachment; filename=\"a__ b___.txt\"; filename*=UTF-8''a%22%3B%20b%3D%25%C3%BC.txt"
+        );
     }
 
     #[test]

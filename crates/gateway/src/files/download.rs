@@ -8,8 +8,8 @@ use axum::response::{AppendHeaders, IntoResponse, Response};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::header::{
-    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_NONE_MATCH, IF_RANGE,
-    RANGE,
+    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
+    IF_RANGE, RANGE,
 };
 use http::{HeaderMap, Method, StatusCode, request};
 use roomkeeper_identity::required_actions;
@@ -35,7 +35,10 @@ struct Query {
 }
 
 /// `GET` and `HEAD /v1/rooms/{room}/files/{id}`.
-pub(crate) async fn serve(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Rejection> {
+pub(crate) async fn serve(
+    State(edge): State<Arc<Edge>>,
+    request: RoomRequest,
+) -> Result<Response, Rejection> {
     let Query { ticket, download } = query(&request.parts.uri)?;
     let is_to_save = match download.as_deref() {
         None | Some("0" | "false") => false,
@@ -88,7 +91,8 @@ async fn respond(file: Download, parts: &request::Parts, is_to_save: bool) -> Re
         (Content::of_file(&info.name, &info.media_type), Body::empty())
     } else {
         // An error closes the connection before the announced length, so no client takes a part for the whole.
-        let pieces = file.read(range).await?.inspect_err(|error| tracing::debug!(%error, "a download is cut short"));
+        let pieces =
+            file.read(range).await?.inspect_err(|error| tracing::debug!(%error, "a download is cut short"));
         (Content::of_file(&info.name, &info.media_type), Body::from_stream(pieces))
     };
     headers.push((CONTENT_TYPE, content.media_type().to_owned()));
@@ -97,7 +101,8 @@ async fn respond(file: Download, parts: &request::Parts, is_to_save: bool) -> Re
 }
 
 fn is_cached(headers: &HeaderMap, etag: &str) -> bool {
-    tokens(headers, &IF_NONE_MATCH).any(|known| known == "*" || known.strip_prefix("W/").unwrap_or(known) == etag)
+    tokens(headers, &IF_NONE_MATCH)
+        .any(|known| known == "*" || known.strip_prefix("W/").unwrap_or(known) == etag)
 }
 
 fn wanted_part(headers: &HeaderMap, etag: &str, size: u64) -> Part {

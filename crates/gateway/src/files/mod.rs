@@ -69,12 +69,17 @@ pub(crate) async fn add_headers(State(edge): State<Arc<Edge>>, request: Request,
 }
 
 /// `POST /v1/files/{room}` on a link: one step of a transfer at another node.
-pub(crate) async fn relayed_step(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Rejection> {
+pub(crate) async fn relayed_step(
+    State(edge): State<Arc<Edge>>,
+    request: RoomRequest,
+) -> Result<Response, Rejection> {
     let RoomRequest { room, caller, parts, body: unread, .. } = request;
     let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
     // The answer may have a file's key, so it must not be passed on to a client.
     if !matches!(caller, Caller::Relay(Behalf::Of(_))) {
-        return Err(Error::new(ErrorCode::Forbidden, "only the nodes of this cluster may use this path").into());
+        return Err(
+            Error::new(ErrorCode::Forbidden, "only the nodes of this cluster may use this path").into()
+        );
     }
     let step = body(&edge, edge.rooms.limits(true).max_frame, unread).await?;
     match edge.rooms.serve_file_step(&room, &identity, &step).await {

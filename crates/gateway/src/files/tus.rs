@@ -131,7 +131,9 @@ impl Exchange {
             (Resource::Upload, Some(Method::DELETE)) => {
                 upload.remove().await.map(|()| StatusCode::NO_CONTENT.into_response())
             }
-            (Resource::Upload, _) => Err(Error::bad_request("X-HTTP-Method-Override: expected HEAD, PATCH or DELETE")),
+            (Resource::Upload, _) => {
+                Err(Error::bad_request("X-HTTP-Method-Override: expected HEAD, PATCH or DELETE"))
+            }
         }
     }
 
@@ -204,7 +206,8 @@ fn chosen_id(headers: &HeaderMap) -> Result<FileId, Error> {
 
 /// A response that tells how far an upload has come.
 fn progress(status: StatusCode, state: &UploadState) -> Response {
-    let expires = state.expires.map(|time| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(time.millis())));
+    let expires =
+        state.expires.map(|time| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(time.millis())));
     let mut headers = vec![(OFFSET, state.received.to_string()), (LENGTH, state.size.to_string())];
     headers.extend(expires.map(|date| (EXPIRES, date)));
     (status, AppendHeaders(headers)).into_response()

@@ -12,8 +12,9 @@ use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch,
     decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json,
-    decode_hold_json, decode_links_json, decode_notify_json, decode_publish_json, decode_redact_json, decode_restrict_json,
-    decode_revoke_json, decode_search_json, decode_signal_json, decode_summary_args_json, encode_reply_json,
+    decode_hold_json, decode_links_json, decode_notify_json, decode_publish_json, decode_redact_json,
+    decode_restrict_json, decode_revoke_json, decode_search_json, decode_signal_json,
+    decode_summary_args_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, RoomName, UserId};

@@ -122,7 +122,10 @@ async fn proof_covers_the_descriptions_of_files() {
     let id = ann.send("x").await;
     let proven = rest.get("/v1/rooms/a/proofs").await.body["items"][0].take();
     let message = proven["message"].as_str().unwrap();
-    assert_eq!(serde_json::from_str::<Value>(message).unwrap()["files"], json!([crate::files::photo(&id, 1)]));
+    assert_eq!(
+        serde_json::from_str::<Value>(message).unwrap()["files"],
+        json!([crate::files::photo(&id, 1)])
+    );
     let proof = InclusionProof::try_from_bytes(hashes(&proven["proof"])).unwrap();
     assert!(checkpoint(&rest).await.verify_inclusion(&message, 0, &proof).is_ok(), "{message}");
 }

@@ -98,7 +98,9 @@ async fn export_ends_with_the_reason_if_an_object_is_missing() {
     let store = FileStore::in_memory();
     node.rooms.use_file_store(store.clone());
     import(&node, "a", &sample(5)).await;
-    let PieceContent::Object { name, .. } = stored(&node, "a").1.remove(0).content else { panic!("embedded") };
+    let PieceContent::Object { name, .. } = stored(&node, "a").1.remove(0).content else {
+        panic!("embedded")
+    };
     store.discard(&name).await;
 
     let rest = node.rest();

@@ -417,10 +417,9 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
             "The check",
             "Repair its service. `roomkeeper check list` names it, and says what becomes of messages meanwhile.",
         ),
-        JobKind::LoadChecks => (
-            "Loading the checks",
-            "That deletes all checks, so add them again with `roomkeeper check add`.",
-        ),
+        JobKind::LoadChecks => {
+            ("Loading the checks", "That deletes all checks, so add them again with `roomkeeper check add`.")
+        }
         JobKind::FileSweep => (
             "The sweep of removed files",
             "Check files.place, and that the credentials may list, write and delete there. Until then, removed files stay in S3.",

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, AppName, Attachment, Attributes, ConsumerId, ItemKind, LifeId, Member, Mentions, MessageId, Offset, RoomName,
-    StreamStep, Timestamp, Token, UserId,
+    Access, AppName, Attachment, Attributes, ConsumerId, ItemKind, LifeId, Member, Mentions, MessageId,
+    Offset, RoomName, StreamStep, Timestamp, Token, UserId,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Conversation, Data, Describe, FILES_FEATURE, Grant, Grants, Links, Notify, Page, Restrict, Revoke, Search,
-    Summaries, Unread, content_size,
+    Conversation, Data, Describe, FILES_FEATURE, Grant, Grants, Links, Notify, Page, Restrict, Revoke,
+    Search, Summaries, Unread, content_size,
 };
 use crate::codec::{self, fields};
 

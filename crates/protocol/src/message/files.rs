@@ -56,7 +56,9 @@ impl Push {
             Self::Messages { room, items } => {
                 withheld(items).map(|items| Self::Messages { room: room.clone(), items })
             }
-            Self::Sync { room, items } => withheld(items).map(|items| Self::Sync { room: room.clone(), items }),
+            Self::Sync { room, items } => {
+                withheld(items).map(|items| Self::Sync { room: room.clone(), items })
+            }
             // Messages with files cannot be held, and a summary keeps the list.
             Self::Held { .. }
             | Self::View(_)

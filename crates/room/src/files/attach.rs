@@ -55,7 +55,11 @@ pub(super) fn check_size(attachment: &Attachment, id: FileId, size: u64) -> Resu
 
 impl OpenRoom {
     /// Attaches the [checked](Applier::check_files) uploads of items that were just appended. Call it before retention.
-    pub(crate) fn attach_files<R: Rows>(&mut self, run: &mut Run<'_, R>, items: &[Item]) -> Result<(), RowsError> {
+    pub(crate) fn attach_files<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        items: &[Item],
+    ) -> Result<(), RowsError> {
         for item in items {
             for id in item.payload.files().iter().flat_map(Attachment::ids) {
                 let missing = RowsError::missing(&keys::file(self.life, id));

@@ -42,7 +42,12 @@ impl OpenRoom {
     }
 
     /// Stores and counts a file without bytes. It must have the room's [next number](Self::next_file_number).
-    fn add_file<R: Rows>(&mut self, run: &mut Run<'_, R>, id: FileId, file: &FileRow) -> Result<(), RowsError> {
+    fn add_file<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        id: FileId,
+        file: &FileRow,
+    ) -> Result<(), RowsError> {
         let tallies = self.file_tallies();
         tallies.next_number += 1;
         tallies.upload_bytes += file.size;

@@ -26,7 +26,9 @@ pub(super) fn check_new_file(size: u64, folder: Option<&str>, max: u64) -> Resul
 
 fn check_piece(file: &FileRow, piece: &Piece) -> Result<(), Stop> {
     let (is_well_formed, is_in_place) = match &piece.content {
-        PieceContent::Embedded(bytes) => ((1..=APPEND_BYTES_MAX).contains(&bytes.len()), file.folder.is_none()),
+        PieceContent::Embedded(bytes) => {
+            ((1..=APPEND_BYTES_MAX).contains(&bytes.len()), file.folder.is_none())
+        }
         PieceContent::Object { name, size } => {
             let rest = file.folder.as_deref().and_then(|folder| name.strip_prefix(folder));
             let is_well_formed = (1..=OBJECT_BYTES_MAX).contains(size) && name.len() <= NAME_BYTES_MAX;
@@ -89,7 +91,8 @@ impl OpenRoom {
             return Ok(None);
         }
         let key = keys::piece(self.life, file.number, file.pieces - 1);
-        let Piece { position, content: PieceContent::Embedded(tail) } = decode_piece(&key, run.get(&key)?)? else {
+        let Piece { position, content: PieceContent::Embedded(tail) } = decode_piece(&key, run.get(&key)?)?
+        else {
             return Err(RowsError::corrupt(&key, "an embedded file has an object"));
         };
         // It is read and written again, however few bytes the sender adds.

@@ -41,7 +41,11 @@ impl OpenRoom {
     }
 
     /// Removes a user's unattached uploads.
-    pub(crate) fn remove_uploads<R: Rows>(&mut self, run: &mut Run<'_, R>, user: &UserId) -> Result<(), RowsError> {
+    pub(crate) fn remove_uploads<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<(), RowsError> {
         if self.row.files.is_none() {
             return Ok(());
         }
@@ -106,7 +110,11 @@ impl<R: Rows> Run<'_, R> {
     /// Accounts for the files of a room that is deleted or discarded. The caller deletes their rows.
     pub(crate) fn release_files(&mut self, life: LifeId, room: &RoomRow) -> Result<(), RowsError> {
         let Some(tallies) = room.files else { return Ok(()) };
-        self.discarded.extend([Table::File.of_life(life), Table::Piece.of_life(life), Table::Uploads.range()]);
+        self.discarded.extend([
+            Table::File.of_life(life),
+            Table::Piece.of_life(life),
+            Table::Uploads.range(),
+        ]);
         self.release_embedded(tallies.embedded_bytes)
     }
 

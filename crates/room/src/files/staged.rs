@@ -22,7 +22,11 @@ impl OpenRoom {
         }
     }
 
-    pub(crate) fn import_file<R: Rows>(&mut self, run: &mut Run<'_, R>, record: FileRecord) -> Result<(), Stop> {
+    pub(crate) fn import_file<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        record: FileRecord,
+    ) -> Result<(), Stop> {
         let FileRecord { id, offset, size, key, folder } = record;
         self.check_files_complete()?;
         check_new_file(size, folder.as_deref(), u64::MAX)?;
@@ -50,7 +54,12 @@ impl OpenRoom {
         Ok(self.add_file(run, id, &file)?)
     }
 
-    pub(crate) fn import_piece<R: Rows>(&mut self, run: &mut Run<'_, R>, id: FileId, piece: &Piece) -> Result<(), Stop> {
+    pub(crate) fn import_piece<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        id: FileId,
+        piece: &Piece,
+    ) -> Result<(), Stop> {
         let mut file = self.file(run, id)?.ok_or(Refusal::Malformed("a piece must follow its file"))?;
         self.add_piece(run, &mut file, piece)?;
         self.put_file(run, id, &file);

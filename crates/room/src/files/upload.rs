@@ -43,7 +43,9 @@ impl<R: Rows> Applier<'_, R> {
                 run.admit_upload(&upload.from, new)?;
                 room.begin_upload(run, upload, new, stamp.time)
             }
-            (UploadStep::Append(piece), Some(file)) => room.continue_upload(run, upload, file, piece, stamp.time),
+            (UploadStep::Append(piece), Some(file)) => {
+                room.continue_upload(run, upload, file, piece, stamp.time)
+            }
             (UploadStep::Append(_), None) => Err(UploadError::Unknown(upload.id).into()),
             (UploadStep::Drop, Some(FileRow { state: FileState::Attached(_), .. })) => {
                 Err(UploadError::Attached(upload.id).into())

@@ -43,7 +43,12 @@ pub(crate) fn piece<R: Rows>(rows: &R, life: LifeId, file: &FileRow, index: u32)
 ///
 /// # Errors
 /// The rows could not be read.
-pub fn upload<R: Rows>(rows: &R, life: LifeId, user: &UserId, id: FileId) -> Result<Option<FileRow>, RowsError> {
+pub fn upload<R: Rows>(
+    rows: &R,
+    life: LifeId,
+    user: &UserId,
+    id: FileId,
+) -> Result<Option<FileRow>, RowsError> {
     Ok(file_row(rows, life, id)?.filter(|file| file.uploader == *user))
 }
 
@@ -55,8 +60,8 @@ pub fn file<R: Rows>(rows: &R, life: LifeId, id: FileId) -> Result<Option<Attach
     let Some(row) = file_row(rows, life, id)? else { return Ok(None) };
     let FileState::Attached(offset) = row.state else { return Ok(None) };
     let attachment = MessageLog::new(life).item(rows, offset)?.payload.attachment(id);
-    let attachment =
-        attachment.ok_or_else(|| RowsError::corrupt(&keys::file(life, id), "its message does not describe it"))?;
+    let attachment = attachment
+        .ok_or_else(|| RowsError::corrupt(&keys::file(life, id), "its message does not describe it"))?;
     Ok(Some(AttachedFile { row, offset, is_thumbnail: attachment.id != id, attachment }))
 }
 

@@ -53,7 +53,8 @@ impl FileRecords {
             }
             let Some(id) = self.waiting.pop_front() else { break };
             let offset = self.offset;
-            let file = file_row(rows, self.life, id)?.filter(|file| file.state == FileState::Attached(offset));
+            let file =
+                file_row(rows, self.life, id)?.filter(|file| file.state == FileState::Attached(offset));
             if let Some(file) = file {
                 let folder = file.folder.clone();
                 records.push(Record::File(FileRecord { id, offset, size: file.size, key: file.key, folder }));

@@ -13,8 +13,8 @@ mod read;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, Ancestor, AppName, AppVersion, ConsumerId, FileId, GrantStart, LifeId, MessageId, NotifySetting, Offset,
-    Timestamp, UserId,
+    Actions, Ancestor, AppName, AppVersion, ConsumerId, FileId, GrantStart, LifeId, MessageId, NotifySetting,
+    Offset, Timestamp, UserId,
 };
 
 pub use files::FileRecords;

@@ -271,7 +271,12 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Related
         | Table::Uncounted => None,
         // These belong to the shard.
-        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone | Table::PrivateName | Table::FileBytes => None,
+        Table::Stamp
+        | Table::Staging
+        | Table::Refusal
+        | Table::Tombstone
+        | Table::PrivateName
+        | Table::FileBytes => None,
     }
 }
 

@@ -34,10 +34,16 @@ pub(super) fn verdict(checked: &CheckedFiles, has_place: bool) -> Option<String>
 }
 
 /// Decides, before anything is imported, whether a room with these files can be restored.
-pub(super) fn source(checked: CheckedFiles, store: Option<FileStore>, skips_lost: bool) -> Result<FileSource> {
+pub(super) fn source(
+    checked: CheckedFiles,
+    store: Option<FileStore>,
+    skips_lost: bool,
+) -> Result<FileSource> {
     let files = print::count(checked.count, "file");
     if checked.count > 0 && store.is_none() {
-        bail!("it has {files} in S3: add --files-place with the files.place of the cluster that was backed up");
+        bail!(
+            "it has {files} in S3: add --files-place with the files.place of the cluster that was backed up"
+        );
     }
     match loss(&checked) {
         Some(loss) if skips_lost => eprintln!("warning: the room has {files} in S3, and {loss}"),
@@ -63,7 +69,8 @@ mod tests {
     #[test]
     fn restore_needs_the_place_and_leaves_out_lost_files_only_on_request() {
         let lost = vec![FileId([1; 16])];
-        let checked = || CheckedFiles { count: 2, lost: lost.clone(), first_loss: Some("a is missing".to_owned()) };
+        let checked =
+            || CheckedFiles { count: 2, lost: lost.clone(), first_loss: Some("a is missing".to_owned()) };
         let store = || Some(FileStore::in_memory());
         assert!(source(CheckedFiles::default(), None, false).is_ok());
         assert!(source(checked(), None, false).unwrap_err().to_string().contains("add --files-place"));

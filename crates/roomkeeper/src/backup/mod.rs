@@ -206,7 +206,8 @@ async fn restore(
         client.room(name.clone()).connect().await?.features.iter().any(|feature| feature == "lineage");
     let mut attempt = 1;
     let imported = loop {
-        let export = repository.export_room(&manifest, &room, has_lineage, erasures.clone(), files.clone()).await?;
+        let export =
+            repository.export_room(&manifest, &room, has_lineage, erasures.clone(), files.clone()).await?;
         let export = export.with_context(|| {
             format!("backup {id} has no room {room}: choose another one with --backup ID")
         })?;
@@ -281,7 +282,12 @@ fn age(manifest: &Manifest) -> String {
     indicatif::HumanDuration(age).to_string()
 }
 
-async fn verify(repository: &Repository, id: Option<BackupId>, all: bool, store: Option<&FileStore>) -> Result<u8> {
+async fn verify(
+    repository: &Repository,
+    id: Option<BackupId>,
+    all: bool,
+    store: Option<&FileStore>,
+) -> Result<u8> {
     let mut ids = vec![id];
     if all && let listed @ [_, ..] = &repository.list().await?[..] {
         ids = listed.iter().map(|listed| Some(listed.id)).collect();

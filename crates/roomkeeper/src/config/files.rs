@@ -35,7 +35,10 @@ impl Config {
         let largest = FileSettings { max_bytes: Some(u64::MAX), ..settings }.file_bytes(is_in_s3);
         if settings.max_bytes.is_some_and(|bytes| !(1..=largest).contains(&bytes)) {
             let remedy = if is_in_s3 { "" } else { "; larger files need files.place" };
-            return Err(ConfigError(format!("files.max_bytes: expected 1 byte to {}{remedy}", Size(largest))));
+            return Err(ConfigError(format!(
+                "files.max_bytes: expected 1 byte to {}{remedy}",
+                Size(largest)
+            )));
         }
         for (key, time) in [("keep_removed", settings.keep_removed), ("sweep_every", settings.sweep_every)] {
             if time < Duration::from_secs(1) {
@@ -91,7 +94,8 @@ mod tests {
     #[test]
     fn reload_passes_limits_to_rooms_but_keeps_the_place() {
         let (old, origins) = load(&[]);
-        let (new, new_origins) = load(&[PLACE, ("files.credentials", "web-identity"), ("files.max_bytes", "1KiB")]);
+        let (new, new_origins) =
+            load(&[PLACE, ("files.credentials", "web-identity"), ("files.max_bytes", "1KiB")]);
         let reloaded = old.reloaded(&origins, (&new, &new_origins)).unwrap();
         assert_eq!(reloaded.waiting, ["files.place", "files.credentials"]);
         let expected = FileSettings { max_bytes: Some(1_024), ..FileSettings::default() };

@@ -9,7 +9,8 @@ use super::shared::is_among;
 use super::{Config, Origins};
 
 /// Sections and keys that SIGHUP applies …
-const RELOADED: [&str; 7] = ["auth.keys", "auth.issuer", "auth.audience", "files", "gateway", "quotas", "log.filter"];
+const RELOADED: [&str; 7] =
+    ["auth.keys", "auth.issuer", "auth.audience", "files", "gateway", "quotas", "log.filter"];
 /// … except these.
 const FIXED: [&str; 8] = [
     "files.place",

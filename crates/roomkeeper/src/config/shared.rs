@@ -11,7 +11,8 @@ use super::settings::KEYS;
 use super::{Config, KeySource};
 
 /// Sections and keys that should be equal on all nodes.
-const EQUAL: [&str; 8] = ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway", "files"];
+const EQUAL: [&str; 8] =
+    ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway", "files"];
 /// A new node starts with the same values, but they may differ with the machine.
 const INHERITED: [&str; 13] = [
     "console",

@@ -36,7 +36,8 @@ fn full_shards(status: &Status) -> Option<Finding> {
     );
     let advice = "Set files.place to store new files in S3. `roomkeeper files status` shows all shards.";
     let finding = Finding::problem(Topic::Files, &[], text, advice);
-    let has_space = fullest.embedded_bytes.saturating_add(fullest.owner.max_bytes) <= fullest.owner.shard_max_bytes;
+    let has_space =
+        fullest.embedded_bytes.saturating_add(fullest.owner.max_bytes) <= fullest.owner.shard_max_bytes;
     Some(if has_space { finding.into_note() } else { finding })
 }
 
@@ -45,7 +46,8 @@ fn short_retention(status: &Status) -> Option<Finding> {
     let sweeping = usages(status).filter(|(_, usage)| usage.place.is_some());
     let keep_removed_s = sweeping.map(|(_, usage)| usage.keep_removed_s).min()?;
     let backups_kept_s = usages(status).filter_map(|(_, usage)| usage.backups_kept_s).max()?;
-    let [removed, backups] = [keep_removed_s, backups_kept_s].map(|seconds| duration_text(seconds as f64 * 1_000.0));
+    let [removed, backups] =
+        [keep_removed_s, backups_kept_s].map(|seconds| duration_text(seconds as f64 * 1_000.0));
     let text = format!(
         "Removed files stay in S3 for {removed}, but backups are kept for {backups}. A restore of an older backup would lack those files."
     );
@@ -62,8 +64,13 @@ mod tests {
 
     /// Whether each finding is a problem.
     fn findings(usages: Vec<Usage>) -> Vec<bool> {
-        let nodes = (1..).zip(usages).map(|(id, usage)| NodeUsage { node: NodeId(id), usage: Some(usage), error: None });
-        let status = Status { cluster: ClusterId([1; 16]), adopted: Vec::new(), shards: 1, nodes: nodes.collect() };
+        let nodes = (1..).zip(usages).map(|(id, usage)| NodeUsage {
+            node: NodeId(id),
+            usage: Some(usage),
+            error: None,
+        });
+        let status =
+            Status { cluster: ClusterId([1; 16]), adopted: Vec::new(), shards: 1, nodes: nodes.collect() };
         diagnose(&status).iter().map(|finding| finding.is_problem).collect()
     }
 

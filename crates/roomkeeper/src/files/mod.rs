@@ -130,7 +130,12 @@ fn show(status: &Status) {
 
     let shards = owned_shards(status);
     let total: u64 = shards.values().map(|shard| shard.embedded_bytes).sum();
-    println!("\nEmbedded files take {}, measured in {} of {} shards.", HumanBytes(total), shards.len(), status.shards);
+    println!(
+        "\nEmbedded files take {}, measured in {} of {} shards.",
+        HumanBytes(total),
+        shards.len(),
+        status.shards
+    );
     if total > 0 {
         let mut table = print::table(["SHARD", ">EMBEDDED", ">LIMIT", ">USED"]);
         for (id, shard) in shards.iter().filter(|(_, shard)| shard.embedded_bytes > 0) {

@@ -41,7 +41,8 @@ pub(super) async fn download(client: &Client, args: DownloadArgs, json: bool) ->
         !(is_piped && io::stdout().is_terminal()),
         "--output -: the file could control this terminal. Redirect the output, or name a file"
     );
-    let mut download = client.download(&room, file).await.map_err(|error| name_missing(error, &room, file))?;
+    let mut download =
+        client.download(&room, file).await.map_err(|error| name_missing(error, &room, file))?;
     if is_piped {
         // A reader such as `head` has seen enough.
         let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
@@ -73,7 +74,8 @@ pub(super) async fn download(client: &Client, args: DownloadArgs, json: bool) ->
 fn name_missing(error: Error, room: &RoomName, file: FileId) -> Error {
     match error {
         Error::Server(mut refusal) if refusal.code == ErrorCode::NotFound => {
-            refusal.message = format!("no file {file} in {room}: its message may be removed, or hidden from you");
+            refusal.message =
+                format!("no file {file} in {room}: its message may be removed, or hidden from you");
             Error::Server(refusal)
         }
         error => error,

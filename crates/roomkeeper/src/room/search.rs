@@ -162,7 +162,10 @@ mod tests {
         for (line, room) in [("tea", None), ("tea --limit 5", None), ("team tea --limit 5", Some("team"))] {
             let cli = Cli::try_parse_from(format!("room search {line}").split(' ')).unwrap();
             let Command::Search(args) = cli.command;
-            assert_eq!((args.room.as_ref().map(RoomName::as_str), args.query.as_deref()), (room, Some("tea")));
+            assert_eq!(
+                (args.room.as_ref().map(RoomName::as_str), args.query.as_deref()),
+                (room, Some("tea"))
+            );
         }
     }
 

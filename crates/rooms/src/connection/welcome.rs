@@ -1,6 +1,8 @@
 //! The reply to `hello`.
 
-use roomkeeper_protocol::{CONVERSATIONS_FEATURE, FILES_FEATURE, Hello, HelloLimits, HelloOk, SEARCH_FEATURE};
+use roomkeeper_protocol::{
+    CONVERSATIONS_FEATURE, FILES_FEATURE, Hello, HelloLimits, HelloOk, SEARCH_FEATURE,
+};
 use roomkeeper_types::UserId;
 
 use crate::client::Client;
@@ -17,7 +19,9 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let user = principal.identity().user().clone();
     // Until format 4, a room's owner may not know these.
     let newer = ["lineage", "pages", "summaries"].into_iter().filter(|_| rooms.host.has_format_4());
-    let newest = [CONVERSATIONS_FEATURE, SEARCH_FEATURE, FILES_FEATURE].into_iter().filter(|_| rooms.host.has_format_5());
+    let newest = [CONVERSATIONS_FEATURE, SEARCH_FEATURE, FILES_FEATURE]
+        .into_iter()
+        .filter(|_| rooms.host.has_format_5());
     HelloOk {
         node: rooms.host.identity().node,
         cluster: rooms.host.identity().cluster,

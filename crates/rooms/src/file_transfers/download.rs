@@ -56,10 +56,13 @@ impl Source {
     async fn ask(&self, range: Option<Range<u64>>) -> Result<Found, Error> {
         let (identity, life, ticket) = match &self.credential {
             Credential::Client { identity, life } => (identity.clone(), *life, None),
-            Credential::Ticket(ticket) => (node_identity(self.rooms.host.identity().node), None, Some(ticket.clone())),
+            Credential::Ticket(ticket) => {
+                (node_identity(self.rooms.host.identity().node), None, Some(ticket.clone()))
+            }
         };
         let request = Request { life, step: Step::Read(Read { file: self.id, ticket, range }) };
-        let Parcel { head, bytes } = self.rooms.file_step(&self.room, &identity, Parcel::bare(request)).await?;
+        let Parcel { head, bytes } =
+            self.rooms.file_step(&self.room, &identity, Parcel::bare(request)).await?;
         match head {
             Answer::File { info, object } => Ok(Found { info: *info, object, bytes }),
             Answer::Upload(_) | Answer::Dropped | Answer::Links(_) => Err(errors::mixed_up()),
@@ -73,7 +76,12 @@ impl Download {
     /// # Errors
     /// `not_found` alike for a file that is unknown, unattached, removed or hidden, and for a false ticket; `unauthorized`,
     /// `forbidden`; `unavailable`, …
-    pub async fn open(rooms: Arc<Rooms>, room: RoomName, id: FileId, credential: Credential) -> Result<Self, Error> {
+    pub async fn open(
+        rooms: Arc<Rooms>,
+        room: RoomName,
+        id: FileId,
+        credential: Credential,
+    ) -> Result<Self, Error> {
         let source = Source { rooms, room, id, credential };
         let info = source.ask(None).await?.info;
         Ok(Self { source, info })
@@ -92,7 +100,8 @@ impl Download {
     pub async fn read(self, range: Range<u64>) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let piece_bytes = if self.info.is_embedded { READ_BYTES } else { OBJECT_BYTES_MAX.into() };
         let limiter = &self.source.rooms.limiter;
-        let permit = Arc::new(limiter.admit_transfer(&self.info.reader, self.info.size.min(piece_bytes)).await?);
+        let permit =
+            Arc::new(limiter.admit_transfer(&self.info.reader, self.info.size.min(piece_bytes)).await?);
         let mut pieces = stream::try_unfold(Reading { download: self, range, permit }, Reading::next).boxed();
         let first = pieces.try_next().await?;
         Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())
@@ -108,7 +117,10 @@ impl Download {
         let (piece, skipped) = match object {
             Some(StoredObject { name, key, position }) => {
                 let piece = self.source.rooms.required_file_store()?.get(&name, &key, position).await;
-                (piece.map_err(|error| storage_failed(&error))?, range.start.saturating_sub(position) as usize)
+                (
+                    piece.map_err(|error| storage_failed(&error))?,
+                    range.start.saturating_sub(position) as usize,
+                )
             }
             None => (bytes, 0),
         };

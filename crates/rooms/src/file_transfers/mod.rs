@@ -94,7 +94,8 @@ impl Rooms {
             Ok::<_, Error>(Ok(answer))
         };
         let remote = |owner: Owner, _: Attempt| async move {
-            let relayed = self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
+            let relayed =
+                self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
             relayed.map(|answer| answer.and_then(|encoded| Parcel::<Answer>::decode(&encoded)))
         };
         let call = Call { is_relayed, is_repeatable: true, is_read, ..Call::new(name, deadline) };
@@ -106,7 +107,10 @@ impl Rooms {
     /// The store for a file that has a folder.
     fn required_file_store(&self) -> Result<&FileStore, Error> {
         self.file_store().ok_or_else(|| {
-            Error::new(ErrorCode::Unavailable, "the file is in S3, but this node lacks the setting files.place")
+            Error::new(
+                ErrorCode::Unavailable,
+                "the file is in S3, but this node lacks the setting files.place",
+            )
         })
     }
 }

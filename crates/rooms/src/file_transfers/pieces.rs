@@ -75,9 +75,14 @@ where
 
     async fn receive(&mut self) -> Result<Option<Bytes>, Error> {
         match self.stop.run_until_cancelled(timeout(SILENCE_MAX, self.chunks.next())).await {
-            Some(Ok(chunk)) => chunk.transpose().map_err(|error| Error::bad_request(format!("body: {error}"))),
+            Some(Ok(chunk)) => {
+                chunk.transpose().map_err(|error| Error::bad_request(format!("body: {error}")))
+            }
             Some(Err(_)) => {
-                let text = format!("body: nothing arrived for {} s; ask for the offset, and go on", SILENCE_MAX.as_secs());
+                let text = format!(
+                    "body: nothing arrived for {} s; ask for the offset, and go on",
+                    SILENCE_MAX.as_secs()
+                );
                 Err(Error::new(ErrorCode::Timeout, text))
             }
             None => Err(Error::new(ErrorCode::Unavailable, "this node stops; go on at another one")),

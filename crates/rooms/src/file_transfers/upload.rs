@@ -72,7 +72,12 @@ impl Upload {
     ///
     /// # Errors
     /// As [`Upload::status_at`]; `too_large`, `rate_limited`; `bad_request`, `timeout`: the body broke off, or fell silent.
-    pub async fn append<S, E>(&self, mut state: UploadState, body: S, length: Option<u64>) -> Result<UploadState, Error>
+    pub async fn append<S, E>(
+        &self,
+        mut state: UploadState,
+        body: S,
+        length: Option<u64>,
+    ) -> Result<UploadState, Error>
     where
         S: Stream<Item = Result<Bytes, E>> + Unpin,
         E: Display,
@@ -82,14 +87,17 @@ impl Upload {
         if length > missing {
             return Err(errors::upload(UploadError::BeyondEnd { size: state.size }));
         }
-        let piece_bytes = u64::from(if state.folder.is_some() { OBJECT_BYTES_MAX } else { SHARD_FLIGHT_BYTES });
-        let _permit = self.rooms.limiter.admit_transfer(self.identity.user(), length.min(2 * piece_bytes)).await?;
+        let piece_bytes =
+            u64::from(if state.folder.is_some() { OBJECT_BYTES_MAX } else { SHARD_FLIGHT_BYTES });
+        let _permit =
+            self.rooms.limiter.admit_transfer(self.identity.user(), length.min(2 * piece_bytes)).await?;
         let open = state.received..state.received + length;
         let mut pieces = Pieces::new(body, open, piece_bytes, self.rooms.stop.clone());
         let mut next = pieces.next().await;
         while let Some(piece) = next {
             // The next piece arrives while this one is stored.
-            let (stored, following) = tokio::try_join!(self.store(state, piece), pieces.next().map(Ok::<_, Error>))?;
+            let (stored, following) =
+                tokio::try_join!(self.store(state, piece), pieces.next().map(Ok::<_, Error>))?;
             state = stored;
             next = following;
         }
@@ -104,7 +112,8 @@ impl Upload {
         }
         let (object, bytes) = match &state.folder {
             Some(folder) => {
-                let stored = self.rooms.required_file_store()?.put(&folder.name, &folder.key, position, piece).await;
+                let stored =
+                    self.rooms.required_file_store()?.put(&folder.name, &folder.key, position, piece).await;
                 let name = stored.map_err(|error| storage_failed(&error))?;
                 (Some(NewObject { name, size: length as u32 }), Bytes::new())
             }

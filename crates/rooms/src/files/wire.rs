@@ -39,7 +39,8 @@ impl<T: Serialize + DeserializeOwned> Parcel<T> {
     }
 
     pub(crate) fn decode(encoded: &Bytes) -> Result<Self, Error> {
-        let unreadable = || Error::new(ErrorCode::Internal, "two nodes misunderstand each other about a file");
+        let unreadable =
+            || Error::new(ErrorCode::Internal, "two nodes misunderstand each other about a file");
         let end = encoded.iter().position(|byte| *byte == b'\n').ok_or_else(unreadable)?;
         let head = serde_json::from_slice(&encoded[..end]).map_err(|_| unreadable())?;
         Ok(Self { head, bytes: encoded.slice(end + 1..) })
@@ -59,12 +60,22 @@ pub(crate) struct Request {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Step {
     Status(FileId),
-    Begin { file: FileId, size: u64 },
+    Begin {
+        file: FileId,
+        size: u64,
+    },
     /// Without an object, the parcel has the bytes.
-    Append { file: FileId, position: u64, object: Option<NewObject> },
+    Append {
+        file: FileId,
+        position: u64,
+        object: Option<NewObject>,
+    },
     Drop(FileId),
     Read(Read),
-    Links { files: Vec<FileId>, holder: Box<LinkHolder> },
+    Links {
+        files: Vec<FileId>,
+        holder: Box<LinkHolder>,
+    },
 }
 
 /// A piece that is durable in S3.
@@ -90,7 +101,10 @@ pub(crate) enum Answer {
     Upload(UploadState),
     Dropped,
     /// Without an object, the parcel has the bytes from the range's start on.
-    File { info: Box<FileInfo>, object: Option<StoredObject> },
+    File {
+        info: Box<FileInfo>,
+        object: Option<StoredObject>,
+    },
     Links(LinksOk),
 }
 

@@ -40,7 +40,11 @@ pub(crate) struct CheckedUnits {
 
 impl Default for CheckedPublishes {
     fn default() -> Self {
-        Self { units: Arc::new(Semaphore::new(SOCKET_UNITS_MAX as usize)), rooms: HashMap::new(), prune_at: 0 }
+        Self {
+            units: Arc::new(Semaphore::new(SOCKET_UNITS_MAX as usize)),
+            rooms: HashMap::new(),
+            prune_at: 0,
+        }
     }
 }
 

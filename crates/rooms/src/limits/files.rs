@@ -88,7 +88,12 @@ impl Limiter {
     ///
     /// # Errors
     /// `unavailable`, after which tus clients resume by themselves.
-    pub(crate) async fn admit_piece(&self, shard: ShardId, user: &UserId, bytes: usize) -> Result<FilePermit, Error> {
+    pub(crate) async fn admit_piece(
+        &self,
+        shard: ShardId,
+        user: &UserId,
+        bytes: usize,
+    ) -> Result<FilePermit, Error> {
         let bytes = bytes.min(SHARD_FLIGHT_BYTES as usize) as u32;
         let entering = async {
             let _turn = acquire(self.files.turns.of((shard, user.clone())), 1).await;
@@ -98,7 +103,10 @@ impl Limiter {
         };
         timeout(WAIT_MAX, entering).await.map_err(|_| {
             self.limited.of(Limit::UploadQueue).inc();
-            Error::new(ErrorCode::Unavailable, "the room's owner is busy with other uploads; ask for the offset, and go on")
+            Error::new(
+                ErrorCode::Unavailable,
+                "the room's owner is busy with other uploads; ask for the offset, and go on",
+            )
         })
     }
 
@@ -179,7 +187,8 @@ mod tests {
     async fn node_has_four_full_pieces_in_flight_and_a_long_wait_is_refused() {
         let limiter = limiter();
         let ann = user("ann");
-        let mut permits = join_all((0..5).map(|shard| limiter.admit_piece(ShardId(shard), &ann, PIECE))).await;
+        let mut permits =
+            join_all((0..5).map(|shard| limiter.admit_piece(ShardId(shard), &ann, PIECE))).await;
         assert_eq!(permits.pop().unwrap().err().unwrap().code, ErrorCode::Unavailable);
         assert!(permits.iter().all(Result::is_ok));
         permits.pop();

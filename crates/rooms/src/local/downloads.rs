@@ -88,7 +88,8 @@ impl LocalRoom {
         let view = self.rooms.limiter.work.bill(vec![Payer::of(&reader)]).meter(self.owned.view());
         let readable = self.readable(&view, &reader, life).await?;
         let file = self.read(&view, move |view| readable.file(view, id)).await?;
-        let AttachedFile { row, offset, attachment, is_thumbnail } = file.ok_or_else(|| errors::no_file(id))?;
+        let AttachedFile { row, offset, attachment, is_thumbnail } =
+            file.ok_or_else(|| errors::no_file(id))?;
         let Attachment { name, media_type, .. } = attachment;
         let info = Box::new(FileInfo {
             reader: reader.user().clone(),
@@ -107,7 +108,12 @@ impl LocalRoom {
         Ok(Parcel { head: Answer::File { info, object }, bytes })
     }
 
-    async fn readable(&self, view: &View, identity: &Identity, life: Option<LifeId>) -> Result<Readable, Error> {
+    async fn readable(
+        &self,
+        view: &View,
+        identity: &Identity,
+        life: Option<LifeId>,
+    ) -> Result<Readable, Error> {
         if !identity.sees(&self.name) {
             return Err(forbidden(&self.name));
         }
@@ -122,7 +128,10 @@ impl LocalRoom {
         let holder = file.and_then(|file| LinkHolder::of_ticket(ticket, &file.row.key.0, life));
         let holder = holder.ok_or_else(|| errors::no_file(id))?;
         holder.verified(|identity| self.rooms.access.is_valid(identity)).ok_or_else(|| {
-            Error::new(ErrorCode::Unauthorized, "the link has expired, or its token was revoked: get a new one")
+            Error::new(
+                ErrorCode::Unauthorized,
+                "the link has expired, or its token was revoked: get a new one",
+            )
         })
     }
 }
@@ -135,7 +144,8 @@ fn read_start(
     range: Range<u64>,
 ) -> Result<(Option<StoredObject>, Bytes), RowsError> {
     let piece_bytes = PIECE_BYTES as u64;
-    let whole_pieces = range.end.div_ceil(piece_bytes).saturating_sub(range.start / piece_bytes) * piece_bytes;
+    let whole_pieces =
+        range.end.div_ceil(piece_bytes).saturating_sub(range.start / piece_bytes) * piece_bytes;
     let max_bytes = if file.folder.is_none() { whole_pieces.min(READ_BYTES) as usize } else { 0 };
     let mut bytes = BytesMut::with_capacity(max_bytes);
     for Piece { position, content } in read::pieces(view, life, file, range.start, max_bytes)? {

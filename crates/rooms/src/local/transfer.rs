@@ -107,7 +107,8 @@ impl LocalRoom {
             return Ok(());
         }
         let name = self.name.clone();
-        let used = self.read(&self.current_view().await?, move |view| embedded_bytes_besides(view, &name)).await?;
+        let used =
+            self.read(&self.current_view().await?, move |view| embedded_bytes_besides(view, &name)).await?;
         let max = self.rooms.config().files.shard_max_bytes;
         if used.saturating_add(bytes) > max {
             return Err(self.refused(&Refusal::Upload(UploadError::ShardFull { max })));

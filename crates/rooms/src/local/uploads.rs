@@ -4,7 +4,8 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{
-    Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits, UploadStep, read,
+    Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits, UploadStep,
+    read,
 };
 use roomkeeper_types::{FILES_MAX, FileId, LifeId, THUMBNAIL_BYTES_MAX};
 use tokio::time::Instant;
@@ -45,7 +46,9 @@ impl LocalRoom {
         };
         let answer = match step {
             Step::Status(file) => Answer::Upload(self.upload_status(target(file)?).await?),
-            Step::Begin { file, size } => Answer::Upload(self.begin_upload(target(file)?, size, deadline).await?),
+            Step::Begin { file, size } => {
+                Answer::Upload(self.begin_upload(target(file)?, size, deadline).await?)
+            }
             Step::Append { file, position, object } => {
                 let content = match object {
                     Some(NewObject { name, size }) => PieceContent::Object { name, size },
@@ -68,15 +71,24 @@ impl LocalRoom {
         let life = room.life;
         let user = identity.user().clone();
         let (restriction, file) = self
-            .read(&view, move |view| Ok((read::restriction(view, &room, &user)?, read::upload(view, life, &user, id)?)))
+            .read(&view, move |view| {
+                Ok((read::restriction(view, &room, &user)?, read::upload(view, life, &user, id)?))
+            })
             .await?;
-        if let Some(until) = restriction.filter(|until| *until > self.owned.now() && !self.is_exempt(identity)) {
+        if let Some(until) =
+            restriction.filter(|until| *until > self.owned.now() && !self.is_exempt(identity))
+        {
             return Err(errors::refused(&Refusal::Restricted { until }));
         }
         file.map(|file| UploadState::new(life, file)).ok_or_else(|| errors::upload(UploadError::Unknown(id)))
     }
 
-    async fn begin_upload(&self, target: Target<'_>, size: u64, deadline: Instant) -> Result<UploadState, Error> {
+    async fn begin_upload(
+        &self,
+        target: Target<'_>,
+        size: u64,
+        deadline: Instant,
+    ) -> Result<UploadState, Error> {
         let FilePlace { key, folder } = self.rooms.new_file_place(self.owned.shard());
         let limits = self.upload_limits();
         // A repeated creation stores nothing, so no limit may refuse it.
@@ -101,7 +113,9 @@ impl LocalRoom {
 
     async fn has_upload(&self, target: Target<'_>) -> Result<bool, Error> {
         let view = self.current_view().await?;
-        let Some(life) = self.find_in(&view, target.life).await?.map(|room| room.life) else { return Ok(false) };
+        let Some(life) = self.find_in(&view, target.life).await?.map(|room| room.life) else {
+            return Ok(false);
+        };
         let user = target.identity.user().clone();
         let id = target.id;
         self.read(&view, move |view| Ok(read::upload(view, life, &user, id)?.is_some())).await
@@ -130,12 +144,22 @@ impl LocalRoom {
         ))
     }
 
-    async fn append_piece(&self, target: Target<'_>, piece: Piece, deadline: Instant) -> Result<UploadState, Error> {
+    async fn append_piece(
+        &self,
+        target: Target<'_>,
+        piece: Piece,
+        deadline: Instant,
+    ) -> Result<UploadState, Error> {
         self.wait_until_paid(target.identity, deadline).await?;
         let permit = match &piece.content {
             PieceContent::Embedded(bytes) => {
                 self.check_disk()?;
-                Some(self.rooms.limiter.admit_piece(self.owned.shard(), target.identity.user(), bytes.len()).await?)
+                Some(
+                    self.rooms
+                        .limiter
+                        .admit_piece(self.owned.shard(), target.identity.user(), bytes.len())
+                        .await?,
+                )
             }
             PieceContent::Object { .. } => None,
         };

@@ -96,7 +96,14 @@ impl Multiplexer {
     /// A multiplexer without pipelines. They start with their first command.
     pub(crate) fn new(client: Arc<Client>) -> Self {
         let relays = RelayPool::new(client.clone());
-        Self { client, relays, rooms: HashMap::new(), prune_at: 0, running: TaskTracker::new(), checked: None }
+        Self {
+            client,
+            relays,
+            rooms: HashMap::new(),
+            prune_at: 0,
+            running: TaskTracker::new(),
+            checked: None,
+        }
     }
 
     /// Hands a command to its room's pipeline.

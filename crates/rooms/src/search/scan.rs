@@ -19,7 +19,12 @@ type Candidates = BTreeMap<Position, (usize, Version)>;
 
 impl Searches {
     /// Blocks. Takes at least one step, so every page advances. The page's time counts from `begun`, before its rooms were listed.
-    pub(crate) fn scan(&self, plan: &Plan, rooms: &[Searched], begun: Instant) -> Result<SearchPage, RowsError> {
+    pub(crate) fn scan(
+        &self,
+        plan: &Plan,
+        rooms: &[Searched],
+        begun: Instant,
+    ) -> Result<SearchPage, RowsError> {
         // The next page reads again what this one has read beyond its end, which can be most of a step in each room. Usually that
         // step has built a filter, which spares the repetition.
         let needs_short_steps = rooms.len() > 1 && plan.probe.is_empty();

@@ -161,8 +161,9 @@ impl<'a, R: Rows> Draft<'a, R> {
         let users_max = self.query.users_max.min(limits.items.map_or(usize::MAX, NonZeroUsize::get));
         let bytes_max = limits.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
         let user_bytes = RECIPIENT_BYTES + user.as_str().len();
-        let message_bytes = message
-            .map_or(0, |message| counted_bytes(&message.item) + message.parts.iter().map(Bytes::len).sum::<usize>());
+        let message_bytes = message.map_or(0, |message| {
+            counted_bytes(&message.item) + message.parts.iter().map(Bytes::len).sum::<usize>()
+        });
         if self.recipients.is_empty() {
             // Otherwise a large message would need one request for each of its users.
             self.bytes = user_bytes + message_bytes.min(bytes_max / 2);

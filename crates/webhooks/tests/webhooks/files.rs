@@ -25,7 +25,15 @@ fn send(chat: &Chat, numbers: std::ops::Range<u128>) -> Value {
             from: "ann".parse().unwrap(),
             is_exempt: false,
             id,
-            step: UploadStep::Begin(NewUpload { size: 0, key, folder: None, limits, create: None, placed: false, app: None }),
+            step: UploadStep::Begin(NewUpload {
+                size: 0,
+                key,
+                folder: None,
+                limits,
+                create: None,
+                placed: false,
+                app: None,
+            }),
         })));
         Attachment {
             id,

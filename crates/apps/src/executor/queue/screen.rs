@@ -9,8 +9,8 @@ use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender,
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName, SMALL_ROOM_GRANTS,
-    Timestamp, UserId, Via,
+    Access, Action, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName,
+    SMALL_ROOM_GRANTS, Timestamp, UserId, Via,
 };
 
 use super::Job;
@@ -190,7 +190,8 @@ impl Facts {
     /// The message as the worker takes it, or why no handler can.
     fn event(&self, new: &NewMessage, room: &RoomName, can_manage: bool) -> Result<Event, &'static str> {
         let (attributes, content) = new.payload.split();
-        let Attributes { kind, reference, mentions, files, .. } = attributes.map(|it| *it).unwrap_or_default();
+        let Attributes { kind, reference, mentions, files, .. } =
+            attributes.map(|it| *it).unwrap_or_default();
         let target = || {
             let target = reference.and_then(|id| self.target(id, kind, room, can_manage));
             target.map(Box::new).ok_or("ref names no stored message of this room")

@@ -12,7 +12,9 @@ async fn token_needs_publish_to_upload_and_history_or_subscribe_to_download() {
     let (_cluster, _owner, other) = nodes().await;
     let holder = |token: &str| User::with(&other.url, "authorization", &bearer(token));
     let id = holder(&master("ann")).send("x1").await;
-    for (action, uploads, downloads) in [("publish", 201, 403), ("history", 403, 200), ("subscribe", 403, 200)] {
+    for (action, uploads, downloads) in
+        [("publish", 201, 403), ("history", 403, 200), ("subscribe", 403, 200)]
+    {
         let bob = holder(&token("bob", scope("team", &[action])));
         assert_eq!(bob.create(&uuid(), 1).await.status.as_u16(), uploads, "{action}");
         assert_eq!(bob.download(&id).await.status.as_u16(), downloads, "{action}");

@@ -97,9 +97,11 @@ pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
         CommandKind::Unread => badges(),
         CommandKind::Search => searches(),
         CommandKind::Links => vec![
-            case("links", "to the most files, of large messages", async |eve| {
-                json!({ "room": "a", "files": eve.send_files(10).await })
-            })
+            case(
+                "links",
+                "to the most files, of large messages",
+                async |eve| json!({ "room": "a", "files": eve.send_files(10).await }),
+            )
             .at_most(220, 128),
         ],
         CommandKind::Commit => vec![in_full_room("commit", json!({ "consumer": "c", "offset": 1_000 }))],

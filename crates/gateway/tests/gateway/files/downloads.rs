@@ -38,7 +38,10 @@ async fn download_has_ranges_a_validator_and_the_headers_for_browsers() {
     let etag = whole.header("etag");
     assert_eq!(ann.rest().with("if-none-match", format!("\"other\", W/{etag}")).get(&path).await.status, 304);
     let part = ann.rest().with("range", "bytes=-3").with("if-range", etag).get(&path).await;
-    assert_eq!((part.status.as_u16(), part.header("content-range"), &part.body), (206, "bytes 7-9/10", &json!("hij")));
+    assert_eq!(
+        (part.status.as_u16(), part.header("content-range"), &part.body),
+        (206, "bytes 7-9/10", &json!("hij"))
+    );
     let changed = ann.rest().with("range", "bytes=-3").with("if-range", "\"other\"").get(&path).await;
     assert_eq!((changed.status, &changed.body), (whole.status, &whole.body));
     let outside = ann.rest().with("range", "bytes=10-").get(&path).await;
@@ -54,7 +57,8 @@ async fn thumbnail_has_its_own_type_and_a_page_is_only_saved() {
     let ann = User::named(&node.url, "ann");
     let page = ann.upload("<svg/>").await;
     let thumbnail = ann.upload("RIFF....WEBP").await;
-    let file = json!({ "id": page, "name": "a.svg", "type": "image/svg+xml", "size": 6, "thumbnail": thumbnail });
+    let file =
+        json!({ "id": page, "name": "a.svg", "type": "image/svg+xml", "size": 6, "thumbnail": thumbnail });
     ann.attach(&uuid(), file).await;
     assert_eq!(ann.download(&page).await.header("content-type"), "application/octet-stream");
     let part = ann.rest().with("range", "bytes=8-").get(&ann.path(&format!("files/{thumbnail}"))).await;
@@ -114,15 +118,19 @@ async fn download_outlasts_its_owner_but_not_its_file() {
     let (cluster, owner, other) = two_nodes().await;
     let ann = User::named(&owner.url, "ann");
     let id = ann.send(&content((2 << 20) + 1)).await;
-    let credential = Credential::Client { identity: Identity::at_its_word("bob".parse().unwrap()), life: None };
-    let opened = Download::open(other.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential).await;
+    let credential =
+        Credential::Client { identity: Identity::at_its_word("bob".parse().unwrap()), life: None };
+    let opened =
+        Download::open(other.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential).await;
     let mut pieces = opened.unwrap().read(0..(2 << 20) + 1).await.unwrap();
     assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1 << 20);
     cluster.set_owner(cluster.shard_of("team"), Some(other.id()));
     assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1 << 20);
 
     // Another file takes the id.
-    ann.rest().post(&ann.path("redact?route=proxy"), json!({ "messages": [{ "id": uuid(), "ref": id }] })).await;
+    ann.rest()
+        .post(&ann.path("redact?route=proxy"), json!({ "messages": [{ "id": uuid(), "ref": id }] }))
+        .await;
     ann.create(&id, 0).await;
     assert_eq!(ann.attach(&uuid(), photo(&id, 0)).await.status, 200);
     assert_eq!(pieces.try_next().await.unwrap_err().code, ErrorCode::NotFound);

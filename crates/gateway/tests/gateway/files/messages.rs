@@ -18,7 +18,12 @@ async fn json_sockets_get_files_only_if_they_know_them() {
         // A `hello` that only renews a token takes no feature away.
         current.ok("hello", json!({})).await;
         let mut sender = way.open(&owner, &other, "team", "ann").await;
-        sender.ok("publish", json!({ "room": "team", "messages": [{ "id": uuid(), "data": {}, "files": files }] })).await;
+        sender
+            .ok(
+                "publish",
+                json!({ "room": "team", "messages": [{ "id": uuid(), "data": {}, "files": files }] }),
+            )
+            .await;
 
         let withheld = if way == Way::FarProto { files.clone() } else { json!([]) };
         for (client, expected) in [(&mut released, &withheld), (&mut current, &files)] {
@@ -39,7 +44,10 @@ async fn fallback_withholds_files_as_a_socket_does_and_plain_http_never() {
     let files = json!([photo(&ann.send("x").await, 1)]);
     for (hello, expected) in [(json!({}), json!([])), (json!({ "features": ["files"] }), files.clone())] {
         let mut client = Fallback::open(&other, &owner, hello, false).await;
-        assert_eq!(client.call("page", json!({ "room": "team" })).await.unwrap()["items"][0]["files"], expected);
+        assert_eq!(
+            client.call("page", json!({ "room": "team" })).await.unwrap()["items"][0]["files"],
+            expected
+        );
     }
     assert_eq!(ann.rest().get(&ann.path("messages?route=proxy")).await.body["items"][0]["files"], files);
 }

@@ -39,7 +39,8 @@ async fn upload_goes_on_at_any_node_and_reads_back_the_same() {
         assert_eq!(far.attach(&uuid(), photo(&id, bytes.len())).await.status, 200);
         for user in [&near, &far] {
             assert!(user.download(&id).await.body == bytes, "in S3: {is_in_s3}");
-            let part = user.rest().with("range", "bytes=990-70000").get(&user.path(&format!("files/{id}"))).await;
+            let part =
+                user.rest().with("range", "bytes=990-70000").get(&user.path(&format!("files/{id}"))).await;
             assert!(part.body.as_str() == Some(&bytes[990..=70_000]), "in S3: {is_in_s3}");
         }
         let attached = far.ask(Method::HEAD, &id).await;
@@ -120,7 +121,11 @@ async fn wrong_request_has_the_status_that_tus_prescribes() {
     let unversioned = ann.rest().send(Method::PATCH, &upload, "x").await;
     assert_refused(&unversioned, 412, "bad_request");
     assert_eq!((unversioned.header("tus-version"), unversioned.header("tus-resumable")), ("1.0.0", "1.0.0"));
-    assert_refused(&ann.tus().with("upload-offset", 0).send(Method::PATCH, &upload, "x").await, 415, "bad_request");
+    assert_refused(
+        &ann.tus().with("upload-offset", 0).send(Method::PATCH, &upload, "x").await,
+        415,
+        "bad_request",
+    );
     assert_refused(&ann.tus().send(Method::POST, &uploads, "").await, 400, "bad_request");
     assert_refused(&ann.create("no id", 5).await, 400, "bad_request");
     assert_refused(&ann.create(&id, 6).await, 409, "conflict");
@@ -205,7 +210,10 @@ async fn user_with_too_many_unsent_uploads_learns_when_to_try_again() {
     }
     let refused = ann.create(&uuid(), 0).await;
     assert_refused(&refused, 429, "rate_limited");
-    assert_eq!((refused.header("retry-after"), &refused.body["error"]["retry_after_ms"]), ("5", &json!(5_000)));
+    assert_eq!(
+        (refused.header("retry-after"), &refused.body["error"]["retry_after_ms"]),
+        ("5", &json!(5_000))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,7 +239,9 @@ async fn cluster_of_format_4_has_no_files() {
     let ann = User::named(&node.url, "ann");
     let id = uuid();
     let links = ann.rest().post(&ann.path("links"), json!({ "files": [id] })).await;
-    for answer in [ann.create(&id, 1).await, ann.attach(&id, photo(&id, 1)).await, ann.download(&id).await, links] {
+    for answer in
+        [ann.create(&id, 1).await, ann.attach(&id, photo(&id, 1)).await, ann.download(&id).await, links]
+    {
         assert_refused(&answer, 400, "bad_request");
         assert!(answer.body.to_string().contains("upgrade finish"), "{answer:?}");
     }

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    AppName, ClusterId, ConsumerId, Epoch, FileId, LifeId, MessageId, NodeId, Offset, RoomName, ShardId, Timestamp,
-    Token, UserId,
+    AppName, ClusterId, ConsumerId, Epoch, FileId, LifeId, MessageId, NodeId, Offset, RoomName, ShardId,
+    Timestamp, Token, UserId,
 };
 
 use crate::Error;

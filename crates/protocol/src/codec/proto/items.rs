@@ -189,7 +189,10 @@ pub(super) fn read_changes(mut form: pb::Publish, kind: ItemKind) -> Result<Publ
             id: read("id", form.id)?,
             data: if form.data.is_some() { read("data", form.data)? } else { Data::Withheld },
             sent: read("sent", form.sent)?,
-            attributes: attributes.staying_in_thread(form.thread).with_files(read("files", form.files)?).boxed(),
+            attributes: attributes
+                .staying_in_thread(form.thread)
+                .with_files(read("files", form.files)?)
+                .boxed(),
         })
     };
     let changes = std::mem::take(&mut form.messages).into_iter().enumerate();

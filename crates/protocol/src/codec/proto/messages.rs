@@ -7,10 +7,10 @@ use super::pb;
 use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
     Badge, Commit, CommitOk, CreateOk, Credit, Describe, Error, ErrorCode, From, GrantOk, Grants, GrantsOk,
-    Heartbeat, Hello, HelloLimits, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Links, Member,
-    Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk,
-    ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef, RoomSummary, Rooms, RoomsOk, Search,
-    SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
+    Heartbeat, Hello, HelloLimits, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk,
+    Limits, Links, Member, Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk, PresencePush,
+    Publish, PublishOk, ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef, RoomSummary,
+    Rooms, RoomsOk, Search, SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
 };
 
 /// Types whose message has the same fields.
@@ -282,7 +282,16 @@ impl Convert for Hello {
     fn read(form: pb::Hello) -> Result<Self, Wrong> {
         let pb::Hello { token, user, device, session, client, background, features } = form;
         let (token, user) = (read("token", token)?, read("user", user)?);
-        Ok(Self { token, user, device, session, client, background, features: features.into(), unknown: None })
+        Ok(Self {
+            token,
+            user,
+            device,
+            session,
+            client,
+            background,
+            features: features.into(),
+            unknown: None,
+        })
     }
 }
 

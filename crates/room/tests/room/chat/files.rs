@@ -8,8 +8,8 @@ use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::row::{FileRow, FileState};
 use roomkeeper_room::transfer::{FileRecord, Record, Records, Step};
 use roomkeeper_room::{
-    Authority, FileKey, Hold, Import, NewUpload, PIECE_BYTES, PIECES_MAX, Piece, PieceContent, QuotaError, Ran,
-    Restrict, Table, UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep, orphans,
+    Authority, FileKey, Hold, Import, NewUpload, PIECE_BYTES, PIECES_MAX, Piece, PieceContent, QuotaError,
+    Ran, Restrict, Table, UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep, orphans,
 };
 use roomkeeper_types::{
     Action, AppLimits, AppVersion, Attachment, ClusterId, FileId, Handled, THUMBNAIL_BYTES_MAX,
@@ -176,7 +176,8 @@ impl Shard {
         assert_eq!(info.upload_bytes, sum(|file| file.expires().is_some()));
         assert_eq!(read::embedded_bytes(&self.rows).unwrap(), sum(|file| file.folder.is_none()));
         assert_eq!(self.count(Table::Piece), files.iter().map(|file| file.pieces as usize).sum::<usize>());
-        let listed = ["ann", "bob"].map(|name| read::uploads(&self.rows, info.life, &user(name)).unwrap().len());
+        let listed =
+            ["ann", "bob"].map(|name| read::uploads(&self.rows, info.life, &user(name)).unwrap().len());
         assert_eq!(listed[0] + listed[1], files.iter().filter(|file| file.expires().is_some()).count());
     }
 }
@@ -245,7 +246,8 @@ fn each_step_needs_a_grant_and_no_restriction() {
     shard.run(&[grant("ann", 1, "bob", Actions::MEMBER, None), begin("bob", 1, 1)]);
     let until = Timestamp(1_000);
     let authority = Authority::Exempt;
-    let ban = Restrict { room: room(), life: None, from: user("backend"), authority, user: user("bob"), until };
+    let ban =
+        Restrict { room: room(), life: None, from: user("backend"), authority, user: user("bob"), until };
     for (change, refusal) in [
         (Command::Restrict(ban), Refusal::Restricted { until }),
         (revoke("ann", 2, "bob"), Refusal::NoGrant(Action::Publish)),
@@ -261,8 +263,9 @@ fn each_step_needs_a_grant_and_no_restriction() {
 #[test]
 fn upload_creates_a_room_only_together_with_itself() {
     let mut shard = Shard { rules: Rules::Format5, ..Shard::default() };
-    let creating =
-        |size: u64| step("ann", 1, UploadStep::Begin(NewUpload { create: Some(granted()), ..new_upload(size) }));
+    let creating = |size: u64| {
+        step("ann", 1, UploadStep::Begin(NewUpload { create: Some(granted()), ..new_upload(size) }))
+    };
     assert_eq!(shard.refusal(begin("ann", 1, 1)), Refusal::NotFound);
     let max = PIECE_BYTES as u64 * u64::from(PIECES_MAX);
     assert_eq!(shard.upload_error(creating(max + 1)), UploadError::TooLarge { max });
@@ -389,7 +392,11 @@ fn app_changes_nothing_unless_the_files_are_attached() {
             seed: [7; 16],
             limits: AppLimits::default(),
             upgrade: Vec::new(),
-            handled: vec![Handled { sends: vec![Bytes::from_static(b"1")], is_private, ..Handled::default() }],
+            handled: vec![Handled {
+                sends: vec![Bytes::from_static(b"1")],
+                is_private,
+                ..Handled::default()
+            }],
             grants: Vec::new(),
             is_refusal: false,
         };
@@ -494,7 +501,14 @@ fn import_copies_attached_files_to_where_its_records_say() {
     let mut records = shard.records();
     assert!(matches!(
         records[..],
-        [Record::Message(_), Record::File(_), Record::Piece(..), Record::File(_), Record::Piece(..), Record::Message(_)]
+        [
+            Record::Message(_),
+            Record::File(_),
+            Record::Piece(..),
+            Record::File(_),
+            Record::Piece(..),
+            Record::Message(_)
+        ]
     ));
     let key = FileKey([9; 32]);
     let folder = Some("f".to_owned());
@@ -516,10 +530,14 @@ fn import_copies_attached_files_to_where_its_records_say() {
 fn import_with_a_wrong_or_unfinished_file_releases_its_bytes() {
     let mut shard = shard_with_file();
     let records = shard.records();
-    let picked = |places: &[usize]| -> Vec<Record> { places.iter().map(|place| records[*place].clone()).collect() };
+    let picked =
+        |places: &[usize]| -> Vec<Record> { places.iter().map(|place| records[*place].clone()).collect() };
     for places in [&[1][..], &[0, 2], &[0, 1, 3], &[0, 1, 2, 1], &[0, 1, 2, 2]] {
         let (_, outcome) = shard.stage_records(picked(places));
-        assert!(matches!(outcome, Outcome::Discarded { index, .. } if index + 1 == places.len()), "{places:?}");
+        assert!(
+            matches!(outcome, Outcome::Discarded { index, .. } if index + 1 == places.len()),
+            "{places:?}"
+        );
         shard.assert_counted();
     }
     let (life, _) = shard.stage_records(picked(&[0, 1]));

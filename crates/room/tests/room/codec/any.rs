@@ -17,8 +17,9 @@ use roomkeeper_room::{
 };
 use roomkeeper_room::{FileKey, NewUpload, Piece, PieceContent, Upload, UploadLimits, UploadStep};
 use roomkeeper_types::{
-    Access, Actions, AppLimits, AppName, AppVersion, Epoch, FileId, Handled, LifeId, Member, MessageId, NotifyLevel,
-    NotifySetting, Offset, OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp, UserId, Via,
+    Access, Actions, AppLimits, AppName, AppVersion, Epoch, FileId, Handled, LifeId, Member, MessageId,
+    NotifyLevel, NotifySetting, Offset, OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp,
+    UserId, Via,
 };
 
 pub(crate) fn any_room() -> impl Strategy<Value = RoomName> {
@@ -183,8 +184,8 @@ fn any_upload() -> impl Strategy<Value = Command> {
         any_text().prop_map(PieceContent::Embedded),
         ("[a-z/]{0,9}", any::<u32>()).prop_map(|(name, size)| PieceContent::Object { name, size }),
     ];
-    let append =
-        (any::<u64>(), content).prop_map(|(position, content)| UploadStep::Append(Piece { position, content }));
+    let append = (any::<u64>(), content)
+        .prop_map(|(position, content)| UploadStep::Append(Piece { position, content }));
     let step = prop_oneof![begin, append, Just(UploadStep::Drop)];
     (any_room(), option::of(any_life()), any_user(), any::<bool>(), any_id(), step)
         .prop_map(|(room, life, from, is_exempt, id, step)| {

@@ -44,7 +44,15 @@ fn new_upload() -> NewUpload {
         embedded_bytes_per_user: 3,
         embedded_bytes_per_shard: 4,
     };
-    NewUpload { size: 5, key: KEY, folder: Some("f".to_owned()), limits, create: None, placed: true, app: None }
+    NewUpload {
+        size: 5,
+        key: KEY,
+        folder: Some("f".to_owned()),
+        limits,
+        create: None,
+        placed: true,
+        app: None,
+    }
 }
 
 /// Hexadecimal digits without their spaces, and with the file's id and key for `ID` and `KEY`.
@@ -56,7 +64,10 @@ fn digits(text: &str) -> String {
 fn payload_and_leaf_have_the_bytes_they_always_had() {
     let stored = payload(Attributes::default(), vec![attachment()]);
     let file = "ID 0000000000000002 6122 0000000000000003 612f62 0000000000000005 01 00000001 00 01";
-    assert_eq!(hex(&stored.bytes), digits(&format!("00 80 00 00 00 00000001 {file} {} 00 31", hex(&[8; 16]))));
+    assert_eq!(
+        hex(&stored.bytes),
+        digits(&format!("00 80 00 00 00 00000001 {file} {} 00 31", hex(&[8; 16])))
+    );
     assert_eq!(stored.files(), [attachment()]);
     assert!(!stored.without_content(true).has_files());
 

@@ -11,8 +11,8 @@ use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, Se
 use roomkeeper_room::Command;
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{
-    ClusterMap, Completion, DiskUsage, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
-    Route, SubmitError, Tenure, View,
+    ClusterMap, Completion, DiskUsage, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner,
+    Ownership, Route, SubmitError, Tenure, View,
 };
 use roomkeeper_types::{
     Apps, Epoch, LogIndex, LogPosition, MessageId, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount,
