@@ -20,8 +20,9 @@ use crate::metrics::Limit;
 /// The unattached uploads of one user in one shard, and their embedded bytes.
 const UPLOADS_PER_USER: u32 = 100;
 const EMBEDDED_BYTES_PER_USER: u64 = 100 << 20;
-/// Embedded uploads leave this part of the disk to messages.
+/// Embedded uploads leave this part of the disk to messages and scrubs, or this much above the reserve if that is less.
 const FREE_DISK_PART: u64 = 5;
+const FREE_BYTES_MAX: u64 = 8 << 30;
 
 /// One upload of one client.
 #[derive(Clone, Copy)]
@@ -134,13 +135,13 @@ impl LocalRoom {
 
     fn check_disk(&self) -> Result<(), Error> {
         let disk = self.rooms.host.disk_usage();
-        if disk.free >= disk.size / FREE_DISK_PART {
+        if disk.free >= (disk.size / FREE_DISK_PART).min(disk.reserve.saturating_add(FREE_BYTES_MAX)) {
             return Ok(());
         }
         self.rooms.metrics.limited(Limit::UploadDisk);
         Err(Error::new(
             ErrorCode::Unavailable,
-            "the disk of the room's owner is over 80% full, so it takes no uploads: an operator has to free space, or set files.place",
+            "the disk of the room's owner is nearly full, so it takes no uploads: an operator has to free space, or set files.place",
         ))
     }
 

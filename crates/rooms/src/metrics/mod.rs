@@ -121,7 +121,7 @@ label! {
         FileTransfers = "file_transfers",
         /// An embedded piece waited too long for its turn: no setting.
         UploadQueue = "upload_queue",
-        /// An embedded upload found the disk over 80% full.
+        /// An embedded upload found the disk nearly full.
         UploadDisk = "upload_disk",
     }
 }

@@ -197,6 +197,8 @@ async fn full_storage_refuses_new_uploads_but_not_a_repeated_creation() {
     assert_refused(&ann.create(&uuid(), 1).await, 503, "unavailable");
     assert_refused(&ann.patch(&id, 0, "x").await, 503, "unavailable");
     assert_eq!(ann.create(&id, 9).await.status, 201);
+    *node.node.disk.lock() = DiskUsage { size: 1 << 40, free: 20 << 30, reserve: 10 << 30 };
+    assert_eq!(ann.create(&uuid(), 1).await.status, 201, "a large disk needs no fifth of its space");
     node.rooms.use_file_store(FileStore::in_memory());
     ann.upload("in S3, whatever the disk and the shard have").await;
 }
