@@ -63,6 +63,21 @@ components:
       properties:
         users: {type: array, maxItems: 50, items: {type: string}}
         all: {description: Everyone. Needs `manage` in a room with more than 100 grants., type: boolean}
+    Files:
+      description: "A message's files: see protocol.md. Not in edits, redactions, reactions, parts or holds. An item's list is empty if `hello` lacked the feature `files`."
+      type: array
+      maxItems: 10
+      items:
+        type: object
+        required: [id, name, size]
+        properties:
+          id: {description: A complete upload of the sender., $ref: "#/components/schemas/Uuid"}
+          name: {description: "At most 255 bytes, without a path or control characters.", type: string, minLength: 1, maxLength: 255}
+          type: {description: A media type without parameters., type: string, maxLength: 127, default: application/octet-stream}
+          size: {type: integer, minimum: 0, maximum: 9007199254740991}
+          width: {type: integer, minimum: 0, maximum: 4294967295}
+          height: {type: integer, minimum: 0, maximum: 4294967295}
+          thumbnail: {description: "Another upload, of at most 256 KiB.", $ref: "#/components/schemas/Uuid"}
     Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object}
     NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", enum: [default, all, mentions, none]}
     ReactionTotal:
@@ -97,6 +112,7 @@ components:
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         mentions: {$ref: "#/components/schemas/Mentions"}
+        files: {$ref: "#/components/schemas/Files"}
         thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
@@ -138,6 +154,7 @@ components:
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
         mentions: {$ref: "#/components/schemas/Mentions"}
+        files: {$ref: "#/components/schemas/Files"}
         thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
     Start:
       oneOf:
@@ -182,10 +199,11 @@ components:
         restrict: {$ref: "#/components/schemas/restrict"}
         unread: {$ref: "#/components/schemas/unread"}
         search: {$ref: "#/components/schemas/search"}
+        links: {$ref: "#/components/schemas/links"}
         leave: {$ref: "#/components/schemas/leave"}
         delete: {$ref: "#/components/schemas/delete"}
       examples:
-        - {"id": 1, "hello": {"user": "ann", "device": "laptop", "client": "docs 1.0"}}
+        - {"id": 1, "hello": {"user": "ann", "device": "laptop", "client": "docs 1.0", "features": ["files"]}}
         - {"id": 2, "create": {"room": "talk", "options": {"retain_messages": 1000, "max_members": 50}}}
         - {"id": 3, "join": {"room": "talk", "from": "committed", "consumer": "laptop", "credit": 50, "isolation": "uncommitted", "presence": true}}
         - {"id": 4, "publish": {"room": "talk", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e11", "data": {"text": "hello"}}]}}
@@ -220,6 +238,8 @@ components:
         - {"id": 35, "restrict": {"room": "pair", "user": "bob", "until": 4102444800000}}
         - {"id": 36, "unread": {"prefix": "pa"}}
         - {"id": 37, "search": {"room": "pair", "q": "lunch"}}
+        - {"id": 38, "search": {"room": "pair", "has": "file"}}
+        - {"id": 39, "links": {"room": "pair", "files": ["0191d2c4-7a10-7a3e-9d51-1c1f6a0b7f01"]}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
     hello:
@@ -232,6 +252,7 @@ components:
         session: {type: string}
         client: {type: string}
         background: {type: boolean}
+        features: {description: "`files`: the client drops a message's files with its content. Unknown names are ignored.", type: array, items: {type: string}}
     create:
       type: object
       additionalProperties: false
@@ -489,12 +510,13 @@ components:
         prefix: {description: Only rooms whose names have this beginning., type: string, maxLength: 128}
     search:
       type: object
-      required: [q]
+      anyOf: [{required: [q]}, {required: [has]}]
       additionalProperties: false
       properties:
         room: {$ref: "#/components/schemas/RoomName"}
         life: {$ref: "#/components/schemas/Life"}
-        q: {description: "The query, at most 256 bytes: see search.md.", type: string, minLength: 1, maxLength: 256}
+        q: {description: "The query, at most 256 bytes: see search.md. It may be empty only with `has`.", type: string, maxLength: 256}
+        has: {description: Only messages with files., enum: [file]}
         prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
         granted: {type: boolean}
         partial: {type: boolean}
@@ -505,6 +527,14 @@ components:
         fields: {description: 'JSON pointers to the texts within `data`. The default is "" and "/text".', type: array, maxItems: 8, items: {type: string, maxLength: 128, pattern: "^(/.*)?$"}}
         limit: {type: integer, minimum: 1, maximum: 100, default: 20}
         after: {description: The `next` of the previous reply., type: string, minLength: 1, maxLength: 512}
+    links:
+      type: object
+      required: [files]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        files: {description: Files or thumbnails., type: array, minItems: 1, maxItems: 100, items: {$ref: "#/components/schemas/Uuid"}}
     life:
       type: object
       additionalProperties: false
@@ -761,6 +791,12 @@ components:
         next: {description: Absent at the end., type: string}
         searched_to: {description: How far back the search has come., $ref: "#/components/schemas/Time"}
         incomplete: {description: Some rooms were left out., type: boolean}
+    ok_links:
+      type: object
+      required: [links, expires]
+      properties:
+        links: {description: "By id, a path relative to the cluster's base URL. Files that you may not read are left out.", type: object, additionalProperties: {type: string}}
+        expires: {$ref: "#/components/schemas/Time"}
     ok_leave:
       type: object
     ok_delete:

@@ -18,6 +18,7 @@ tags:
   - {name: messages}
   - {name: grants}
   - {name: conversations}
+  - {name: files}
   - {name: cursors}
   - {name: proofs}
   - {name: sessions}
@@ -259,7 +260,7 @@ paths:
       tags: [messages]
       summary: Stores messages, all or none. `200` means that they are synced to the disks of a majority of the replicas.
       parameters:
-        - {name: user, in: query, description: The sender, in a cluster without tokens., schema: {type: string, minLength: 1, maxLength: 128}}
+        - {name: user, in: query, description: "The sender, in a cluster without tokens.", schema: {type: string, minLength: 1, maxLength: 128}}
       requestBody:
         required: true
         content:
@@ -498,6 +499,120 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Hits"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/uploads:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+      - {$ref: "#/components/parameters/tus"}
+    post:
+      operationId: createUpload
+      tags: [files]
+      summary: Creates an upload by tus 1.0. Any node serves uploads and downloads without a redirect.
+      description: The body may have the first bytes, as `application/offset+octet-stream`.
+      parameters:
+        - {name: Upload-Length, in: header, required: true, schema: {type: integer, minimum: 0}}
+        - {name: Upload-Metadata, in: header, description: "The key `id`, a UUID's text in base64, makes the request idempotent. Other keys are ignored.", schema: {type: string}}
+      responses:
+        "201":
+          description: The upload exists.
+          headers:
+            Location: {description: "`uploads/{id}`, with the request's query.", required: true, schema: {type: string}}
+            Upload-Offset: {$ref: "#/components/headers/UploadOffset"}
+            Upload-Length: {$ref: "#/components/headers/UploadLength"}
+            Upload-Expires: {$ref: "#/components/headers/UploadExpires"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/uploads/{id}:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/file"}
+      - {$ref: "#/components/parameters/life"}
+      - {$ref: "#/components/parameters/tus"}
+    head:
+      operationId: upload
+      tags: [files]
+      summary: Returns the offset at which to continue.
+      responses:
+        "200": {$ref: "#/components/responses/Progress"}
+        default: {$ref: "#/components/responses/RefusedHead"}
+    patch:
+      operationId: appendUpload
+      tags: [files]
+      summary: Adds bytes to an upload. After an error, some of them may be stored.
+      description: The body has the bytes, as `application/offset+octet-stream`. Any other type is answered 415.
+      parameters:
+        - {name: Upload-Offset, in: header, required: true, description: The upload's current offset., schema: {type: integer, minimum: 0}}
+      responses:
+        "204": {$ref: "#/components/responses/Progress"}
+        default: {$ref: "#/components/responses/Refused"}
+    delete:
+      operationId: deleteUpload
+      tags: [files]
+      summary: Removes an upload that is not attached.
+      responses:
+        "204": {description: It is removed.}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/files/{id}:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/file"}
+      - {$ref: "#/components/parameters/life"}
+      - {name: ticket, in: query, description: From a link. It replaces the token., schema: {type: string}}
+      - {name: download, in: query, description: "`1` makes browsers save the file.", schema: {type: integer, enum: [0, 1], default: 0}}
+      - {name: If-None-Match, in: header, schema: {type: string}}
+    get:
+      operationId: download
+      tags: [files]
+      summary: Reads a message's file or thumbnail.
+      parameters:
+        - {name: Range, in: header, description: One range of bytes. Anything else gets the whole file., schema: {type: string}}
+        - {name: If-Range, in: header, schema: {type: string}}
+      responses:
+        "200":
+          description: The file. Only some pictures, audio and video have their stated type; other files are `application/octet-stream`.
+          content: {"*/*": {}}
+        "206":
+          description: The range.
+          content: {"*/*": {}}
+        "304": {description: The file has this `ETag`.}
+        default: {$ref: "#/components/responses/Refused"}
+    head:
+      operationId: file
+      tags: [files]
+      summary: Returns the headers of a download.
+      responses:
+        "200": {description: You may read the file.}
+        "304": {description: The file has this `ETag`.}
+        default: {$ref: "#/components/responses/RefusedHead"}
+  /v1/rooms/{room}/links:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: links
+      tags: [files]
+      summary: Returns links that download files without a token, for up to an hour.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [files]
+              properties:
+                files: {description: Files or thumbnails., type: array, minItems: 1, maxItems: 100, items: {$ref: "#/components/schemas/Uuid"}}
+      responses:
+        "200":
+          description: Files that you may not read are left out.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [links, expires]
+                properties:
+                  links: {description: "By id, a path relative to the cluster's base URL.", type: object, additionalProperties: {type: string}}
+                  expires: {$ref: "#/components/schemas/Time"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/confirm:
     parameters:
@@ -925,8 +1040,14 @@ components:
       in: query
       description: Only this life of the room, as `create` and `join` return it. A former one is answered `recreated`.
       schema: {type: string, pattern: "^(0|[1-9a-f][0-9a-f]{0,7})-(0|[1-9a-f][0-9a-f]{0,14})-(0|[1-9a-f][0-9a-f]{0,6})$"}
+    file: {name: id, in: path, required: true, description: The id of an upload., schema: {$ref: "#/components/schemas/Uuid"}}
+    tus: {name: Tus-Resumable, in: header, required: true, schema: {type: string, enum: ["1.0.0"]}}
     eventId: {name: id, in: query, description: Of the event. Sent again with the same one it has the same answer., schema: {$ref: "#/components/schemas/Uuid"}}
     timeoutMs: {name: timeout_ms, in: query, description: How long to wait for the answer., schema: {type: integer, minimum: 1, maximum: 60000}}
+  headers:
+    UploadOffset: {description: The bytes that are durable., required: true, schema: {type: integer, minimum: 0}}
+    UploadLength: {required: true, schema: {type: integer, minimum: 0}}
+    UploadExpires: {description: When it is removed unless it gets more bytes. Absent once it is attached., schema: {type: string}}
   requestBodies:
     Grant:
       required: true
@@ -962,6 +1083,14 @@ components:
     Done:
       description: Done.
       content: {application/json: {schema: {type: object}}}
+    Progress:
+      description: How far the upload has come.
+      headers:
+        Upload-Offset: {$ref: "#/components/headers/UploadOffset"}
+        Upload-Length: {$ref: "#/components/headers/UploadLength"}
+        Upload-Expires: {$ref: "#/components/headers/UploadExpires"}
+    RefusedHead:
+      description: An error. A response to `HEAD` has no body.
     Begun:
       description: A session has begun. `token` is for all further requests.
       content:
@@ -1033,6 +1162,21 @@ components:
       properties:
         users: {type: array, maxItems: 50, items: {$ref: "#/components/schemas/User"}}
         all: {description: Everyone. Needs `manage` in a room with more than 100 grants., type: boolean}
+    Files:
+      description: "A message's files: see protocol.md. Not in edits, redactions, reactions, parts or holds."
+      type: array
+      maxItems: 10
+      items:
+        type: object
+        required: [id, name, size]
+        properties:
+          id: {description: A complete upload of the sender., $ref: "#/components/schemas/Uuid"}
+          name: {description: "At most 255 bytes, without a path or control characters.", type: string, minLength: 1, maxLength: 255}
+          type: {description: A media type without parameters., type: string, maxLength: 127, default: application/octet-stream}
+          size: {type: integer, minimum: 0, maximum: 9007199254740991}
+          width: {type: integer, minimum: 0, maximum: 4294967295}
+          height: {type: integer, minimum: 0, maximum: 4294967295}
+          thumbnail: {description: "Another upload, of at most 256 KiB.", $ref: "#/components/schemas/Uuid"}
     Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object}
     NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", enum: [default, all, mentions, none]}
     ReactionTotal:
@@ -1067,6 +1211,7 @@ components:
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         mentions: {$ref: "#/components/schemas/Mentions"}
+        files: {$ref: "#/components/schemas/Files"}
         thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
@@ -1182,10 +1327,11 @@ components:
               stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
               part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
               mentions: {$ref: "#/components/schemas/Mentions"}
+              files: {$ref: "#/components/schemas/Files"}
               thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
-        timeout_ms: {description: The server accepts 1 or more, but a time below 500 mostly ends in `timeout`., type: integer, minimum: 500, maximum: 60000}
+        timeout_ms: {description: "The server accepts 1 or more, but a time below 500 mostly ends in `timeout`.", type: integer, minimum: 500, maximum: 60000}
     Edit:
       type: object
       required: [messages]
@@ -1290,9 +1436,10 @@ components:
         incomplete: {description: "Some shards did not answer, so the counts may be too low.", type: boolean}
     Search:
       type: object
-      required: [q]
+      anyOf: [{required: [q]}, {required: [has]}]
       properties:
-        q: {description: "The query, at most 256 bytes: see search.md.", type: string, minLength: 1, maxLength: 256}
+        q: {description: "The query, at most 256 bytes: see search.md. It may be empty only with `has`.", type: string, maxLength: 256}
+        has: {description: Only messages with files., enum: [file]}
         prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
         granted: {type: boolean}
         partial: {type: boolean}
