@@ -20,7 +20,7 @@ for path, operations in DOCUMENT["paths"].items():
         for parameter in map(resolve, shared + operations[method].get("parameters", [])):
             if parameter["in"] == "query":
                 sent += 1
-                url = sys.argv[2] + path.format(room="none", consumer="none", view="none", kind="none")
+                url = sys.argv[2] + path.format(id="none", room="none", consumer="none", view="none", kind="none")
                 answer = requests.request(method, url, params={parameter["name"]: "1"}, timeout=15)
                 if "is not known here" in answer.text:
                     unknown.append(f"{method} {path}: {parameter['name']}")
