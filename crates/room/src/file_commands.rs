@@ -18,7 +18,7 @@ pub const PIECES_MAX: u32 = 10_000;
 /// An upload that is not attached expires after so long without new bytes: 24 hours. Replicas agree on it: never change it.
 pub const UPLOAD_IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Carry out a step of an upload. The sender needs `publish`, and must not be restricted.
+/// Carry out a step of an upload. Except to drop it, the sender needs `publish`, and must not be restricted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upload {
     /// The room.
@@ -176,8 +176,8 @@ pub enum UploadError {
         /// Its size.
         size: u64,
     },
-    /// The upload has [`PIECES_MAX`] objects (too large).
-    #[error("a file has at most {PIECES_MAX} pieces: upload it again, with more bytes in each request")]
+    /// The upload has as many objects as its size allows (too large).
+    #[error("the upload has too many pieces for its size: upload the file again, with more bytes in each request")]
     TooManyPieces,
     /// See [`UploadLimits::embedded_bytes_per_shard`] (storage is full).
     #[error(

@@ -80,7 +80,7 @@ pub struct RoomInfo {
     pub restrictions: u32,
     /// Whether it has ever had an upload, or a message with files.
     pub has_files: bool,
-    /// The sizes of its unattached uploads, which `bytes` does not include.
+    /// The bytes that its unattached uploads have received, which `bytes` does not include.
     pub upload_bytes: u64,
 }
 

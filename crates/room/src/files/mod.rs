@@ -3,7 +3,7 @@
 //! A file is one row, and pieces that are numbered from 0. So applying finds all of them without a scan. Its size counts in up to four
 //! places, and each count changes only together with the file's row:
 //!
-//! - the room's `upload_bytes` before it is attached, and the room's `bytes` afterwards;
+//! - the room's `upload_bytes` before it is attached (only the bytes received), and the room's `bytes` afterwards;
 //! - its uploader's list of unattached uploads in the shard, before it is attached;
 //! - the embedded bytes of the room and of the shard, unless it has a folder.
 
@@ -50,7 +50,6 @@ impl OpenRoom {
     ) -> Result<(), RowsError> {
         let tallies = self.file_tallies();
         tallies.next_number += 1;
-        tallies.upload_bytes += file.size;
         tallies.embedded_bytes += file.embedded_bytes();
         self.put_file(run, id, file);
         run.reserve_embedded(file.embedded_bytes())
@@ -75,7 +74,7 @@ impl OpenRoom {
     ) -> Result<(), RowsError> {
         run.delete_due(self.upload_due(id, file, due));
         run.unlist_upload(&file.uploader, self.life, id)?;
-        self.uncount_upload_bytes(file.size)
+        self.uncount_upload_bytes(file.received)
     }
 
     fn upload_due(&self, id: FileId, file: &FileRow, time: Timestamp) -> Due {

@@ -13,6 +13,14 @@ use crate::{
 
 /// S3's limit for the name of an object.
 const NAME_BYTES_MAX: usize = 1_024;
+/// The objects that a file may have beyond one for each [`PIECE_BYTES`], for requests that break off. Replicas agree on it: never
+/// change it.
+const SPARE_OBJECTS: u64 = 64;
+
+/// Every download fetches each object, so a small file may have only a few.
+fn objects_max(size: u64) -> u64 {
+    (size / PIECE_BYTES as u64 + SPARE_OBJECTS).min(PIECES_MAX.into())
+}
 
 /// Checks that a file has at most `max` bytes, and fits into its pieces.
 pub(super) fn check_new_file(size: u64, folder: Option<&str>, max: u64) -> Result<(), Stop> {
@@ -43,7 +51,7 @@ fn check_piece(file: &FileRow, piece: &Piece) -> Result<(), Stop> {
         Err(UploadError::BeyondEnd { size: file.size }.into())
     } else if !is_in_place {
         Err(UploadError::OtherPlace.into())
-    } else if file.folder.is_some() && file.pieces == PIECES_MAX {
+    } else if file.folder.is_some() && u64::from(file.pieces) >= objects_max(file.size) {
         Err(UploadError::TooManyPieces.into())
     } else {
         Ok(())

@@ -51,6 +51,7 @@ impl OpenRoom {
             state: FileState::Attached(offset),
         };
         self.row.bytes += size;
+        self.file_tallies().upload_bytes += size;
         Ok(self.add_file(run, id, &file)?)
     }
 

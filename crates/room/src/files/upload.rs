@@ -26,10 +26,11 @@ impl<R: Rows> Applier<'_, R> {
             };
         };
         check_life(upload.life, room.life)?;
-        if !room.actions_of(run, &upload.from, upload.is_exempt)?.has(Action::Publish) {
+        let adds = !matches!(upload.step, UploadStep::Drop);
+        if adds && !room.actions_of(run, &upload.from, upload.is_exempt)?.has(Action::Publish) {
             return Err(Refusal::NoGrant(Action::Publish).into());
         }
-        if !upload.is_exempt {
+        if adds && !upload.is_exempt {
             room.check_unrestricted(run, &upload.from, stamp.time)?;
         }
         let found = room.file(run, upload.id)?;
@@ -132,7 +133,7 @@ impl OpenRoom {
 
     /// The upload's due stays where it is, and moves when it is swept.
     fn continue_upload<R: Rows>(
-        &self,
+        &mut self,
         run: &mut Run<'_, R>,
         upload: &Upload,
         mut file: FileRow,
@@ -142,6 +143,7 @@ impl OpenRoom {
         let duplicate = piece.position < file.received;
         if !duplicate {
             self.add_piece(run, &mut file, piece)?;
+            self.file_tallies().upload_bytes += piece.size();
             if let FileState::Unattached { touched, .. } = &mut file.state {
                 *touched = now;
             }

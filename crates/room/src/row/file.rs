@@ -30,7 +30,7 @@ const LISTED_LEN: usize = 40;
 pub struct FileTallies {
     /// The [number](FileRow::number) of its next file.
     pub next_number: u64,
-    /// The sizes of its unattached uploads. A staged room has none, and counts the bytes that its files still lack.
+    /// The bytes that its unattached uploads have received. A staged room has none, and counts the bytes that its files still lack.
     pub upload_bytes: u64,
     /// The sizes of its embedded files, attached or not: its part of the shard's sum.
     pub embedded_bytes: u64,

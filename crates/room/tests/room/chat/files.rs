@@ -173,7 +173,8 @@ impl Shard {
         let info = self.info();
         let payloads: u64 = self.items().iter().map(|item| item.payload.bytes.len() as u64).sum();
         assert_eq!(info.bytes, payloads + sum(|file| file.expires().is_none()));
-        assert_eq!(info.upload_bytes, sum(|file| file.expires().is_some()));
+        let unattached = files.iter().filter(|file| file.expires().is_some());
+        assert_eq!(info.upload_bytes, unattached.map(|file| file.received).sum::<u64>());
         assert_eq!(read::embedded_bytes(&self.rows).unwrap(), sum(|file| file.folder.is_none()));
         assert_eq!(self.count(Table::Piece), files.iter().map(|file| file.pieces as usize).sum::<usize>());
         let listed =
@@ -241,7 +242,7 @@ fn step_that_does_not_fit_its_upload_is_refused() {
 }
 
 #[test]
-fn each_step_needs_a_grant_and_no_restriction() {
+fn each_step_but_dropping_needs_a_grant_and_no_restriction() {
     let mut shard = shard_with(granted());
     shard.run(&[grant("ann", 1, "bob", Actions::MEMBER, None), begin("bob", 1, 1)]);
     let until = Timestamp(1_000);
@@ -253,10 +254,11 @@ fn each_step_needs_a_grant_and_no_restriction() {
         (revoke("ann", 2, "bob"), Refusal::NoGrant(Action::Publish)),
     ] {
         shard.ok(change);
-        for command in [begin("bob", 2, 1), append("bob", 1, 0, b"a"), step("bob", 1, UploadStep::Drop)] {
+        for command in [begin("bob", 2, 1), append("bob", 1, 0, b"a")] {
             assert_eq!(shard.refusal(command), refusal);
         }
     }
+    assert_eq!(shard.ok(step("bob", 1, UploadStep::Drop)), Outcome::UploadDropped { existed: true });
     shard.ok(begin("backend", 3, 1));
 }
 
@@ -322,15 +324,16 @@ fn objects_belong_to_their_folder_and_are_found_by_position() {
 
 #[test]
 fn tiny_objects_meet_the_limit_of_pieces_and_go_in_few_writes() {
-    let mut shard = shard_with(RoomOptions::default());
-    let limit = u64::from(PIECES_MAX);
-    shard.ok(begin_in_folder(1, limit + 1, "f"));
-    shard.run(&(0..limit).map(|position| append_object(1, position, "f/o", 1)).collect::<Vec<_>>());
-    assert_eq!(shard.upload_error(append_object(1, limit, "f/o", 1)), UploadError::TooManyPieces);
-    let earlier = shard.writes.len();
-    shard.ok(step("ann", 1, UploadStep::Drop));
-    assert!(shard.writes.len() - earlier < 10);
-    shard.assert_no_files();
+    for (size, limit) in [(THUMBNAIL_BYTES_MAX, 68), (1 << 30, u64::from(PIECES_MAX))] {
+        let mut shard = shard_with(RoomOptions::default());
+        shard.ok(begin_in_folder(1, size, "f"));
+        shard.run(&(0..limit).map(|position| append_object(1, position, "f/o", 1)).collect::<Vec<_>>());
+        assert_eq!(shard.upload_error(append_object(1, limit, "f/o", 1)), UploadError::TooManyPieces);
+        let earlier = shard.writes.len();
+        shard.ok(step("ann", 1, UploadStep::Drop));
+        assert!(shard.writes.len() - earlier < 10);
+        shard.assert_no_files();
+    }
 }
 
 #[test]
