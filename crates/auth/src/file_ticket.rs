@@ -11,9 +11,11 @@ const EXPIRY_STEP_MS: u64 = 30 * 60 * 1_000;
 /// The client for whom tickets are made. Only the node that has seen its token can describe it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LinkHolder {
+    /// It expires with the first of its tokens.
     identity: Identity,
     /// Revoking any of these revokes the tickets.
     tokens: Vec<TokenRef>,
+    expires: Timestamp,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -32,15 +34,25 @@ impl LinkHolder {
     pub fn new(identity: &Identity, room: &RoomName, now: Timestamp) -> Self {
         let opener = identity.opener_of(room);
         let rounded = Timestamp((now.millis() / EXPIRY_STEP_MS + 2) * EXPIRY_STEP_MS);
-        let end = opener.and_then(Identity::expires).map_or(rounded, |expires| expires.min(rounded));
         let tokens = identity.token().into_iter().chain(opener.and_then(Identity::token)).cloned().collect();
-        Self { identity: identity.clone().narrowed_to(room).with_visit(0).until(end), tokens }
+        let mut narrowed = identity.clone().narrowed_to(room).with_visit(0);
+        if let Some(end) = opener.and_then(Identity::expires) {
+            narrowed = narrowed.until(end);
+        }
+        let expires = narrowed.expires().map_or(rounded, |end| end.min(rounded));
+        Self { identity: narrowed, tokens, expires }
     }
 
-    /// When its tickets expire.
+    /// From when its tickets begin no download. A running one lasts as long as the tokens.
     #[must_use]
     pub fn expires(&self) -> Timestamp {
-        self.identity.expires().unwrap_or_default()
+        self.expires
+    }
+
+    /// The tokens that its tickets stand for.
+    #[must_use]
+    pub fn tokens(&self) -> &[TokenRef] {
+        &self.tokens
     }
 
     /// The ticket for the file that has this key, in this life of its room.
@@ -60,7 +72,7 @@ impl LinkHolder {
 
     /// Its identity, if `is_valid` accepts that alone and with each of its tokens.
     pub fn verified(self, is_valid: impl Fn(&Identity) -> bool) -> Option<Identity> {
-        let Self { identity, tokens } = self;
+        let Self { identity, tokens, .. } = self;
         let has_valid_tokens = tokens.into_iter().all(|token| is_valid(&identity.clone().with_token(token)));
         (has_valid_tokens && is_valid(&identity)).then_some(identity)
     }
@@ -95,6 +107,15 @@ mod tests {
     }
 
     #[test]
+    fn holder_outlasts_its_ticket_until_its_token_expires() {
+        for end in [None, Some(9 * EXPIRY_STEP_MS)] {
+            let holder = holder(&ann("t", end), 0);
+            assert_eq!(holder.expires(), Timestamp(2 * EXPIRY_STEP_MS));
+            assert_eq!(holder.verified(|_| true).unwrap().expires(), end.map(Timestamp));
+        }
+    }
+
+    #[test]
     fn ticket_opens_only_with_its_key_and_life() {
         let ticket = holder(&ann("t", None), 0).ticket(&KEY, LIFE).unwrap();
         assert!(LinkHolder::of_ticket(&ticket, &KEY, LIFE).is_some());
@@ -116,6 +137,7 @@ mod tests {
                 |it: &Identity| it.token().is_none_or(|token| token.id.as_deref() != Some(revoked));
             assert_eq!(opened.clone().verified(is_valid), None);
         }
-        assert!(opened.verified(|_| true).unwrap().allows(Action::Subscribe, &room));
+        let reader = opened.verified(|_| true).unwrap();
+        assert!(reader.allows(Action::Subscribe, &room) && reader.is_expired(Timestamp(9)));
     }
 }

@@ -223,6 +223,13 @@ impl Verifier {
         (!self.providers[provider].has_key(&key)).then_some(provider)
     }
 
+    /// The same for a token that another node has verified.
+    #[must_use]
+    pub fn lacks_key_of_verified(&self, token: &TokenRef) -> Option<usize> {
+        let (issuer, key) = token.issuer.as_ref().zip(token.key.as_ref())?;
+        self.providers.iter().position(|provider| provider.config().name == *issuer && !provider.has_key(key))
+    }
+
     /// Who a client with this token is, at that time.
     ///
     /// # Errors
@@ -293,7 +300,7 @@ impl Verifier {
         if issuer == OWN_KEYS {
             return self.removed.contains(key.as_str());
         }
-        self.providers.iter().any(|provider| provider.config().name == *issuer && !provider.has_key(key))
+        self.lacks_key_of_verified(token).is_some()
     }
 
     /// The claims of a token that this key has signed, whichever key the token names.

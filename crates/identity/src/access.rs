@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{
     Behalf, CentrifugeToken, CentrifugoTokens, Identity, Invalid, Revocations, Sealed, SessionGrant,
-    SessionKey, SessionTokenError, UnknownVoucher, Unverified, Verifier, Vouching, is_session_token,
+    SessionKey, SessionTokenError, TokenRef, UnknownVoucher, Unverified, Verifier, Vouching, is_session_token,
 };
 use roomkeeper_cluster::{Clock, SessionSecret};
 use roomkeeper_protocol::{Error, ErrorCode};
@@ -25,6 +25,10 @@ use super::{invalid, session_over};
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Stands for method and path when a node vouches for a `hello`.
 const HELLO: &str = "hello";
+
+fn keys_away() -> Error {
+    Error::new(ErrorCode::Unavailable, "the token's provider cannot be reached; try again")
+}
 
 /// Keeps the configured keys equal to the cluster's.
 pub trait KeyFollower: fmt::Debug + Send + Sync {
@@ -157,6 +161,23 @@ impl Access {
         }
     }
 
+    /// The same for tokens that another node has verified, so that [`Access::is_valid`] does not take a new key for a withdrawn one.
+    ///
+    /// # Errors
+    /// `unavailable`: a provider's keys cannot be fetched.
+    pub async fn find_keys_of_verified(&self, verified: &[TokenRef]) -> Result<(), Error> {
+        let Some(tokens) = &self.tokens else { return Ok(()) };
+        if let Some(follower) = &self.key_follower {
+            follower.catch_up().await;
+        }
+        for token in verified {
+            if !tokens.find_key_of_verified(token).await {
+                return Err(keys_away());
+            }
+        }
+        Ok(())
+    }
+
     /// Keeps the keys of providers fresh. Never ends.
     pub async fn follow_providers(&self) {
         match &self.tokens {
@@ -277,9 +298,7 @@ impl Access {
             tracing::warn!(%why, client = ?from, not_logged = more, "a token is refused");
         }
         match why {
-            Unverified::KeysAway => {
-                Error::new(ErrorCode::Unavailable, "the token's provider cannot be reached; try again")
-            }
+            Unverified::KeysAway => keys_away(),
             // The signature is valid, so this is a mistake of the issuer, or the client needs to know.
             Unverified::Claims | Unverified::Milliseconds | Unverified::Revoked => {
                 let why = verifier.describe(token, why);

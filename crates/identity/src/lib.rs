@@ -18,7 +18,7 @@ use roomkeeper_types::{NodeId, RoomName, UserId};
 
 pub use access::{Access, Hop, KeyFollower};
 pub use client_secret::AUTHORIZATION_FIELD;
-pub use permissions::{check, is_of_another, required_actions};
+pub use permissions::{check, check_uploader, is_of_another, required_actions};
 pub use principal::{HelloError, Principal};
 pub use sign_in::{ClientChoice, Grant, ProviderResponse, SignIn};
 pub use tokens::{Fetch, ask_provider};

@@ -111,6 +111,24 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
     }
 }
 
+/// Whether a client may upload to this room. Uploads and their limits belong to a user's name, so it must be the client's alone,
+/// and take an account to get.
+///
+/// # Errors
+/// `forbidden`.
+pub fn check_uploader(identity: &Identity, room: &RoomName) -> Result<(), Error> {
+    if !identity.allows(Action::Publish, room) {
+        Err(forbidden(room))
+    } else if identity.is_of_session() {
+        Err(Error::new(ErrorCode::Forbidden, "a session cannot upload files: that needs a user's token"))
+    } else if identity.shares_its_name() && !identity.allows(Action::Manage, room) {
+        let text = "all visitors share the name anonymous, so it cannot upload files: sign in first";
+        Err(Error::new(ErrorCode::Forbidden, text))
+    } else {
+        Ok(())
+    }
+}
+
 /// Rooms recognise the owner of a message, hold, cursor or grant by name, and all visitors have the same one.
 fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error> {
     let changes_earlier = |new: &NewMessage| {
@@ -372,6 +390,25 @@ mod tests {
                     command.name()
                 );
             }
+        }
+    }
+
+    #[test]
+    fn sessions_and_tokens_that_share_their_name_cannot_upload() {
+        let room: RoomName = "team".parse().unwrap();
+        let holder = |user: &str, actions: &[Action]| {
+            let scope = Scope { rooms: "team".parse().unwrap(), actions: actions.iter().copied().collect() };
+            Identity::new(user.parse().unwrap(), vec![scope], None)
+        };
+        for (identity, may_upload) in [
+            (holder("ann", &[Action::Publish]), true),
+            (holder("ann", &[Action::Manage]), false),
+            (holder("anonymous", &[Action::Publish]), false),
+            (holder("anonymous", &[Action::Publish, Action::Manage]), true),
+            (Identity::at_its_word(UserId::anonymous()), true),
+            (Identity::of_session("ann".parse().unwrap(), room.clone(), Timestamp(1)), false),
+        ] {
+            assert_eq!(check_uploader(&identity, &room).is_ok(), may_upload, "{identity:?}");
         }
     }
 }

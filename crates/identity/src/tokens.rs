@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::Mutex;
-use roomkeeper_auth::{Metadata, PublishedKeys, Verifier};
+use roomkeeper_auth::{Metadata, PublishedKeys, TokenRef, Verifier};
 use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -71,6 +71,8 @@ struct Asked {
     answers: AtomicU64,
     /// Number of the newest answer for which a client has waited in vain.
     overdue: AtomicU64,
+    /// Whether the latest question has brought its keys.
+    has_sent_keys: AtomicBool,
     /// When the next question is due, if questions had been asked at regular intervals. Locked while the provider is asked.
     due: Arc<tokio::sync::Mutex<Option<Instant>>>,
     metadata: Mutex<Option<Metadata>>,
@@ -114,6 +116,14 @@ impl Tokens {
         if let Some(at) = lacks() {
             self.ask_for_client(at, || lacks().is_some()).await;
         }
+    }
+
+    /// The same for a token that another node has verified. Returns whether this node can tell if the key is still published.
+    pub(super) async fn find_key_of_verified(&self, token: &TokenRef) -> bool {
+        let lacks = || self.verifier().lacks_key_of_verified(token);
+        let Some(at) = lacks() else { return true };
+        self.ask_for_client(at, || lacks().is_some()).await;
+        self.0.providers[at].has_sent_keys.load(Ordering::Acquire) || lacks().is_none()
     }
 
     /// Whether the key of a token may be in an answer that is late.
@@ -196,6 +206,7 @@ impl Tokens {
     }
 
     async fn take_answer(&self, at: usize) {
+        self.0.providers[at].has_sent_keys.store(false, Ordering::Release);
         let issuer = self.verifier().providers()[at].config().url.clone();
         if timeout(ANSWERS_MAX, self.refresh(at, &issuer)).await.is_err() {
             tracing::warn!(issuer, limit = ?ANSWERS_MAX, "a provider has not answered in time: its known keys stay in use");
@@ -231,6 +242,7 @@ impl Tokens {
                     );
                 }
                 self.0.verifier.send_modify(|verifier| *verifier = Arc::new(verifier.with_keys(at, keys)));
+                self.0.providers[at].has_sent_keys.store(true, Ordering::Release);
             }
             Err(error) => {
                 tracing::warn!(issuer, %error, "a provider's keys cannot be fetched: those known stay in use");
@@ -347,5 +359,24 @@ mod tests {
         let following = timeout(FRESH + Duration::from_secs(1), tokens.follow());
         assert!(following.await.is_err());
         assert_eq!(fake.asked.load(Relaxed), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn key_of_a_verified_token_counts_as_withdrawn_only_after_its_provider_has_answered() {
+        let fake = Arc::new(Fake::default());
+        let tokens = tokens(&fake);
+        // `None`: the node cannot tell.
+        let is_withdrawn = async |kid: &str| {
+            let token =
+                TokenRef { issuer: Some("corp".to_owned()), key: Some(kid.to_owned()), ..TokenRef::default() };
+            tokens.find_key_of_verified(&token).await.then(|| tokens.verifier().is_withdrawn(&token))
+        };
+        assert_eq!(is_withdrawn("first").await, None);
+        *fake.key.lock() = Some("first");
+        assert_eq!(is_withdrawn("first").await, Some(false));
+        assert_eq!(is_withdrawn("former").await, Some(true));
+        *fake.key.lock() = None;
+        assert_eq!(is_withdrawn("second").await, None);
+        assert_eq!(is_withdrawn("first").await, Some(false));
     }
 }
