@@ -86,6 +86,8 @@ pub struct Call<'a> {
     pub is_repeatable: bool,
     /// Whether the operation only reads. It waits for admission, and its result counts only if this node still owns the room afterwards.
     pub is_read: bool,
+    /// The turn of a read that waits for admission.
+    pub priority: Priority,
     /// An ownership that has failed already, so that a newer one is preferred.
     pub stale: Option<Tenure>,
     /// The shard that held the room, if the caller knows. That saves asking where the room is.
@@ -102,6 +104,7 @@ impl<'a> Call<'a> {
             is_relayed: false,
             is_repeatable: false,
             is_read: false,
+            priority: Priority::High,
             stale: None,
             shard: None,
         }
@@ -155,11 +158,11 @@ impl Rooms {
         L: Future<Output = Result<T, E>>,
         R: Future<Output = Relayed<T>>,
     {
-        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, .. } = call;
+        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, priority, .. } = call;
         let attempts = async {
             let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
-                true => Box::pin(self.admit_read(name, &mut deadline)).await.map_err(Error::from)?,
+                true => Box::pin(self.admit_read(name, priority, &mut deadline)).await.map_err(Error::from)?,
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };
@@ -226,9 +229,14 @@ impl Rooms {
     }
 
     /// Admits a read that has a connection to itself.
-    async fn admit_read(&self, room: &RoomName, deadline: &mut Deadline) -> Result<Option<Slot>, Exceeded> {
+    async fn admit_read(
+        &self,
+        room: &RoomName,
+        priority: Priority,
+        deadline: &mut Deadline,
+    ) -> Result<Option<Slot>, Exceeded> {
         let Some(queue) = self.read_queue(room, *deadline).await else { return Ok(None) };
-        deadline.queue(queue.enter(Priority::High)).await.map(Some).ok_or_else(|| queue.refuse())
+        deadline.queue(queue.enter(priority)).await.map(Some).ok_or_else(|| queue.refuse())
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_protocol::ErrorCode;
+use roomkeeper_rooms::{Credential, Download};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -140,4 +142,17 @@ async fn many_sockets_of_one_user_share_a_part_of_the_shards_queue() {
     for client in &mut clients {
         assert!(client.reply().await.get("ok").is_some());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn false_ticket_waits_behind_joins_and_needs_no_quorum() {
+    let (cluster, node, _crowd, rooms) = busy_node(4).await;
+    let room = &rooms[0];
+    cluster.lose_at_next_read(cluster.shard_of(room));
+    let asked = Instant::now();
+    let ticket = Credential::Ticket("x".to_owned());
+    let opened = Download::open(node.rooms.clone(), room.parse().unwrap(), uuid().parse().unwrap(), ticket).await;
+    assert_eq!(opened.err().unwrap().code, ErrorCode::NotFound);
+    assert!(asked.elapsed() > Duration::from_secs(3));
+    assert!(cluster.is_owned_by(cluster.shard_of(room), node.id()));
 }

@@ -377,12 +377,18 @@ async fn activity_counts_own_rooms_and_names_each_limited_client_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unsent_uploads_count_as_stored() {
+async fn unsent_uploads_count_as_stored_with_the_bytes_that_have_arrived() {
     let nodes = Limited::start("user:ann", json!({ "bytes": 1_500 })).await;
     let mut ann = crate::files::User::named(&nodes.other.url, "ann");
     ann.room = "~ann:a";
     let id = uuid();
-    assert_eq!(ann.create(&id, 1_000).await.status, 201);
+    let second = uuid();
+    let bytes = "x".repeat(1_000);
+    for id in [&id, &second] {
+        assert_eq!(ann.create(id, 1_000).await.status, 201, "an empty upload takes no space");
+    }
+    assert_eq!(ann.patch(&id, 0, &bytes).await.status, 204);
+    assert_eq!(ann.patch(&second, 0, &bytes).await.code(), "too_large");
     assert_eq!(ann.create(&uuid(), 1_000).await.code(), "too_large");
     assert_eq!(ann.create(&id, 1_000).await.status, 201, "a retry passes");
 }

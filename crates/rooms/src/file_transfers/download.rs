@@ -96,12 +96,12 @@ impl Download {
     /// The bytes of a range within the file. The first piece is read at once, and each further one when the stream is polled.
     ///
     /// # Errors
-    /// As [`Download::open`], also in the stream; `rate_limited`: too many transfers are in progress.
+    /// As [`Download::open`], also in the stream; `rate_limited`: too many of the reader's transfers are in progress.
     pub async fn read(self, range: Range<u64>) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let piece_bytes = if self.info.is_embedded { READ_BYTES } else { OBJECT_BYTES_MAX.into() };
         let limiter = &self.source.rooms.limiter;
         let permit =
-            Arc::new(limiter.admit_transfer(&self.info.reader, self.info.size.min(piece_bytes)).await?);
+            Arc::new(limiter.admit_transfer(&self.info.reader, Direction::Down, self.info.size.min(piece_bytes)).await?);
         let mut pieces = stream::try_unfold(Reading { download: self, range, permit }, Reading::next).boxed();
         let first = pieces.try_next().await?;
         Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())

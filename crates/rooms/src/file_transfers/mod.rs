@@ -24,6 +24,7 @@ use crate::call::{Attempt, Call, CallError, Deadline};
 use crate::errors;
 use crate::files::{Answer, Parcel, Read, Request, Step};
 use crate::host::Owner;
+use crate::limits::Priority;
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 
@@ -87,6 +88,8 @@ impl Rooms {
         let step = &request.head.step;
         // A transfer was admitted as a whole, and `links` by its connection.
         let is_read = matches!(step, Step::Status(_) | Step::Read(Read { range: None, .. }));
+        let has_ticket = matches!(step, Step::Read(Read { ticket: Some(_), .. }));
+        let priority = if has_ticket { Priority::Low } else { Priority::High };
         let messages = usize::from(matches!(step, Step::Begin { .. } | Step::Drop(_)));
         let local = |room: LocalRoom, attempt: Attempt| async move {
             room.check_rates(identity, messages, attempt)?;
@@ -98,7 +101,7 @@ impl Rooms {
                 self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
             relayed.map(|answer| answer.and_then(|encoded| Parcel::<Answer>::decode(&encoded)))
         };
-        let call = Call { is_relayed, is_repeatable: true, is_read, ..Call::new(name, deadline) };
+        let call = Call { is_relayed, is_repeatable: true, is_read, priority, ..Call::new(name, deadline) };
         // Boxed, because each transfer has this future in several places.
         let answer: Result<Parcel<Answer>, Error> = Box::pin(self.call(call, local, remote)).await?;
         answer.map_err(CallError::from)

@@ -15,7 +15,8 @@ use crate::errors;
 
 /// Longest pause in a body.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// A piece that takes longer is stored as far as it has come, so a slow sender's rights are checked too.
+/// A piece that takes longer is stored as far as it has come, so a slow sender's rights are checked too. If that is less than
+/// [`PIECE_BYTES`], the request ends, and frees its memory.
 const PIECE_TIME_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Pieces<S> {
@@ -56,7 +57,13 @@ where
             piece.extend_from_slice(&self.rest.split_to(fitting));
             // The last piece waits for the body's end.
             let is_full = piece.len() == wanted && (wanted as u64) < left;
-            if is_full || (!piece.is_empty() && Instant::now() >= late) {
+            if is_full {
+                break;
+            }
+            if Instant::now() >= late {
+                if piece.is_empty() || piece.len() < wanted.min(PIECE_BYTES) {
+                    self.outcome = Some(Err(too_slow()));
+                }
                 break;
             }
             match self.receive().await {
@@ -88,6 +95,14 @@ where
             None => Err(Error::new(ErrorCode::Unavailable, "this node stops; go on at another one")),
         }
     }
+}
+
+fn too_slow() -> Error {
+    let text = format!(
+        "body: fewer than {PIECE_BYTES} bytes arrived in {} s; ask for the offset, and go on",
+        PIECE_TIME_MAX.as_secs()
+    );
+    Error::new(ErrorCode::Timeout, text)
 }
 
 #[cfg(test)]
@@ -136,11 +151,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_body_is_stored_every_minute() {
-        let chunks = stream::iter(0..4).then(|_| async {
-            tokio::time::sleep(Duration::from_secs(25)).await;
-            chunk(1)
-        });
-        assert_eq!(cut(chunks, 0..100).await, (vec![3, 1], None));
+    async fn slow_body_is_stored_every_minute_and_ends_if_that_is_less_than_a_row() {
+        let slow = |chunks: usize, bytes: u64| {
+            stream::iter(0..chunks).then(move |_| async move {
+                tokio::time::sleep(Duration::from_secs(25)).await;
+                chunk(bytes)
+            })
+        };
+        assert_eq!(cut(slow(4, ROW / 2), 0..9 * ROW).await, (vec![3 * ROW / 2, ROW / 2], None));
+        assert_eq!(cut(slow(4, 1), 0..100).await, (vec![3], Some(ErrorCode::Timeout)));
+        assert_eq!(cut(slow(3, 1), 0..3).await, (vec![3], None));
     }
 }

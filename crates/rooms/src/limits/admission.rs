@@ -45,12 +45,12 @@ const MIRROR_JOINS: Bound =
 
 /// Which requests go first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Priority {
+pub enum Priority {
     /// Requests that hold something scarce while they wait: a whole connection, or the memory for a page.
     High,
     /// Joins, and the views of apps.
     Normal,
-    /// Summaries.
+    /// Summaries, and downloads whose ticket may be false.
     Low,
 }
 

@@ -15,13 +15,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Bound, Exceeded, Limiter, Meter};
-use crate::metrics::Limit;
+use crate::metrics::{Direction, Limit};
 
 /// Embedded bytes that one shard has in flight, and so the most of one append.
 pub(crate) const SHARD_FLIGHT_BYTES: u32 = 256 << 10;
 const NODE_FLIGHT_BYTES: u32 = 1 << 20;
 
-/// The memory of the transfers of one user's clients at this node, and of all clients.
+/// The memory of the transfers of one user's clients at this node, and of all clients in each direction.
 const USER_MEMORY_BYTES: u32 = 64 << 20;
 const NODE_MEMORY_BYTES: u32 = 512 << 20;
 /// A transfer counts as at least this much, which bounds their number.
@@ -33,8 +33,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 const OF_USER: Bound =
     Bound { kind: Limit::FileTransfers, what: "bytes of memory for the uploads and downloads of one user" };
-const OF_NODE: Bound =
-    Bound { kind: Limit::FileTransfers, what: "the node is busy; bytes of memory for uploads and downloads" };
 
 /// A part of a node's capacity and of a user's or a shard's, until it is dropped.
 pub(crate) struct FilePermit {
@@ -44,7 +42,9 @@ pub(crate) struct FilePermit {
 
 pub(super) struct FileQueues {
     user_memory: Shares<UserId>,
-    node_memory: Arc<Semaphore>,
+    /// Separate, so that slow uploads stop no download.
+    upload_memory: Arc<Semaphore>,
+    download_memory: Arc<Semaphore>,
     turns: Shares<(ShardId, UserId)>,
     shard_flight: Shares<ShardId>,
     node_flight: Arc<Semaphore>,
@@ -54,7 +54,8 @@ impl FileQueues {
     pub(super) fn new() -> Self {
         Self {
             user_memory: Shares::new(USER_MEMORY_BYTES),
-            node_memory: semaphore(NODE_MEMORY_BYTES),
+            upload_memory: semaphore(NODE_MEMORY_BYTES),
+            download_memory: semaphore(NODE_MEMORY_BYTES),
             turns: Shares::new(1),
             shard_flight: Shares::new(SHARD_FLIGHT_BYTES),
             node_flight: semaphore(NODE_FLIGHT_BYTES),
@@ -70,17 +71,30 @@ impl FileQueues {
 
 impl Limiter {
     /// Waits for the memory of a transfer that buffers so many bytes.
-    pub(crate) async fn admit_transfer(&self, user: &UserId, bytes: u64) -> Result<FilePermit, Exceeded> {
+    ///
+    /// # Errors
+    /// `rate_limited`: the user has too many transfers; `unavailable`, which tus clients retry: the node has.
+    pub(crate) async fn admit_transfer(
+        &self,
+        user: &UserId,
+        direction: Direction,
+        bytes: u64,
+    ) -> Result<FilePermit, Error> {
         let bytes = bytes.clamp(TRANSFER_BYTES_MIN.into(), USER_MEMORY_BYTES.into()) as u32;
         let until = Instant::now() + WAIT_MAX;
-        let refuse = |bound: Bound, most: u32| {
-            self.limited.of(bound.kind).inc();
-            Exceeded { bound, most, wait: Some(RETRY_AFTER) }
-        };
         let share = timeout_at(until, acquire(self.files.user_memory.of(user.clone()), bytes)).await;
-        let share = share.map_err(|_| refuse(OF_USER, USER_MEMORY_BYTES))?;
-        let node = timeout_at(until, acquire(self.files.node_memory.clone(), bytes)).await;
-        let node = node.map_err(|_| refuse(OF_NODE, NODE_MEMORY_BYTES))?;
+        let share = share.map_err(|_| {
+            self.limited.of(OF_USER.kind).inc();
+            Exceeded { bound: OF_USER, most: USER_MEMORY_BYTES, wait: Some(RETRY_AFTER) }
+        })?;
+        let memory = match direction {
+            Direction::Up => &self.files.upload_memory,
+            Direction::Down => &self.files.download_memory,
+        };
+        let node = timeout_at(until, acquire(memory.clone(), bytes)).await.map_err(|_| {
+            self.limited.of(Limit::FileTransfers).inc();
+            Error::new(ErrorCode::Unavailable, "the node is busy with other transfers of files; try again")
+        })?;
         Ok(FilePermit { _share: share, _node: node })
     }
 
@@ -197,16 +211,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn memory_of_transfers_is_bounded_for_a_user_and_for_the_node() {
+    async fn memory_of_transfers_is_bounded_for_a_user_and_for_each_direction() {
         let limiter = limiter();
+        let admit = async |user: UserId, direction: Direction, bytes: u32| {
+            limiter.admit_transfer(&user, direction, bytes.into()).await.map_err(|error| error.code)
+        };
         let mut permits = Vec::new();
         for name in 0..NODE_MEMORY_BYTES / USER_MEMORY_BYTES {
-            permits.push(limiter.admit_transfer(&user(name), USER_MEMORY_BYTES.into()).await.unwrap());
-            assert_eq!(limiter.admit_transfer(&user(name), 0).await.err().unwrap().bound, OF_USER);
+            permits.push(admit(user(name), Direction::Up, USER_MEMORY_BYTES).await.unwrap());
+            assert_eq!(admit(user(name), Direction::Down, 0).await.err(), Some(ErrorCode::RateLimited));
         }
-        assert_eq!(limiter.admit_transfer(&user("ann"), 0).await.err().unwrap().bound, OF_NODE);
+        assert_eq!(admit(user("ann"), Direction::Up, 0).await.err(), Some(ErrorCode::Unavailable));
+        assert!(admit(user("ann"), Direction::Down, 0).await.is_ok());
         drop(permits);
-        assert!(limiter.admit_transfer(&user("ann"), 0).await.is_ok());
+        assert!(admit(user("ann"), Direction::Up, 0).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

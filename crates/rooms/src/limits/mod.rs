@@ -34,7 +34,8 @@ use replies::Replies;
 use shares::QueueShares;
 use starts::Starts;
 
-pub(crate) use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
+pub use admission::Priority;
+pub(crate) use admission::{Admission, Queue, Slot, refuse_mirror_join};
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};

@@ -237,7 +237,7 @@ impl Bill {
         self.bytes.load(Ordering::Relaxed) / UNIT_BYTES
     }
 
-    fn add(&self, bytes: u64) {
+    pub(crate) fn add(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 }

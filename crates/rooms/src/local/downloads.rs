@@ -17,7 +17,7 @@ use super::LocalRoom;
 use crate::errors;
 use crate::files::{Answer, FileInfo, Parcel, READ_BYTES, Read, StoredObject};
 use crate::host::View;
-use crate::limits::Payer;
+use crate::limits::{Bill, Payer};
 
 /// Either one allows a download.
 const ACTIONS: [Action; 2] = [Action::History, Action::Subscribe];
@@ -75,17 +75,18 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<Parcel<Answer>, Error> {
         let Read { file: id, ticket, range } = asked;
-        let current = self.current_view().await?;
         let reader = match ticket {
-            Some(ticket) => self.holder_of(&current, id, &ticket).await?,
+            Some(ticket) => self.verify(self.holder_of(id, &ticket).await?, range.is_none()).await?,
             None => identity.clone(),
         };
-        drop(current);
+        // Every later view has all that was acked before.
+        drop(self.current_view().await?);
         if range.is_some() {
             // A refusal would cut the download short.
             self.wait_until_paid(&reader, deadline).await?;
         }
-        let view = self.rooms.limiter.work.bill(vec![Payer::of(&reader)]).meter(self.owned.view());
+        let bill = self.rooms.limiter.work.bill(vec![Payer::of(&reader)]);
+        let view = bill.meter(self.owned.view());
         let readable = self.readable(&view, &reader, life).await?;
         let file = self.read(&view, move |view| readable.file(view, id)).await?;
         let AttachedFile { row, offset, attachment, is_thumbnail } =
@@ -102,7 +103,7 @@ impl LocalRoom {
             is_embedded: row.folder.is_none(),
         });
         let (object, bytes) = match range {
-            Some(range) => self.wait_for_rows(move || read_start(&view, readable.life, &row, range)).await?,
+            Some(range) => self.wait_for_rows(move || read_start(&view, &bill, readable.life, &row, range)).await?,
             None => (None, Bytes::new()),
         };
         Ok(Parcel { head: Answer::File { info, object }, bytes })
@@ -122,23 +123,34 @@ impl LocalRoom {
     }
 
     /// A ticket that does not open proves nothing, so its sender learns neither of the room nor of the file.
-    async fn holder_of(&self, view: &View, id: FileId, ticket: &str) -> Result<Identity, Error> {
-        let life = self.find_in(view, None).await?.ok_or_else(|| errors::no_file(id))?.life;
-        let file = self.read(view, move |view| read::file(view, life, id)).await?;
-        let holder = file.and_then(|file| LinkHolder::of_ticket(ticket, &file.row.key.0, life));
-        let holder = holder.ok_or_else(|| errors::no_file(id))?;
-        holder.verified(|identity| self.rooms.access.is_valid(identity)).ok_or_else(|| {
-            Error::new(
-                ErrorCode::Unauthorized,
-                "the link has expired, or its token was revoked: get a new one",
-            )
-        })
+    ///
+    /// Anybody can send one, so no other replica is asked. An owner has applied every file for which a link exists.
+    async fn holder_of(&self, id: FileId, ticket: &str) -> Result<LinkHolder, Error> {
+        let refusal = || if self.owned.is_current() { errors::no_file(id) } else { errors::no_owner() };
+        let view = self.owned.view();
+        let life = self.find_in(&view, None).await?.ok_or_else(refusal)?.life;
+        let file = self.read(&view, move |view| read::file(view, life, id)).await?;
+        file.and_then(|file| LinkHolder::of_ticket(ticket, &file.row.key.0, life)).ok_or_else(refusal)
+    }
+
+    /// The link's own expiry counts only for a request's first step, so it cuts no download short.
+    async fn verify(&self, holder: LinkHolder, is_first_step: bool) -> Result<Identity, Error> {
+        let access = &self.rooms.access;
+        let ended = || {
+            Error::new(ErrorCode::Unauthorized, "the link has expired, or its token was revoked: get a new one")
+        };
+        if is_first_step && access.now() >= holder.expires() {
+            return Err(ended());
+        }
+        access.find_keys_of_verified(holder.tokens()).await?;
+        holder.verified(|identity| access.is_valid(identity)).ok_or_else(ended)
     }
 }
 
 /// The object that has the range's first byte, or else up to [`READ_BYTES`] from there on, which may exceed the range.
 fn read_start(
     view: &View,
+    bill: &Bill,
     life: LifeId,
     file: &FileRow,
     range: Range<u64>,
@@ -150,7 +162,9 @@ fn read_start(
     let mut bytes = BytesMut::with_capacity(max_bytes);
     for Piece { position, content } in read::pieces(view, life, file, range.start, max_bytes)? {
         match content {
-            PieceContent::Object { name, .. } => {
+            PieceContent::Object { name, size } => {
+                // The reader's node fetches and decrypts all of it, however short the range is.
+                bill.add(size.into());
                 return Ok((Some(StoredObject { name, key: file.key.0, position }), Bytes::new()));
             }
             PieceContent::Embedded(piece) => {

@@ -103,7 +103,8 @@ impl LocalRoom {
         Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
     }
 
-    /// Charges a new upload as one message of its whole size.
+    /// Charges a new upload as one message of its whole size, so that a file that cannot fit is refused early. The next measurement
+    /// finds only its pieces, so empty uploads fill no account.
     ///
     /// # Errors
     /// As [`LocalRoom::admit_publish`].
@@ -115,6 +116,28 @@ impl LocalRoom {
         // It may create its room.
         let load = Load { messages: 1, bytes: size.max(ROOM_BYTES_MIN), arrived: Instant::now() };
         Box::pin(self.charge(&bounds, load)).await.map_err(|denial| self.refuse(identity, denial).error)
+    }
+
+    /// Charges a piece of an upload to the limits of stored bytes.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::admit_publish`], unless `is_stored` finds that the piece is a retry.
+    pub(super) async fn admit_upload_piece(
+        &self,
+        identity: &Identity,
+        bytes: u64,
+        is_stored: impl Future<Output = Result<bool, Error>>,
+    ) -> Result<Reservation, Error> {
+        let bounds = self.bounds(identity);
+        if bounds.is_empty() {
+            return Ok(Reservation::default());
+        }
+        let load = Load { messages: 0, bytes, arrived: Instant::now() };
+        let denial = match Box::pin(self.charge(&bounds, load)).await {
+            Ok(reservation) => return Ok(reservation),
+            Err(denial) => denial,
+        };
+        if is_stored.await? { Ok(Reservation::default()) } else { Err(self.refuse(identity, denial).error) }
     }
 
     /// Counts a grant, a description or a user's setting as one message against the rates.

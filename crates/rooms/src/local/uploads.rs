@@ -1,7 +1,7 @@
-//! The owner's part of uploads. The log checks the uploader's grant for each step that writes.
+//! The owner's part of uploads. The log checks the uploader's grant for each step that adds something.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_identity::forbidden;
+use roomkeeper_identity::check_uploader;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{
     Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits, UploadStep,
@@ -41,10 +41,7 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<Parcel<Answer>, Error> {
         let Parcel { head: Request { life, step }, bytes } = request;
-        let target = |id: FileId| match identity.allows(Action::Publish, &self.name) {
-            true => Ok(Target { identity, life, id }),
-            false => Err(forbidden(&self.name)),
-        };
+        let target = |id: FileId| check_uploader(identity, &self.name).map(|()| Target { identity, life, id });
         let answer = match step {
             Step::Status(file) => Answer::Upload(self.upload_status(target(file)?).await?),
             Step::Begin { file, size } => {
@@ -93,7 +90,7 @@ impl LocalRoom {
         let FilePlace { key, folder } = self.rooms.new_file_place(self.owned.shard());
         let limits = self.upload_limits();
         // A repeated creation stores nothing, so no limit may refuse it.
-        let reservation = if self.has_upload(target).await? {
+        let reservation = if self.received(target).await?.is_some() {
             Reservation::default()
         } else if size > limits.file_bytes {
             return Err(errors::upload(UploadError::TooLarge { max: limits.file_bytes }));
@@ -112,14 +109,15 @@ impl LocalRoom {
         uploaded(self.submit_upload(target, UploadStep::Begin(new), deadline, reservation).await?)
     }
 
-    async fn has_upload(&self, target: Target<'_>) -> Result<bool, Error> {
+    /// The bytes that the upload has. `None`: it does not exist.
+    async fn received(&self, target: Target<'_>) -> Result<Option<u64>, Error> {
         let view = self.current_view().await?;
         let Some(life) = self.find_in(&view, target.life).await?.map(|room| room.life) else {
-            return Ok(false);
+            return Ok(None);
         };
         let user = target.identity.user().clone();
         let id = target.id;
-        self.read(&view, move |view| Ok(read::upload(view, life, &user, id)?.is_some())).await
+        self.read(&view, move |view| Ok(read::upload(view, life, &user, id)?.map(|file| file.received))).await
     }
 
     fn upload_limits(&self) -> UploadLimits {
@@ -152,6 +150,9 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<UploadState, Error> {
         self.wait_until_paid(target.identity, deadline).await?;
+        let position = piece.position;
+        let is_stored = async { self.received(target).await.map(|bytes| bytes.is_some_and(|it| position < it)) };
+        let reservation = self.admit_upload_piece(target.identity, piece.size(), is_stored).await?;
         let permit = match &piece.content {
             PieceContent::Embedded(bytes) => {
                 self.check_disk()?;
@@ -164,7 +165,7 @@ impl LocalRoom {
             }
             PieceContent::Object { .. } => None,
         };
-        uploaded(self.submit_upload(target, UploadStep::Append(piece), deadline, permit).await?)
+        uploaded(self.submit_upload(target, UploadStep::Append(piece), deadline, (reservation, permit)).await?)
     }
 
     async fn drop_upload(&self, target: Target<'_>, deadline: Instant) -> Result<(), Error> {

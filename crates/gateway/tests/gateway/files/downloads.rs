@@ -1,14 +1,18 @@
 //! Downloads and links follow the message and the reader's current grant.
 
+use std::time::Duration;
+
 use futures::TryStreamExt;
 use http::Method;
 use roomkeeper_auth::Identity;
+use roomkeeper_objects::FileStore;
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_rooms::{Credential, Download};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{User, assert_refused, content, link, photo};
-use crate::common::{one_node, two_nodes, uuid};
+use crate::common::{one_node, one_node_with, two_nodes, uuid};
 use crate::grants::{create, grant, revoke};
 
 #[tokio::test(start_paused = true)]
@@ -134,4 +138,21 @@ async fn download_outlasts_its_owner_but_not_its_file() {
     ann.create(&id, 0).await;
     assert_eq!(ann.attach(&uuid(), photo(&id, 0)).await.status, 200);
     assert_eq!(pieces.try_next().await.unwrap_err().code, ErrorCode::NotFound);
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_range_costs_the_work_of_its_whole_object() {
+    let (_cluster, node) = one_node_with(|config| config.rates.work_per_user = 100).await;
+    node.rooms.use_file_store(FileStore::in_memory());
+    let id = User::named(&node.url, "ann").send(&content(1 << 20)).await;
+    let began = Instant::now();
+    for _ in 0..2 {
+        let credential =
+            Credential::Client { identity: Identity::at_its_word("bob".parse().unwrap()), life: None };
+        let opened =
+            Download::open(node.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential).await;
+        let mut pieces = opened.unwrap().read(0..1).await.unwrap();
+        assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1);
+    }
+    assert!(began.elapsed() > Duration::from_secs(1));
 }

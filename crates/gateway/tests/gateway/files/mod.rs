@@ -55,7 +55,7 @@ impl User {
         self.creating(id, size).send(Method::POST, &self.path("uploads"), "").await
     }
 
-    async fn patch(&self, id: &str, offset: usize, bytes: &str) -> Answer {
+    pub(crate) async fn patch(&self, id: &str, offset: usize, bytes: &str) -> Answer {
         let rest = self.tus().with("content-type", BYTES).with("upload-offset", offset);
         rest.send(Method::PATCH, &self.path(&format!("uploads/{id}")), bytes).await
     }
