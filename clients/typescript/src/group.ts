@@ -1,6 +1,7 @@
 /** The outbox's stored format. */
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
+import type { Entry } from "./types.js";
 import type { Feature, NewMessage } from "./wire.js";
 
 /** Prefix of the groups' keys. */
@@ -84,6 +85,13 @@ export function filesOf({ messages }: Pick<Group, "messages">): readonly Message
 /** The keys of the bytes of these groups. */
 export function bytesOf(groups: readonly Group[]): string[] {
   return groups.flatMap(({ bytes }) => Object.values(bytes ?? {}));
+}
+
+/** Leaves out the changes that store bytes, and the groups that may need those: another tab would find them incomplete. */
+export function withoutNewFiles(changes: readonly Entry[]): readonly Entry[] {
+  const bytes = new Set(changes.filter(([key, value]) => key.startsWith(BYTES) && value !== undefined).map(([key]) => key));
+  const needsThem = (group: Group) => group.withFiles && (!group.bytes || bytesOf([group]).some((key) => bytes.has(key)));
+  return bytes.size === 0 ? changes : changes.filter(([key, value]) => !bytes.has(key) && !(isGroup(value) && needsThem(value)));
 }
 
 /** Whether a group only continues a stream. */

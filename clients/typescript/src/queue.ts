@@ -292,6 +292,7 @@ export class Queue {
     if (known.length === 0) return;
     const entries = this.host.stored(known);
     for (const [group] of known) this.#drop(group.id);
+    if (known.some(([{ bytes }]) => bytes)) this.vault.compact();
     await this.vault.write([...this.#deletions(known.map(([group]) => group)), ...entries]);
     this.tabs.tell({ stored: known });
   }
@@ -375,7 +376,10 @@ export class Queue {
     }
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length > 0) this.host.stored(known);
-    for (const id of [...known.map(([group]) => group.id), ...removed]) this.#drop(id);
+    const gone = [...known.map(([group]) => group.id), ...removed].flatMap((id) => this.#groups.get(id) ?? []);
+    for (const { id } of gone) this.#drop(id);
+    // The disk may have refused them so far.
+    this.vault.cancel([...gone.map(keyOf), ...this.#unused(gone)]);
     if (sending) this.#mark(sending, true);
     if (paused) this.#mark(paused, false);
   }

@@ -1,4 +1,5 @@
 import { RoomkeeperError } from "./errors.js";
+import { withoutNewFiles } from "./group.js";
 import { background, within } from "./time.js";
 import type { Entry, Storage } from "./types.js";
 
@@ -104,6 +105,11 @@ export class Vault {
     await this.#inTime(() => saved);
   }
 
+  /** Gives up writing these entries, if they are not on disk yet. */
+  cancel(keys: readonly string[]): void {
+    for (const key of keys) this.#unsaved.delete(key);
+  }
+
   /** Writes entries soon. They are copies of what the server has, so a crash may lose them. */
   cache(entries: readonly Entry[]): void {
     this.#add(entries);
@@ -200,17 +206,31 @@ export class Vault {
       await this.storage.write(all);
     });
     try {
-      await write.finally(() => (this.#isLate = false));
+      await write.catch((error: unknown) => this.#saveWithoutFiles(all, error)).finally(() => (this.#isLate = false));
     } catch (error) {
       for (const [key] of all) if (key.startsWith(CACHE)) this.#unsaved.delete(key);
       return this.#fail(error);
     }
-    // Some may have changed meanwhile.
-    for (const [key, value] of all) if (this.#unsaved.get(key) === value) this.#unsaved.delete(key);
+    this.#markSaved(all);
     if (!this.#failure) return;
     this.#failure = this.#damage = undefined;
     this.host.changed();
     if (!this.#isClosed) this.host.recovered();
+  }
+
+  /** A file that the disk refuses must not keep other messages off it. It stays unsaved, so this always rejects. */
+  async #saveWithoutFiles(all: readonly Entry[], error: unknown): Promise<never> {
+    const others = withoutNewFiles(all);
+    if (others.length < all.length) {
+      await this.storage.write(others);
+      this.#markSaved(others);
+    }
+    throw error;
+  }
+
+  #markSaved(entries: readonly Entry[]): void {
+    // Some may have changed meanwhile.
+    for (const [key, value] of entries) if (this.#unsaved.get(key) === value) this.#unsaved.delete(key);
   }
 
   /** Waits for an answer of the disk: at most `ANSWER_MS`, and not at all while an earlier one is late. */

@@ -68,6 +68,30 @@ it("a download is repeated after an outage, and ends with a refusal or an abort"
   await expect(settled(room.download(id, { signal: abort.signal }))).rejects.toThrow("enough");
 });
 
+it("a download leaves nothing in the browser's cache", async () => {
+  await settled((await page()).room.download(post()));
+  expect(vi.mocked(fetch).mock.lastCall![1]!.cache).toBe("no-store");
+});
+
+it("a download whose body falls silent is repeated, and a slow one is not", async () => {
+  const id = post();
+  const { room } = await page();
+  const pauses = [[0], [50_000, 100_000, 150_000]];
+  server.files.intercept = ({ signal }) => {
+    const start = (body: ReadableStreamDefaultController) => {
+      signal.addEventListener("abort", () => body.error(signal.reason));
+      for (const ms of pauses.shift()!) setTimeout(() => body.enqueue(Buffer.from("ab")), ms);
+      if (pauses.length === 0) setTimeout(() => body.close(), 150_000);
+    };
+    return new Response(new ReadableStream({ start }), { headers: { "Content-Type": "image/png" } });
+  };
+  const download = room.download(id);
+  await vi.advanceTimersByTimeAsync(220_000);
+  expect(server.files.calls.length).toBe(2);
+  const blob = await settled(download);
+  expect([await blob.text(), blob.type]).toEqual(["ababab", "image/png"]);
+});
+
 it.each([0, 5])("a message that a release has stored without its files is read again, %i messages back", async (later) => {
   const released: { createClient: typeof createClient } = await import(`../../../chaos-tests/tests/releases/${"c704809"}/npm/client.js`);
   const before = released.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage });

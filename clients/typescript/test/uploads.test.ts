@@ -1,11 +1,13 @@
 /** Messages with files in the outbox, with a paused clock and a fake tus server. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, openAsBlob, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { blobWriters } from "../src/files/bytes.js";
 import { cleanName } from "../src/files/inputs.js";
 import type { createClient, Entry, Storage } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
+import { pause } from "../src/time.js";
 import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
 import { refusal } from "./support/fake-files.js";
 import { Refusal } from "./support/fake-room.js";
@@ -13,6 +15,12 @@ import { fileKeys, log, note, PIECE, pending, sentBytes, settled, shared, until,
 
 const progress = (client: Parameters<typeof pending>[0]) => pending(client)[0]?.files?.[0]?.progress;
 const flow = () => (server.files.intercept = () => undefined);
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "roomkeeper-files-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
 
 /** A page whose video has got a quarter of the way. */
 async function stalled(options: Parameters<typeof page>[0] = {}) {
@@ -73,8 +81,7 @@ describe("storage", () => {
 
   it("a folder keeps the files of a client that closes at once, and loses those that are discarded", async () => {
     vi.useRealTimers();
-    const folder = mkdtempSync(join(tmpdir(), "roomkeeper-files-"));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const folder = temporaryFolder();
     const first = connect({ storage: fileStorage(folder), connect: false });
     const id = first.room("a").send("note", { files: [note()] });
     const file = pending(first)[0]!.files![0]!.id;
@@ -85,6 +92,53 @@ describe("storage", () => {
     await second.close();
     expect(readFileSync(join(folder, "data.jsonl"), "utf8")).not.toContain(btoa("secret"));
     vi.useFakeTimers();
+  });
+
+  it("a folder loses the bytes of a stored message", async () => {
+    vi.useRealTimers();
+    const folder = temporaryFolder();
+    const client = connect({ storage: fileStorage(folder) });
+    client.room("a").send("note", { files: [note()] });
+    await client.outbox.drained();
+    await client.close();
+    vi.useFakeTimers();
+    expect([log(), readFileSync(join(folder, "data.jsonl"), "utf8")]).toEqual([
+      ["note secret.txt"],
+      expect.not.stringContaining(btoa("secret")),
+    ]);
+  });
+
+  it("the stored copy is sent if the user has changed the file since", async () => {
+    const path = join(temporaryFolder(), "draft.txt");
+    writeFileSync(path, "first");
+    const copy = async ([key, value]: Entry): Promise<Entry> => [key, value instanceof Blob ? new Blob([await value.text()]) : value];
+    const write = async (entries: readonly Entry[]) => storage.write(await Promise.all(entries.map(copy)));
+    blobWriters.add(write);
+    const { client, room } = await page({ storage: { ...storage, write }, connect: false });
+    room.send("draft", { files: [await openAsBlob(path)] });
+    await until(async () => (await fileKeys()).length > 0);
+    writeFileSync(path, "the second");
+    client.connect();
+    await settled(client.outbox.drained());
+    expect([pending(client), log()]).toEqual([[], ["draft file"]]);
+    expect(String(uploaded())).toBe("first");
+  });
+
+  it.each(["QuotaExceededError", "UnknownError"])("a file that the disk refuses with %s does not keep text off it", async (name) => {
+    const write = async (entries: readonly Entry[]) => {
+      if (entries.some(([key, value]) => key.startsWith("b/") && value)) throw new DOMException("refused", name);
+      await storage.write(entries);
+    };
+    const { client, room } = await page({ storage: { ...storage, durable: true, write }, connect: false });
+    room.send("note", { files: [note()] });
+    await until(() => client.outbox.getSnapshot().error);
+    room.send("text");
+    await pass();
+    expect(client.outbox.getSnapshot().durable).toBe(false);
+    await close(client);
+    const next = connect();
+    await settled(next.outbox.drained());
+    expect([log(), pending(next)]).toEqual([["text"], []]);
   });
 
   it("a message, its bytes and its reply are written in one transaction", async () => {
@@ -171,6 +225,36 @@ describe("failures", () => {
     expect([log(), pending(client).map(({ error }) => error?.code)]).toEqual([stored, errors]);
   });
 
+  it("an upload that a restore has shortened before the publish is completed", async () => {
+    const { client, room } = await page();
+    server.intercept = (command) => {
+      if (command !== "publish") return;
+      server.intercept = () => {};
+      for (const upload of server.files.uploads.values()) upload.content = upload.content.subarray(0, PIECE);
+    };
+    room.send("video", { files: [video()] });
+    await settled(client.outbox.drained());
+    expect(log()).toEqual(["video holiday.mp4"]);
+    expect(uploaded().equals(VIDEO)).toBe(true);
+  });
+
+  it("rooms that take no uploads do not hold back another one, and three requests run at a time", async () => {
+    const { client, room } = await page();
+    let running = 0;
+    let most = 0;
+    vi.mocked(fetch).mockImplementation(async (address, init) => {
+      if (String(address).includes("/rooms/a/")) return server.files.fetch(address, init);
+      most = Math.max(most, ++running);
+      await pause(100);
+      running--;
+      return refusal(503, "unavailable", true);
+    });
+    for (const name of ["b", "c", "d", "e"]) client.room(name).send("note", { files: [note()] });
+    room.send("note", { files: [note()] });
+    await until(() => log().length > 0 || vi.mocked(fetch).mock.calls.length > 1_000);
+    expect([log(), most]).toEqual([["note secret.txt"], 3]);
+  });
+
   it("it follows a restored room, and does not bring back a deleted one", async () => {
     const { client, room } = await stalled();
     client.disconnect();
@@ -254,6 +338,21 @@ describe("tabs", () => {
     await close(first.client);
     await settled(second.client.outbox.drained());
     expect([log(), uploaded().equals(VIDEO), await fileKeys()]).toEqual([["video holiday.mp4"], true, []]);
+  });
+
+  it("a file that the disk has refused is given up when another tab has sent it", async () => {
+    const write = async (entries: readonly Entry[]) => {
+      if (entries.some(([key, value]) => key.startsWith("b/") && value)) throw new DOMException("full", "QuotaExceededError");
+      await storage.write(entries);
+    };
+    const options = { storage: { ...shared(), write } };
+    await page(options);
+    const client = connect(options);
+    await pass();
+    client.room("a").send("note", { files: [note()] });
+    await settled(client.outbox.drained());
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect([log(), client.outbox.getSnapshot().error]).toEqual([["note secret.txt"], undefined]);
   });
 
   it("a redaction that follows at once takes the message back, also from a tab that does not send", async () => {

@@ -50,9 +50,11 @@ export class UnsentBytes {
   }
 
   async read(key: string): Promise<Blob> {
-    const entries = this.#kept.has(key) ? this.entries([key]) : await this.vault.list(key, `${key}\0`);
-    if (!entries) throw new RoomkeeperError("client_storage", "the device's storage cannot be read", true);
-    const value = entries[0]?.[1];
+    const kept = this.#kept.get(key);
+    const entries = await this.vault.list(key, `${key}\0`);
+    if (!entries && kept === undefined) throw new RoomkeeperError("client_storage", "the device's storage cannot be read", true);
+    // The disk has a copy, while the user may change or delete the `File` that is in memory.
+    const value = entries?.[0]?.[1] ?? kept;
     if (value instanceof Blob) return value;
     if (typeof value !== "string") throw lost();
     try {

@@ -3,7 +3,7 @@ import type { Connection } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
 import { type Frame, ServerError, type Target } from "../wire.js";
 
-/** Time limit until the response begins. */
+/** Time limit until the response begins, and between its chunks. */
 const ANSWER_MS = 60_000;
 
 export interface FileRequest extends Omit<RequestInit, "headers" | "signal"> {
@@ -28,21 +28,35 @@ export async function request(connection: Connection, { room, life }: Target, pa
   const headers = { ...init.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const attempt = new AbortController();
   const abort = () => attempt.abort();
-  const timer = setTimeout(abort, ANSWER_MS);
+  let timer = setTimeout(abort, ANSWER_MS);
   signal?.addEventListener("abort", abort);
   if (signal?.aborted) abort();
   try {
-    // A redirect would pass the token to another host.
-    const options = { ...rest, headers, signal: attempt.signal, redirect: "error" } as const;
+    // A redirect would pass the token to another host, and the browser's cache would keep a file after its redaction.
+    const options = { ...rest, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
     const response = await fetch(`${url}/v1/rooms/${encodeURIComponent(room)}/${path}${query && `?${query}`}`, options);
-    clearTimeout(timer);
-    return { ok: response.ok, status: response.status, headers: response.headers, body: await response.blob() };
+    const body = await readBody(response, () => {
+      clearTimeout(timer);
+      timer = setTimeout(abort, ANSWER_MS);
+    });
+    return { ok: response.ok, status: response.status, headers: response.headers, body };
   } catch (cause) {
     throw interrupted(cause);
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);
   }
+}
+
+/** Calls `advanced` at the start and for each chunk. */
+function readBody(response: Response, advanced: () => void): Promise<Blob> {
+  advanced();
+  if (!response.body) return response.blob();
+  const transform = (chunk: Uint8Array, stream: TransformStreamDefaultController<Uint8Array>): void => {
+    advanced();
+    stream.enqueue(chunk);
+  };
+  return new Response(response.body.pipeThrough(new TransformStream({ transform })), { headers: response.headers }).blob();
 }
 
 /** The error of an answer that is not `ok`. One without a node's JSON comes from a proxy. */

@@ -15,6 +15,8 @@ export interface Transfer {
   readonly connection: Connection;
   readonly target: Target;
   readonly signal: AbortSignal;
+  /** Runs an attempt when a connection is free. */
+  readonly inTurn: (attempt: () => Promise<void>) => Promise<void>;
   /** The server has this many bytes. */
   readonly advanced: (offset: number) => void;
   /** An attempt has failed, and another one follows. */
@@ -22,14 +24,14 @@ export interface Transfer {
 }
 
 /** Creates or resumes an upload, and resolves when the server has all of it. Rejects after a refusal or an abort. */
-export async function upload(id: string, blob: Blob, { connection, target, signal, advanced, delayed }: Transfer): Promise<void> {
+export async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: Transfer): Promise<void> {
   const ask = (path: string, init: FileRequest) => tus(connection, target, path, { ...init, signal });
   const retry = connection.retrying({ kind: "write", room: target.room, isOver: () => signal.aborted });
   let mayExist = false;
   let pieceMax = PIECE_BYTES_MAX;
 
   const findOffset = async (): Promise<number> => {
-    const known = mayExist ? await ask(`uploads/${id}`, { method: "HEAD", cache: "no-store" }) : undefined;
+    const known = mayExist ? await ask(`uploads/${id}`, { method: "HEAD" }) : undefined;
     if (known?.ok) return offsetOf(known, 0, blob.size);
     mayExist = true;
     // Creating is idempotent, and unlike `HEAD` it says why it is refused.
@@ -63,7 +65,7 @@ export async function upload(id: string, blob: Blob, { connection, target, signa
 
   for (;;) {
     try {
-      return await attempt();
+      return await inTurn(attempt);
     } catch (error) {
       if (signal.aborted || !(error instanceof RoomkeeperError) || !(error.retry || isUnknown(error))) throw error;
       delayed(error);

@@ -9,7 +9,7 @@ import { upload } from "./tus.js";
 import type { MessageFile } from "./types.js";
 
 /** Browsers open six connections to a host, and the page needs some of them. */
-const ROOMS_MAX = 3;
+const ATTEMPTS_MAX = 3;
 /** How often the files of one message are uploaded again after the server has lost them. */
 const REPEATS_MAX = 3;
 /** Pause after the disk could not be read. */
@@ -37,6 +37,8 @@ interface Job {
 export class Uploads {
   /** By group. Only in memory: the server knows how far each upload is. */
   readonly #jobs = new Map<string, Job>();
+  /** The attempts that run, and then those that wait for their turn: one for each room. */
+  readonly #turns: (() => void)[] = [];
 
   constructor(
     private readonly queue: Queue,
@@ -59,7 +61,6 @@ export class Uploads {
   /** Starts and aborts uploads, as the queue and the connection require. */
   update(): void {
     const waiting = this.host.canSend() ? this.queue.uploads().filter((group) => !group.ended && this.#isWaiting(group)) : [];
-    let running = 0;
     for (const [id, job] of this.#jobs) {
       if (!waiting.some((group) => group.id === id)) {
         job.run?.abort();
@@ -67,16 +68,13 @@ export class Uploads {
       }
       const group = this.queue.get(id);
       if (!group || group.ended) this.#jobs.delete(id);
-      if (job.run) running++;
     }
     const rooms = new Set<string>();
     for (const group of waiting) {
       if (rooms.has(group.room)) continue;
       rooms.add(group.room);
       const job = this.#job(group.id);
-      if (job.run || running >= ROOMS_MAX || this.queue.isUnready(group.id)) continue;
-      running++;
-      void this.#run(group, job);
+      if (!job.run && !this.queue.isUnready(group.id)) void this.#run(group, job);
     }
   }
 
@@ -84,8 +82,9 @@ export class Uploads {
   rejected({ id }: Group, error: RoomkeeperError): RoomkeeperError | undefined {
     const job = this.#job(id);
     const isMissing = error.code === "not_found" && error.message.startsWith("no upload ");
-    if (job.lost && (isMissing || error.code === "conflict")) return job.lost;
-    if (!isMissing || job.repeats++ >= REPEATS_MAX) return error;
+    // A restored room may have only the start of an upload.
+    if (!isMissing && error.code !== "conflict") return error;
+    if (job.lost || job.repeats++ >= REPEATS_MAX) return job.lost ?? error;
     job.isDone = false;
     return undefined;
   }
@@ -100,6 +99,20 @@ export class Uploads {
     this.#jobs.set(id, job);
     return job;
   }
+
+  /** An upload has no turn while it waits to retry, so rooms that take no files do not hold back the others. */
+  readonly #inTurn = async (attempt: () => Promise<void>): Promise<void> => {
+    const turns = this.#turns;
+    let begin = (): void => {};
+    await new Promise<void>((resolve) => {
+      begin = resolve;
+      if (turns.push(begin) <= ATTEMPTS_MAX) begin();
+    });
+    await attempt().finally(() => {
+      turns.splice(turns.indexOf(begin), 1);
+      turns[ATTEMPTS_MAX - 1]?.();
+    });
+  };
 
   async #run(group: Group, job: Job): Promise<void> {
     const run = new AbortController();
@@ -134,7 +147,7 @@ export class Uploads {
     const progress = files.map(() => 0);
     const delayed = (error: RoomkeeperError) => queue.mark([group], false, error);
     await this.host.inLife(group, async (life) => {
-      const transfer = { connection, target: { room: group.room, life }, signal, delayed };
+      const transfer = { connection, target: { room: group.room, life }, signal, inTurn: this.#inTurn, delayed };
       for (const [at, { id, size, thumbnail }] of files.entries()) {
         if (thumbnail) await upload(thumbnail, await queue.bytes.read(group.bytes![thumbnail]!), { ...transfer, advanced: () => {} });
         const advanced = (offset: number) => {
