@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from fake_node import CUT, Answer, FakeNodes, error, ok
 from roomkeeper import AsyncClient, Client, File, Message, RefusedError, UnavailableError, UnknownOutcomeError
-from roomkeeper._file import clean_name
+from roomkeeper._file import Source, clean_name
 
 FORMAT_5 = ok(format=5)
 CREATED = Answer(201)
@@ -117,6 +117,16 @@ def test_file_that_shrinks_is_not_published(fake: FakeNodes, client: Client) -> 
         client.publish("room", {}, files=[Shrinking(b"x")])
 
 
+def test_path_that_is_replaced_is_not_spliced(tmp_path: Path) -> None:
+    (tmp_path / "report").write_bytes(b"old old")
+    (tmp_path / "next").write_bytes(b"new new")
+    source = Source(tmp_path / "report")
+    assert source.read(0, 4) == b"old "
+    (tmp_path / "next").replace(tmp_path / "report")
+    with pytest.raises(ValueError, match="replaced"):
+        source.read(4, 7)
+
+
 @pytest.mark.parametrize(
     ("message", "text"),
     [
@@ -191,6 +201,13 @@ def test_download_without_progress_ends_and_can_go_on(fake: FakeNodes, client: C
                 received += chunk
         assert (received, chunks.position, chunks.size) == (b"23", 4, 10)
         assert b"".join(chunks) == b"456789"
+
+
+def test_download_from_the_end_is_empty(fake: FakeNodes, client: Client) -> None:
+    # A node refuses a range that begins at the end.
+    fake.answers = [FORMAT_5, rest(9, "9")]
+    assert list(client.iter_file("room", "id", start=10)) == []
+    assert fake.received[1].headers["range"] == "bytes=9-"
 
 
 def test_async_client_resumes_both_ways(fake: FakeNodes, tmp_path: Path) -> None:

@@ -91,7 +91,9 @@ class AsyncDownload:
         return chunk
 
     async def _connect(self) -> bytes:
-        request = replace(self._request, headers={"range": f"bytes={self.position}-"} if self.position else {})
+        # The position may be the file's end, where a node refuses to begin a range.
+        first = self.position - 1 if self.size is None else self.position
+        request = replace(self._request, headers={"range": f"bytes={first}-"} if first > 0 else {})
         call = _Open(self._nodes, request, self.position, self._version)
         opened: _Opened = await call.run()
         self._url = call.url

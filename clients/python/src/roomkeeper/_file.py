@@ -58,6 +58,7 @@ class Source:
             status = os.stat(content)
             if not stat.S_ISREG(status.st_mode):
                 raise ValueError(f"files: {os.fspath(content)!r} is not a regular file")
+            self._status = status
             self.size = status.st_size
         elif isinstance(content, bytes | bytearray):
             self.size = len(content)
@@ -74,6 +75,8 @@ class Source:
         content = self._content
         if isinstance(content, str | os.PathLike):
             with open(content, "rb") as file:
+                if not os.path.samestat(os.fstat(file.fileno()), self._status):
+                    raise ValueError(f"files: {os.fspath(content)!r} was replaced during its upload")
                 return _read_range(file, start, end)
         return _read_range(io.BytesIO(content) if isinstance(content, bytes | bytearray) else content, start, end)
 
