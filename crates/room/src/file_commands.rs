@@ -170,6 +170,12 @@ pub enum UploadError {
         /// The limit.
         max: u64,
     },
+    /// A new upload, or the files of a publish, exceed the room's `retain_bytes`. They would trim all its messages (too large).
+    #[error("the room keeps at most {max} bytes (retain_bytes), so the files of one publish cannot have more")]
+    AboveRetention {
+        /// The limit.
+        max: u64,
+    },
     /// A piece ends behind the file's end (too large).
     #[error("the upload was created with a length of {size} bytes, and cannot take more")]
     BeyondEnd {

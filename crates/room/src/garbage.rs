@@ -6,10 +6,10 @@ use std::ops::Range;
 use roomkeeper_types::{ItemKind, LifeId, Offset};
 
 use crate::edits::change_of;
-use crate::keys;
+use crate::keys::{self, LIFE_END};
 use crate::message_log::keys::{id, message, read_message_key};
 use crate::reaction_keys;
-use crate::row::RoomRow;
+use crate::row::{FileRow, RoomRow};
 use crate::scan::{Order, scan_while};
 use crate::table::{Deletion, Table};
 use crate::{Effect, Item, Rows, RowsError, Write};
@@ -84,8 +84,8 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
     Ok(ranges)
 }
 
-/// Visits the ranges of deleted rooms and trimmed messages, while `visit` returns true. They are disjoint and have no rows. `tables`
-/// is a selection of [`BULK_TABLES`]. Reads one row per room.
+/// Visits the ranges of deleted rooms, trimmed messages and removed files, while `visit` returns true. They are disjoint and have no
+/// rows. `tables` is a selection of [`BULK_TABLES`]. Reads one row per room, and for [`Table::Piece`] one per file.
 ///
 /// # Errors
 /// The rows are unreadable, or not those of a shard.
@@ -103,7 +103,7 @@ pub fn visit_dead_ranges<R: Rows>(
     let mut goes_on = true;
     // Visits the gaps before a life and its first message; `None`: before the ends of the tables.
     let mut visit_before = |next: Option<(LifeId, Offset)>| {
-        for &table in tables {
+        for &table in tables.iter().filter(|table| **table != Table::Piece) {
             let start = previous.map_or(table.range().start, |life| table.of_life(life).end);
             let end = match next {
                 Some((life, first)) if table == Table::Message => message(life, first).to_vec(),
@@ -125,7 +125,37 @@ pub fn visit_dead_ranges<R: Rows>(
     while let Some(import) = staged.pop() {
         visit_before(Some((import, Offset::FIRST)));
     }
-    visit_before(None);
+    if visit_before(None) && tables.contains(&Table::Piece) {
+        visit_dead_pieces(rows, visit)?;
+    }
+    Ok(())
+}
+
+/// Visits the gaps between the pieces of existing files. Files are sorted by id, so it holds the numbers of one room's files.
+fn visit_dead_pieces<R: Rows>(rows: &R, mut visit: impl FnMut(KeyRange) -> bool) -> Result<(), RowsError> {
+    let KeyRange { mut start, end } = Table::Piece.range();
+    let mut goes_on = true;
+    let mut visit_room = |(life, mut numbers): (LifeId, Vec<u64>)| {
+        numbers.sort_unstable();
+        for number in numbers {
+            let gap = std::mem::replace(&mut start, keys::piece(life, number + 1, 0))..keys::piece(life, number, 0);
+            goes_on = goes_on && (gap.is_empty() || visit(gap));
+        }
+        goes_on
+    };
+    let mut room: Option<(LifeId, Vec<u64>)> = None;
+    let files = Table::File.range();
+    scan_while(rows, (&files.start, &files.end), Order::Forward, |key, value| {
+        let life = key.get(..LIFE_END).and_then(|prefix| life_in(Table::File, prefix));
+        let life = life.ok_or_else(|| RowsError::corrupt(key, "its key has no life"))?;
+        let previous = room.take_if(|(current, _)| *current != life);
+        let (_, numbers) = room.get_or_insert_with(|| (life, Vec::new()));
+        numbers.push(FileRow::decode(key, value)?.number);
+        Ok(previous.is_none_or(&mut visit_room))
+    })?;
+    if room.is_none_or(visit_room) {
+        visit(start..end);
+    }
     Ok(())
 }
 

@@ -100,6 +100,7 @@ pub use released::{ATTRIBUTES_NEED_FORMAT_3, CONVERSATIONS_NEED_FORMAT_5, Stored
 pub use restrictions::RESTRICTIONS_MAX;
 pub use row::RoomApp;
 pub use rows::{Rows, RowsError, Visitor, Write};
+pub use staging::count_staged;
 pub use streams::{PARTS_MAX, STREAM_BYTES_MAX};
 pub use table::Table;
 pub use target::Target;

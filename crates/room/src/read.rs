@@ -20,7 +20,7 @@ pub use conversation::{first_members, meta, notify_setting, restriction, seen, u
 pub(crate) use current::Related;
 pub use current::{CurrentMessage, PageReader};
 pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
-pub(crate) use files::{file_row, piece};
+pub(crate) use files::file_row;
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};

@@ -71,6 +71,15 @@ impl Staging {
     }
 }
 
+/// How many records the staged room of this life has; 0 if there is none. Reads one row.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn count_staged<R: Rows>(rows: &R, life: LifeId) -> Result<u64, RowsError> {
+    let Some(value) = rows.get(&keys::staging(life))? else { return Ok(0) };
+    Ok(Staging::decode(life, &value)?.records)
+}
+
 impl<'r, R: Rows> Applier<'r, R> {
     /// The step is decoded here and not with its entry, so that a malformed one is refused and stops no replica.
     pub(crate) fn import(

@@ -93,6 +93,7 @@ pub(crate) fn upload(error: UploadError) -> Error {
         // A full shard is final, like a customer's full account: an outbox would retry without end.
         UploadError::LargeThumbnail(_)
         | UploadError::TooLarge { .. }
+        | UploadError::AboveRetention { .. }
         | UploadError::BeyondEnd { .. }
         | UploadError::TooManyPieces
         | UploadError::ShardFull { .. } => ErrorCode::TooLarge,

@@ -115,17 +115,31 @@ fn scan(rows: &impl Rows, from: LifeId, limit: u16, count: usize) -> Result<Larg
 fn decode(key: &[u8], value: &[u8]) -> Result<(LifeId, RoomSize), RowsError> {
     let life = LifeId::from_bytes(key[1..].try_into().map_err(|_| RowsError::corrupt(key, "invalid life"))?);
     let row = RoomRow::decode(key, value)?;
-    let bytes = row.bytes + row.app.map_or(0, |app| app.bytes);
+    let files = row.files.unwrap_or_default();
+    let on_disk = (row.bytes + files.upload_bytes).saturating_sub(files.object_bytes);
+    let bytes = on_disk + row.app.map_or(0, |app| app.bytes);
     Ok((life, RoomSize { room: row.name, shard: life.shard, messages: row.messages, bytes }))
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use roomkeeper_room::row::FileTallies;
     use roomkeeper_room::{MemRows, RoomOptions, Write};
     use roomkeeper_types::Timestamp;
 
     use super::*;
+
+    #[test]
+    fn size_has_embedded_uploads_and_nothing_that_is_in_s3() {
+        let empty =
+            RoomRow::new("a".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
+        // Attached: 20 embedded bytes and 4,000 in S3. Unattached: 300 and 50,000.
+        let files = FileTallies { next_number: 4, upload_bytes: 50_300, embedded_bytes: 320, object_bytes: 54_000 };
+        let row = RoomRow { bytes: 4_021, files: Some(files), ..empty };
+        let key = keys::room(LifeId { shard: ShardId(3), index: 1, ordinal: 0 });
+        assert_eq!(decode(&key, &row.encode()).unwrap().1.bytes, 321);
+    }
 
     #[test]
     fn pages_of_any_length_yield_the_same_largest_rooms() {

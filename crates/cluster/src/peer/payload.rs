@@ -136,7 +136,7 @@ pub struct RoomSize {
     pub shard: ShardId,
     /// Messages kept.
     pub messages: u64,
-    /// Bytes of their data, and of the rows of the room's app.
+    /// Bytes on the disk: their data, embedded files and uploads, and the rows of the room's app.
     pub bytes: u64,
 }
 

@@ -14,6 +14,8 @@ impl<R: Rows> Applier<'_, R> {
     /// Checks that the sender can attach all uploads that a publish names. Changes nothing, and reads nothing for a publish without files.
     pub(crate) fn check_files(&mut self, slot: Slot, publish: &Publish) -> Result<(), Stop> {
         let mut named = BTreeSet::new();
+        let mut bytes = 0;
+        let retain_bytes = self.overlay.room(slot).and_then(|room| room.row.options.retain_bytes);
         for (index, new) in (0..).zip(&publish.messages) {
             for attachment in new.payload.files() {
                 for id in attachment.ids() {
@@ -22,8 +24,9 @@ impl<R: Rows> Applier<'_, R> {
                     }
                     let file = self.overlay.open(slot).map(|(room, run)| room.file(run, id)).transpose()?;
                     let is_own = |file: &FileRow| file.uploader == publish.from && publish.via == Via::Client;
-                    check_upload(&attachment, id, file.flatten().filter(is_own))
-                        .map_err(|error| Refusal::Attachment { index, id: new.id, error })?;
+                    let refused = |error: UploadError| Refusal::Attachment { index, id: new.id, error };
+                    bytes += check_upload(&attachment, id, file.flatten().filter(is_own)).map_err(refused)?;
+                    check_retention(bytes, retain_bytes).map_err(refused)?;
                 }
             }
         }
@@ -31,14 +34,23 @@ impl<R: Rows> Applier<'_, R> {
     }
 }
 
-fn check_upload(attachment: &Attachment, id: FileId, own: Option<FileRow>) -> Result<(), UploadError> {
+/// Checks that a room can keep files of this total size.
+pub(super) fn check_retention(bytes: u64, retain_bytes: Option<u64>) -> Result<(), UploadError> {
+    match retain_bytes {
+        Some(max) if bytes > max => Err(UploadError::AboveRetention { max }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Returns the upload's size.
+fn check_upload(attachment: &Attachment, id: FileId, own: Option<FileRow>) -> Result<u64, UploadError> {
     let FileRow { size, received, state, .. } = own.ok_or(UploadError::Unknown(id))?;
     match state {
         FileState::Attached(_) => Err(UploadError::Attached(id)),
         FileState::Unattached { .. } if received < size => {
             Err(UploadError::Incomplete { file: id, received, size })
         }
-        FileState::Unattached { .. } => check_size(attachment, id, size),
+        FileState::Unattached { .. } => check_size(attachment, id, size).map(|()| size),
     }
 }
 

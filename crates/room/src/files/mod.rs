@@ -5,7 +5,7 @@
 //!
 //! - the room's `upload_bytes` before it is attached (only the bytes received), and the room's `bytes` afterwards;
 //! - its uploader's list of unattached uploads in the shard, before it is attached;
-//! - the embedded bytes of the room and of the shard, unless it has a folder.
+//! - the embedded bytes of the room and of the shard, or the room's `object_bytes` if it has a folder.
 
 mod attach;
 mod pieces;
@@ -51,6 +51,7 @@ impl OpenRoom {
         let tallies = self.file_tallies();
         tallies.next_number += 1;
         tallies.embedded_bytes += file.embedded_bytes();
+        tallies.object_bytes += file.object_bytes();
         self.put_file(run, id, file);
         run.reserve_embedded(file.embedded_bytes())
     }

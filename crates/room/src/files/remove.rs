@@ -90,6 +90,7 @@ impl OpenRoom {
             FileState::Attached(_) => subtract(&mut self.row.bytes, file.size, &keys::room(life))?,
         }
         subtract(&mut self.file_tallies().embedded_bytes, file.embedded_bytes(), &keys::room(life))?;
+        subtract(&mut self.file_tallies().object_bytes, file.object_bytes(), &keys::room(life))?;
         run.release_embedded(file.embedded_bytes())?;
 
         let key = keys::file(life, id);

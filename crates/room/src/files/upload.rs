@@ -2,6 +2,7 @@
 
 use roomkeeper_types::{Action, THUMBNAIL_BYTES_MAX, Timestamp, UserId, Via};
 
+use super::attach::check_retention;
 use super::pieces::check_new_file;
 use crate::apply::{Applier, Stop, check_life, created_with};
 use crate::open::OpenRoom;
@@ -41,7 +42,7 @@ impl<R: Rows> Applier<'_, R> {
             }
             (UploadStep::Begin(_), _) if is_id_used => Err(UploadError::IdInUse(upload.id).into()),
             (UploadStep::Begin(new), _) => {
-                run.admit_upload(&upload.from, new)?;
+                run.admit_upload(&upload.from, new, room.row.options.retain_bytes)?;
                 room.begin_upload(run, upload, new, stamp.time)
             }
             (UploadStep::Append(piece), Some(file)) => {
@@ -70,7 +71,7 @@ impl<R: Rows> Applier<'_, R> {
         let options = created_with(upload.life, new.create)?;
         self.overlay.run().check_implicit_creation(&upload.room, &upload.from, options)?;
         self.overlay.admit_room(&upload.from)?;
-        self.overlay.run().admit_upload(&upload.from, new)?;
+        self.overlay.run().admit_upload(&upload.from, new, options.retain_bytes)?;
         let names = (&upload.room, &upload.from, Via::Client);
         let (room, run) = self.overlay.open_or_create(slot, names, options, stamp);
         room.row.app = new.app.clone().map(RoomApp::new);
@@ -80,9 +81,10 @@ impl<R: Rows> Applier<'_, R> {
 
 impl<R: Rows> Run<'_, R> {
     /// Checks a new upload against its limits.
-    fn admit_upload(&mut self, user: &UserId, new: &NewUpload) -> Result<(), Stop> {
+    fn admit_upload(&mut self, user: &UserId, new: &NewUpload, retain_bytes: Option<u64>) -> Result<(), Stop> {
         let limits = new.limits;
         check_new_file(new.size, new.folder.as_deref(), limits.file_bytes)?;
+        check_retention(new.size, retain_bytes)?;
         let uploads = self.uploads(user)?;
         if uploads.len() >= limits.uploads_per_user as usize {
             return Err(Refusal::Quota(QuotaError::Uploads(user.clone(), limits.uploads_per_user)).into());

@@ -34,7 +34,7 @@ pub(crate) fn file_row<R: Rows>(rows: &R, life: LifeId, id: FileId) -> Result<Op
     rows.get(&key)?.map(|value| FileRow::decode(&key, &value)).transpose()
 }
 
-pub(crate) fn piece<R: Rows>(rows: &R, life: LifeId, file: &FileRow, index: u32) -> Result<Piece, RowsError> {
+fn piece<R: Rows>(rows: &R, life: LifeId, file: &FileRow, index: u32) -> Result<Piece, RowsError> {
     let key = keys::piece(life, file.number, index);
     decode_piece(&key, rows.get(&key)?)
 }

@@ -24,7 +24,7 @@ const LISTED_LEN: usize = 40;
 /// The part of a room's row that counts its files. Attached files count in the room's `bytes` instead of `upload_bytes`.
 ///
 /// ```text
-/// next number u64 │ upload bytes u64 │ embedded bytes u64
+/// next number u64 │ upload bytes u64 │ embedded bytes u64 │ object bytes u64
 /// ```
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FileTallies {
@@ -34,6 +34,8 @@ pub struct FileTallies {
     pub upload_bytes: u64,
     /// The sizes of its embedded files, attached or not: its part of the shard's sum.
     pub embedded_bytes: u64,
+    /// The sizes of its files in S3, attached or not.
+    pub object_bytes: u64,
 }
 
 impl FileTallies {
@@ -41,10 +43,16 @@ impl FileTallies {
         out.put_u64(self.next_number);
         out.put_u64(self.upload_bytes);
         out.put_u64(self.embedded_bytes);
+        out.put_u64(self.object_bytes);
     }
 
     pub(super) fn read(row: &mut Reader<'_>) -> Result<Self, Reason> {
-        Ok(Self { next_number: row.u64()?, upload_bytes: row.u64()?, embedded_bytes: row.u64()? })
+        Ok(Self {
+            next_number: row.u64()?,
+            upload_bytes: row.u64()?,
+            embedded_bytes: row.u64()?,
+            object_bytes: row.u64()?,
+        })
     }
 }
 
@@ -98,6 +106,11 @@ impl FileRow {
     /// What it reserves of the shard's embedded bytes.
     pub(crate) fn embedded_bytes(&self) -> u64 {
         if self.folder.is_none() { self.size } else { 0 }
+    }
+
+    /// What it takes in S3 once it is complete.
+    pub(crate) fn object_bytes(&self) -> u64 {
+        self.size - self.embedded_bytes()
     }
 
     /// The row's value.

@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use roomkeeper_types::{Attachment, FileId, LifeId, Offset};
 
 use super::{FileRecord, Record};
-use crate::read::{file_row, piece};
-use crate::row::{FileRow, FileState};
-use crate::{Item, Rows, RowsError};
+use crate::read::file_row;
+use crate::row::{FileRow, FileState, decode_piece};
+use crate::scan::{Order, scan_while};
+use crate::{Item, Rows, RowsError, keys};
 
 /// A position in the files of one message. Every call must get the same view.
 #[derive(Debug)]
@@ -25,6 +27,36 @@ struct Current {
     id: FileId,
     file: FileRow,
     next_piece: u32,
+}
+
+impl Current {
+    /// Adds the next pieces until they exceed `max_bytes`, and returns their size. It scans, because each read of a backup is a request.
+    fn read_pieces<R: Rows>(
+        &mut self,
+        rows: &R,
+        life: LifeId,
+        max_bytes: u64,
+        records: &mut Vec<Record>,
+    ) -> Result<u64, RowsError> {
+        let number = self.file.number;
+        let key_of = |index: u32| keys::piece(life, number, index);
+        let range = key_of(self.next_piece)..key_of(self.file.pieces);
+        let mut bytes = 0;
+        scan_while(rows, (&range.start, &range.end), Order::Forward, |key, value| {
+            if key != key_of(self.next_piece).as_slice() {
+                return Ok(false);
+            }
+            let piece = decode_piece(key, Some(Bytes::copy_from_slice(value)))?;
+            self.next_piece += 1;
+            bytes += piece.size();
+            records.push(Record::Piece(self.id, piece));
+            Ok(bytes <= max_bytes)
+        })?;
+        if bytes <= max_bytes && self.next_piece < self.file.pieces {
+            return Err(RowsError::missing(&key_of(self.next_piece)));
+        }
+        Ok(bytes)
+    }
 }
 
 impl FileRecords {
@@ -45,10 +77,7 @@ impl FileRecords {
         let mut bytes = 0;
         while bytes <= max_bytes as u64 {
             if let Some(current) = self.current.as_mut().filter(|it| it.next_piece < it.file.pieces) {
-                let piece = piece(rows, self.life, &current.file, current.next_piece)?;
-                current.next_piece += 1;
-                bytes += piece.size();
-                records.push(Record::Piece(current.id, piece));
+                bytes += current.read_pieces(rows, self.life, max_bytes as u64 - bytes, &mut records)?;
                 continue;
             }
             let Some(id) = self.waiting.pop_front() else { break };

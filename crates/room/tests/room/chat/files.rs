@@ -1,15 +1,19 @@
 //! Uploads, their attachment to messages, and every way in which files are removed or copied.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use roomkeeper_room::garbage::visit_dead_ranges;
 use roomkeeper_room::restore::RestoreTag;
-use roomkeeper_room::row::{FileRow, FileState};
-use roomkeeper_room::transfer::{FileRecord, Record, Records, Step};
+use roomkeeper_room::row::{FileRow, FileState, RoomRow};
+use roomkeeper_room::transfer::{FileRecord, FileRecords, Record, Records, Step};
 use roomkeeper_room::{
     Authority, FileKey, Hold, Import, NewUpload, PIECE_BYTES, PIECES_MAX, Piece, PieceContent, QuotaError,
-    Ran, Restrict, Table, UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep, orphans,
+    Ran, Restrict, Rows, RowsError, Table, UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep,
+    Visitor, keys, orphans,
 };
 use roomkeeper_types::{
     Action, AppLimits, AppVersion, Attachment, ClusterId, FileId, Handled, THUMBNAIL_BYTES_MAX,
@@ -176,6 +180,9 @@ impl Shard {
         let unattached = files.iter().filter(|file| file.expires().is_some());
         assert_eq!(info.upload_bytes, unattached.map(|file| file.received).sum::<u64>());
         assert_eq!(read::embedded_bytes(&self.rows).unwrap(), sum(|file| file.folder.is_none()));
+        let key = keys::room(info.life);
+        let tallies = RoomRow::decode(&key, &self.rows.get(&key).unwrap().unwrap()).unwrap().files;
+        assert_eq!(tallies.unwrap_or_default().object_bytes, sum(|file| file.folder.is_some()));
         assert_eq!(self.count(Table::Piece), files.iter().map(|file| file.pieces as usize).sum::<usize>());
         let listed =
             ["ann", "bob"].map(|name| read::uploads(&self.rows, info.life, &user(name)).unwrap().len());
@@ -332,6 +339,7 @@ fn tiny_objects_meet_the_limit_of_pieces_and_go_in_few_writes() {
         let earlier = shard.writes.len();
         shard.ok(step("ann", 1, UploadStep::Drop));
         assert!(shard.writes.len() - earlier < 10);
+    shard.assert_counted();
         shard.assert_no_files();
     }
 }
@@ -439,14 +447,96 @@ fn file_goes_with_its_message_whatever_the_rules() {
 fn attached_files_count_against_retain_bytes() {
     let mut shard = shard_with(RoomOptions { retain_bytes: Some(1_000), ..RoomOptions::default() });
     shard.ok(say("ann", 1, "first"));
-    shard.upload("ann", 1, &[0; 2_000]);
+    shard.upload("ann", 1, &[0; 1_000]);
     shard.ok(say("ann", 2, "second"));
     assert_eq!(shard.info().first, Offset(1));
-    shard.ok(send("ann", 3, vec![attachment(1, 2_000)]));
+    shard.ok(send("ann", 3, vec![attachment(1, 1_000)]));
     assert_eq!(shard.info().first, Offset(3));
     shard.ok(say("ann", 4, "fourth"));
     shard.assert_no_files();
     shard.assert_counted();
+}
+
+#[test]
+fn files_that_exceed_retain_bytes_are_refused() {
+    let options = RoomOptions { retain_bytes: Some(2 * SIZE), ..RoomOptions::default() };
+    let error = UploadError::AboveRetention { max: 2 * SIZE };
+    let mut empty = Shard { rules: Rules::Format5, ..Shard::default() };
+    let creating = NewUpload { create: Some(options), ..new_upload(2 * SIZE + 1) };
+    assert_eq!(empty.upload_error(step("ann", 1, UploadStep::Begin(creating))), error);
+
+    let mut shard = shard_with(options);
+    assert_eq!(shard.upload_error(begin("ann", 1, 2 * SIZE + 1)), error);
+    (1..=3).for_each(|number| shard.upload("ann", number, CONTENT.as_bytes()));
+    let first = send("ann", 1, vec![with_thumbnail(1, 2)]);
+    let both = together([first.clone(), send("ann", 2, vec![attachment(3, SIZE)])]);
+    assert_eq!(shard.refusal(both), Refusal::Attachment { index: 1, id: id(2), error });
+    shard.ok(first);
+}
+
+#[test]
+fn pieces_of_removed_files_are_dead_ranges_and_no_others() {
+    let mut shard = shard_with(RoomOptions::default());
+    // The ids fall while the files' numbers rise.
+    (1..=5).rev().for_each(|number| shard.upload("ann", number, &vec![0; PIECE_BYTES + 1]));
+    let before = shard.rows.clone();
+    shard.run(&[1, 3, 5].map(|number| step("ann", number, UploadStep::Drop)));
+    let mut dead = Vec::new();
+    visit_dead_ranges(&shard.rows, &[Table::Piece], |range| {
+        dead.push(range);
+        true
+    })
+    .unwrap();
+    assert_eq!(dead.len(), 3);
+    for (key, _) in before.iter().filter(|(key, _)| key[0] == Table::Piece.byte()) {
+        let covering = dead.iter().filter(|range| range.contains(&key.to_vec())).count();
+        assert_eq!(covering, usize::from(shard.rows.get(key).unwrap().is_none()), "{key:?}");
+    }
+}
+
+/// Counts the reads of pieces. In a backup, each one is a request.
+struct PieceReads<'r> {
+    rows: &'r MemRows,
+    count: Cell<usize>,
+}
+
+impl PieceReads<'_> {
+    fn note(&self, key: &[u8]) -> &MemRows {
+        self.count.set(self.count.get() + usize::from(key[0] == Table::Piece.byte()));
+        self.rows
+    }
+}
+
+impl Rows for PieceReads<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        self.note(key).get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.note(from).scan(from, to, visit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.note(from).scan_back(from, to, visit)
+    }
+}
+
+#[test]
+fn page_of_a_file_takes_one_scan_and_misses_no_piece() {
+    let mut shard = shard_with(RoomOptions::default());
+    shard.upload("ann", 1, &vec![0; 5 * PIECE_BYTES]);
+    shard.ok(send("ann", 1, vec![attachment(1, 5 * PIECE_BYTES as u64)]));
+    let open = || FileRecords::of(shard.info().life, &shard.items()[0]).unwrap();
+    let rows = PieceReads { rows: &shard.rows, count: Cell::new(0) };
+    let mut records = open();
+    let lengths = [(); 3].map(|()| records.page(&rows, 2 * PIECE_BYTES).unwrap().len());
+    assert_eq!((lengths, rows.count.get()), ([4, 2, 0], 2));
+
+    for (key, _) in shard.rows.iter().filter(|(key, _)| key[0] == Table::Piece.byte()) {
+        let mut damaged = shard.rows.clone();
+        damaged.apply_writes(&[Write::Delete(key.clone())]);
+        assert!(open().page(&damaged, usize::MAX).is_err(), "{key:?}");
+    }
 }
 
 #[test]

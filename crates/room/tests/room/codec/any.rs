@@ -312,6 +312,7 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
                 next_number: kept,
                 upload_bytes: messages,
                 embedded_bytes: bytes,
+                object_bytes: bytes / 2,
             }),
             conversation: match bytes % 2 {
                 0 => Conversation::default(),

@@ -173,8 +173,8 @@ fn attached_file_and_room_with_files_have_the_bytes_they_always_had() {
     cut_or_longer_is_corrupt(&value, 1, FileRow::decode);
 
     let plain = RoomRow::new("a".parse().unwrap(), file.uploader, Timestamp(1), RoomOptions::default());
-    let files = Some(FileTallies { next_number: 1, upload_bytes: 2, embedded_bytes: 3 });
+    let files = Some(FileTallies { next_number: 1, upload_bytes: 2, embedded_bytes: 3, object_bytes: 4 });
     let value = hex(&RoomRow { files, ..plain }.encode());
-    let end = digits("0000000000000001 0000000000000002 0000000000000003");
+    let end = digits("0000000000000001 0000000000000002 0000000000000003 0000000000000004");
     assert!(value.starts_with("07") && value.ends_with(&end), "{value}");
 }
