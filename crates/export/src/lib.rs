@@ -10,11 +10,13 @@ mod lines;
 mod read;
 pub mod removals;
 mod segment;
+mod spool;
 mod times;
 mod write;
 
 pub use read::{Error, Part, Reader};
 pub use segment::{SealedPiece, Segment};
+pub use spool::Spool;
 pub use write::{Writer, error_line};
 
 /// The media type of an export.

@@ -201,6 +201,7 @@ impl Import {
         let mut ready = Vec::new();
         for (line, record) in records {
             ready.extend(files.convert((line, record))?);
+            ready.extend(std::iter::from_fn(|| files.take_embedded()).map(|piece| (line, piece)));
             while files.has_object() {
                 self.add(staged, std::mem::take(&mut ready)).await?;
                 ready.push((line, files.store_object().await?));

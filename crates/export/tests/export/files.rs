@@ -1,11 +1,13 @@
 //! Files in an export.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use roomkeeper_export::removals::{Erased, Filter};
-use roomkeeper_export::{Part, Segment, Writer, error_line};
+use roomkeeper_export::{Part, Segment, Spool, Writer, error_line};
 use roomkeeper_room::transfer::{Header, Record, Step};
-use roomkeeper_room::{FileKey, Outcome, PieceContent, read};
+use roomkeeper_room::{FileKey, MemRows, Outcome, PieceContent, Rows, RowsError, Visitor, read};
 use roomkeeper_types::{FileId, MessageId, Timestamp};
 
 use crate::shard::{Shard, command, parse};
@@ -15,6 +17,23 @@ const PHOTO: &str = "00000000-0000-7000-8000-0000000000a1";
 const THUMBNAIL: &str = "00000000-0000-7000-8000-0000000000a2";
 const EMPTY: &str = "00000000-0000-7000-8000-0000000000b1";
 const KEY: FileKey = FileKey([7; 32]);
+
+/// Rows whose holders can be counted.
+struct View(Arc<MemRows>);
+
+impl Rows for View {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.0.scan(from, to, visit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.0.scan_back(from, to, visit)
+    }
+}
 
 fn records(export: &str) -> (Header, Vec<Record>) {
     let mut parts = parse(export).unwrap().into_iter().map(|(_, part)| part);
@@ -46,8 +65,8 @@ fn readable(shard: &Shard) -> [bool; 3] {
     [PHOTO, THUMBNAIL, EMPTY].map(|id| read::file(&shard.rows, life, id.parse().unwrap()).unwrap().is_some())
 }
 
-/// Exports the sample from a shard that has its files in S3. Each object is named after its content.
-fn export_from_objects(left_out: HashSet<FileId>) -> String {
+/// The sample with its files in S3. Each object is named after its content.
+fn shard_with_objects() -> Shard {
     let (header, mut records) = records(SAMPLE);
     for record in &mut records {
         if let Record::File(file) = record {
@@ -59,7 +78,11 @@ fn export_from_objects(left_out: HashSet<FileId>) -> String {
             piece.content = PieceContent::Object { name, size: bytes.len() as u32 };
         }
     }
-    let shard = shard_with(header, records);
+    shard_with(header, records)
+}
+
+fn export_from_objects(left_out: HashSet<FileId>) -> String {
+    let shard = shard_with_objects();
     let mut writer = Writer::open(&shard.rows, &"team".parse().unwrap(), false).unwrap().unwrap();
     writer.leave_out(left_out);
     let lines = |segment| match segment {
@@ -86,6 +109,30 @@ fn sample_is_imported_and_exported_unchanged() {
 #[test]
 fn files_in_objects_are_exported_like_embedded_ones() {
     assert_eq!(export_from_objects(HashSet::new()), SAMPLE);
+}
+
+#[test]
+fn spool_drops_its_view_before_the_first_object_if_the_rest_fits() {
+    let shard = shard_with_objects();
+    let open = || Writer::open(&shard.rows, &"team".parse().unwrap(), false).unwrap().unwrap();
+    let mut writer = open();
+    let expected: Vec<Segment> = std::iter::from_fn(|| writer.page(&shard.rows, 0).unwrap()).collect();
+    for (bytes_max, keeps_view) in [(1 << 20, false), (1, true)] {
+        let view = Arc::new(shard.rows.clone());
+        let mut spool = Spool::new(open(), View(view.clone()), bytes_max);
+        let mut segments = Vec::new();
+        loop {
+            while spool.needs_read() {
+                spool.read(0).unwrap();
+            }
+            let Some(segment) = spool.pop() else { break };
+            if matches!(segment, Segment::Object(_)) {
+                assert_eq!(Arc::strong_count(&view) > 1, keeps_view);
+            }
+            segments.push(segment);
+        }
+        assert_eq!(segments, expected);
+    }
 }
 
 #[test]

@@ -2,14 +2,21 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use http::Method;
 use http_body_util::BodyExt;
+use roomkeeper_export::{Part, Reader};
 use roomkeeper_objects::FileStore;
+use roomkeeper_protocol::Error;
+use roomkeeper_relay::Relayed;
 use roomkeeper_room::row::FileRow;
+use roomkeeper_room::transfer::Step;
 use roomkeeper_room::{OBJECT_BYTES_MAX, PIECE_BYTES, Piece, PieceContent, read};
-use roomkeeper_rooms::host::{Route, View};
+use roomkeeper_rooms::host::{DiskUsage, Owner, Route, View};
+use roomkeeper_rooms::{Attempt, Call, Deadline, Failure, LocalRoom, StepOutcome};
 use roomkeeper_types::{FileId, LifeId, MessageId, RoomName};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Served, one_node, one_node_with, two_nodes};
 use crate::transfer::{export, import, restore};
@@ -124,4 +131,44 @@ async fn embedded_files_must_fit_into_the_shard_without_those_of_the_replaced_ro
     restore(&node, "a", &sample(6)).await;
     assert!(has_the_records_of(&node, "a", &sample(6)).await);
     assert_ne!(stored(&node, "a").0.key, replaced.key);
+}
+
+/// Runs a step of an import of the room `a` at its owner.
+async fn run_step(owner: &Served, step: &Bytes) -> Result<StepOutcome, Error> {
+    let name: RoomName = "a".parse().unwrap();
+    let call = Call::new(&name, Deadline::of_command(&owner.rooms.config(), Instant::now()));
+    let local = |room: LocalRoom, _: Attempt| async move { room.import_step(step.clone()).await };
+    let remote = |_: Owner, _: Attempt| std::future::pending::<Relayed<StepOutcome>>();
+    owner.rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error)
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_step_does_not_count_its_own_files() {
+    let (_cluster, node) = one_node_with(|config| config.files.shard_max_bytes = 8).await;
+    let mut reader = Reader::default();
+    reader.feed(Some(sample(5).as_bytes()));
+    reader.feed(None);
+    let Some(Part::Header(header)) = reader.read().unwrap() else { panic!("no header") };
+    let mut records = Vec::new();
+    while let Some(Part::Record(record)) = reader.read().unwrap() {
+        records.push(record);
+    }
+    let begun = run_step(&node, &Step::Begin { header, replace: false }.encode()).await;
+    let Ok(StepOutcome::Staged(life)) = begun else { panic!("{begun:?}") };
+    let step = Step::Add { life, before: 0, records }.encode();
+    for _ in 0..2 {
+        let outcome = run_step(&node, &step).await;
+        assert!(matches!(outcome, Ok(StepOutcome::Staged(_))), "{outcome:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nearly_full_disk_refuses_an_import_only_for_embedded_bytes() {
+    let (_cluster, node) = one_node().await;
+    *node.node.disk.lock() = DiskUsage { size: 100, free: 19, reserve: 1 };
+    let answer = import(&node, "a", &sample(5)).await;
+    assert!(reason(&answer).contains("nearly full"), "{answer}");
+    assert_eq!(import(&node, "a", &sample(0)).await["messages"], 1);
+    node.rooms.use_file_store(FileStore::in_memory());
+    assert_eq!(import(&node, "b", &sample(5)).await["messages"], 1);
 }

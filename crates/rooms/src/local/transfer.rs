@@ -3,11 +3,14 @@
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt, future, stream};
 use roomkeeper_export::removals::{Answer, AsOf, Query};
-use roomkeeper_export::{Segment, Writer};
+use roomkeeper_export::{Segment, Spool, Writer};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::row::RoomRow;
 use roomkeeper_room::transfer::{Record, Step};
-use roomkeeper_room::{Command, Import, Outcome, Refusal, Rows, RowsError, UploadError, keys, read};
+use roomkeeper_room::{
+    Command, Import, Outcome, Piece, PieceContent, Refusal, Rows, RowsError, UploadError, count_staged, keys,
+    read,
+};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +20,8 @@ use crate::errors;
 
 /// Bytes of rows that an export reads at a time.
 const PAGE_BYTES: usize = 256 << 10;
+/// Bytes that an export reads ahead while it fetches files from S3.
+const SPOOL_BYTES: usize = 64 << 20;
 
 /// The outcome of a step of an import. Nodes send it to each other.
 #[derive(Debug, Serialize, Deserialize)]
@@ -54,12 +59,14 @@ impl LocalRoom {
             writer.set_as_of(AsOf { time, erasures: Vec::new() });
         }
         let room = self.clone();
-        let pages = stream::try_unfold(writer, move |mut writer| {
-            let (room, view) = (room.clone(), view.clone());
-            let read = move || Ok(writer.page(&view, PAGE_BYTES)?.map(|page| (page, writer)));
+        let pages = stream::try_unfold(Spool::new(writer, view, SPOOL_BYTES), move |mut spool| {
+            let room = room.clone();
             async move {
-                let Some((segment, writer)) = room.wait_for_rows(read).await? else { return Ok(None) };
-                room.lines_of(segment).await.map(|lines| Some((lines, writer)))
+                while spool.needs_read() {
+                    spool = room.wait_for_rows(move || spool.read(PAGE_BYTES).map(|()| spool)).await?;
+                }
+                let Some(segment) = spool.pop() else { return Ok(None) };
+                room.lines_of(segment).await.map(|lines| Some((lines, spool)))
             }
         });
         Ok(pages.try_filter(|page| future::ready(!page.is_empty())))
@@ -90,7 +97,7 @@ impl LocalRoom {
     /// # Errors
     /// `already_exists`; `bad_request`: the step is invalid, or the cluster has format 2; `unavailable`, …
     pub async fn import_step(&self, step: Bytes) -> Result<StepOutcome, Error> {
-        self.admit_imported_files(new_embedded_bytes(&step)).await?;
+        self.admit_imported_files(&step).await?;
         match self
             .submit(Command::Import(Import { room: self.name.clone(), placed: self.is_placed(), step }))
             .await?
@@ -101,25 +108,36 @@ impl LocalRoom {
         }
     }
 
-    /// Refuses embedded files that do not fit into the shard. Applying an import checks no limit.
-    async fn admit_imported_files(&self, bytes: u64) -> Result<(), Error> {
-        if bytes == 0 {
+    /// Refuses embedded files that do not fit into the shard or onto the disk. Applying an import checks no limit.
+    async fn admit_imported_files(&self, step: &Bytes) -> Result<(), Error> {
+        // Applying refuses a step that cannot be decoded.
+        let Ok(Step::Add { life, before, records }) = Step::decode(step) else { return Ok(()) };
+        let bytes = new_embedded_bytes(&records);
+        if bytes == 0 && !records.iter().any(is_embedded_piece) {
             return Ok(());
         }
+        let view = self.current_view().await?;
+        // A repeated step stores nothing, and its files are counted already.
+        if self.read(&view, move |view| count_staged(view, life)).await? > before {
+            return Ok(());
+        }
+        self.check_disk()?;
         let name = self.name.clone();
-        let used =
-            self.read(&self.current_view().await?, move |view| embedded_bytes_besides(view, &name)).await?;
+        let used = self.read(&view, move |view| embedded_bytes_besides(view, &name)).await?;
         let max = self.rooms.config().files.shard_max_bytes;
-        if used.saturating_add(bytes) > max {
+        if bytes > 0 && used.saturating_add(bytes) > max {
             return Err(self.refused(&Refusal::Upload(UploadError::ShardFull { max })));
         }
         Ok(())
     }
 }
 
-/// The sizes of the embedded files that begin in a step. Applying refuses a step that cannot be decoded.
-fn new_embedded_bytes(step: &Bytes) -> u64 {
-    let Ok(Step::Add { records, .. }) = Step::decode(step) else { return 0 };
+fn is_embedded_piece(record: &Record) -> bool {
+    matches!(record, Record::Piece(_, Piece { content: PieceContent::Embedded(_), .. }))
+}
+
+/// The sizes of the embedded files that begin in a step.
+fn new_embedded_bytes(records: &[Record]) -> u64 {
     let sizes = records.iter().filter_map(|record| match record {
         Record::File(file) if file.folder.is_none() => Some(file.size),
         _ => None,

@@ -131,7 +131,7 @@ impl LocalRoom {
         }
     }
 
-    fn check_disk(&self) -> Result<(), Error> {
+    pub(super) fn check_disk(&self) -> Result<(), Error> {
         let disk = self.rooms.host.disk_usage();
         if disk.free >= (disk.size / FREE_DISK_PART).min(disk.reserve.saturating_add(FREE_BYTES_MAX)) {
             return Ok(());
@@ -139,7 +139,7 @@ impl LocalRoom {
         self.rooms.metrics.limited(Limit::UploadDisk);
         Err(Error::new(
             ErrorCode::Unavailable,
-            "the disk of the room's owner is nearly full, so it takes no uploads: an operator has to free space, or set files.place",
+            "the disk of the room's owner is nearly full, so it takes no files: an operator has to free space, or set files.place",
         ))
     }
 
