@@ -78,7 +78,8 @@ async fn status(State(node): State<Node>) -> Result<Json<Status>, Refused> {
     let questions: Vec<_> = node.map().nodes.into_iter().map(|entry| ask(&node, entry)).collect();
     let nodes = join_all(questions).await;
     let cluster = node.identity().cluster;
-    Ok(Json(Status { cluster, adopted: adoption::adopted(&node), shards: node.shards().get(), nodes }))
+    let adopted = adoption::adopted(&node).iter().map(|adoption| adoption.cluster).collect();
+    Ok(Json(Status { cluster, adopted, shards: node.shards().get(), nodes }))
 }
 
 async fn ask(node: &Node, other: NodeEntry) -> NodeUsage {

@@ -5,16 +5,15 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route};
 use roomkeeper_objects::{Error, FileStore, Swept};
 use roomkeeper_room::read;
 use roomkeeper_rooms::{Rooms, folder_prefix};
-use roomkeeper_types::ClusterId;
 use tokio::time::sleep;
 
-use crate::adoption;
+use crate::adoption::{self, Adoption};
 use crate::schedule::Schedule;
 
 /// A node that has just started or taken over a shard has more urgent work.
@@ -88,20 +87,22 @@ impl Sweeper {
 
     async fn sweep(&self, ownership: &Ownership) -> Result<(), Error> {
         let shard = ownership.shard();
-        let mut clusters = vec![self.node.identity().cluster];
-        clusters.extend(adoption::adopted(&self.node));
-        for cluster in clusters {
+        let mut adoptions: Vec<Option<Adoption>> = vec![None];
+        adoptions.extend(adoption::adopted(&self.node).into_iter().map(Some));
+        for adoption in adoptions {
+            let cluster = adoption.map_or(self.node.identity().cluster, |adoption| adoption.cluster);
+            let since = UNIX_EPOCH + Duration::from_millis(adoption.map_or(0, |adoption| adoption.time.millis()));
             let keep_removed = self.rooms.config().files.keep_removed;
             let prefix = folder_prefix(cluster, shard);
             let lookup = Lookup {
                 node: self.node.clone(),
                 reads: self.rooms.reads.clone(),
                 ownership: ownership.clone(),
-                cluster,
+                adoption,
             };
             let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
             let Swept { marked, unmarked, deleted, .. } =
-                self.store.sweep(&prefix, keep_removed, find_named).await?;
+                self.store.sweep(&prefix, keep_removed, since, find_named).await?;
             if marked + unmarked + deleted > 0 {
                 tracing::info!(%shard, %cluster, marked, unmarked, deleted, "swept removed files");
             }
@@ -133,7 +134,8 @@ struct Lookup {
     node: Node,
     reads: Reads,
     ownership: Ownership,
-    cluster: ClusterId,
+    /// `None`: the folders are this cluster's.
+    adoption: Option<Adoption>,
 }
 
 impl Lookup {
@@ -152,9 +154,8 @@ impl Lookup {
         }
         // A node that had lost the shard might have read pages of a replica that is being replaced.
         self.ownership.read().await.map_err(|error| error.to_string())?;
-        let cluster = self.cluster;
-        if cluster != self.node.identity().cluster && !adoption::adopted(&self.node).contains(&cluster) {
-            return Err(format!("cluster {cluster} is no longer adopted"));
+        if let Some(ended) = self.adoption.filter(|it| !adoption::adopted(&self.node).contains(it)) {
+            return Err(format!("cluster {} is no longer adopted", ended.cluster));
         }
         Ok(named)
     }

@@ -58,6 +58,8 @@ impl FileStore {
     /// Sweeps the folders directly below `prefix`. An unnamed folder gets a marker, and a later sweep deletes the folder once the marker
     /// is `keep_removed` old, by both the storage's clock and this machine's. A named folder loses its marker.
     ///
+    /// An older marker counts from `since`: another cluster wrote it, and judged by other rows.
+    ///
     /// `find_named` receives the whole names of up to 50,000 folders that have already been listed, and returns those that rows name.
     /// Each call must read rows that include every commit before that call.
     ///
@@ -67,13 +69,15 @@ impl FileStore {
         &self,
         prefix: &str,
         keep_removed: Duration,
+        since: SystemTime,
         find_named: impl FnMut(Vec<String>) -> F,
     ) -> Result<Swept, Error>
     where
         F: Future<Output = Result<HashSet<String>, E>>,
         E: Display,
     {
-        Sweep::new(self, prefix, keep_removed, SystemTime::now())?.run(find_named).await
+        let sweep = Sweep { since, ..Sweep::new(self, prefix, keep_removed, SystemTime::now())? };
+        sweep.run(find_named).await
     }
 }
 
@@ -81,6 +85,7 @@ pub(crate) struct Sweep {
     store: FileStore,
     prefix: Path,
     keep_removed: Duration,
+    since: SystemTime,
     pub(crate) batch_folders_max: usize,
     local_time: SystemTime,
     /// Read when the first marker's age matters.
@@ -99,6 +104,7 @@ impl Sweep {
             store: store.clone(),
             prefix: parse_name(prefix)?,
             keep_removed,
+            since: SystemTime::UNIX_EPOCH,
             batch_folders_max: BATCH_FOLDERS_MAX,
             local_time,
             storage_time: None,
@@ -157,7 +163,7 @@ impl Sweep {
         };
         // One clock that runs ahead must not shorten the time in which backups can be restored.
         let now = self.read_storage_time().await?.min(self.local_time);
-        if now.duration_since(marked).is_ok_and(|age| age >= self.keep_removed) {
+        if now.duration_since(marked.max(self.since)).is_ok_and(|age| age >= self.keep_removed) {
             self.counts.deleted += 1;
             Ok(Some(Change::Delete))
         } else {

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::ready;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -36,7 +36,7 @@ async fn sweep(store: &FileStore, keep_removed: Duration, named: &[&str]) -> Swe
     let store = store.clone();
     let named: HashSet<String> = named.iter().map(|folder| (*folder).to_owned()).collect();
     let find_named = move |_: Vec<String>| ready(Ok::<_, Infallible>(named.clone()));
-    tokio::spawn(async move { store.sweep("c/1", keep_removed, find_named).await }).await.unwrap().unwrap()
+    tokio::spawn(async move { store.sweep("c/1", keep_removed, UNIX_EPOCH, find_named).await }).await.unwrap().unwrap()
 }
 
 #[tokio::test]
@@ -77,7 +77,7 @@ async fn failure_to_read_rows_changes_nothing() {
     let objects = ["c/1/a/1", "c/1/b/1", "c/1/b/removed"];
     let store = store_with(&objects).await;
     let find_named = |_: Vec<String>| ready(Err::<HashSet<String>, _>("not the owner"));
-    let result = store.sweep("c/1", Duration::ZERO, find_named).await;
+    let result = store.sweep("c/1", Duration::ZERO, UNIX_EPOCH, find_named).await;
     assert_eq!(result, Err(Error::Rows("not the owner".to_owned())));
     assert_eq!(names(&store).await, objects);
 }
@@ -91,6 +91,15 @@ async fn marker_must_be_old_by_both_clocks() {
         let swept = sweep.run(|_| ready(Ok::<_, Infallible>(HashSet::new()))).await.unwrap();
         assert_eq!(swept, Swept { waiting: 1, ..Swept::default() });
     }
+}
+
+#[tokio::test]
+async fn inherited_marker_counts_from_the_adoption() {
+    let store = store_with(&["c/1/a/1", "c/1/a/removed"]).await;
+    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    // The store's clock cannot be advanced, so an adoption after the marker lies in the future.
+    let swept = store.sweep("c/1", Duration::ZERO, SystemTime::now() + DAY, find_named).await.unwrap();
+    assert_eq!(swept, Swept { waiting: 1, ..Swept::default() });
 }
 
 #[tokio::test]
