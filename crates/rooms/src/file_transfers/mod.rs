@@ -10,6 +10,7 @@ mod pieces;
 mod upload;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use roomkeeper_auth::{Identity, LinkHolder};
@@ -77,6 +78,7 @@ impl Rooms {
         self.call_file_step(room, identity, &request, false).await.map_err(|error| Failure::from(error).error)
     }
 
+    /// The refusal of an object is definite only if no attempt can have committed it, because its sender then deletes it.
     async fn call_file_step(
         self: &Arc<Self>,
         name: &RoomName,
@@ -91,20 +93,33 @@ impl Rooms {
         let has_ticket = matches!(step, Step::Read(Read { ticket: Some(_), .. }));
         let priority = if has_ticket { Priority::Low } else { Priority::High };
         let messages = usize::from(matches!(step, Step::Begin { .. } | Step::Drop(_)));
+        let has_object = matches!(step, Step::Append { object: Some(_), .. });
+        let may_be_done = &AtomicBool::new(false);
+        let note = |attempt: Attempt| may_be_done.fetch_or(attempt.may_be_done, Ordering::Relaxed);
         let local = |room: LocalRoom, attempt: Attempt| async move {
+            note(attempt);
             room.check_rates(identity, messages, attempt)?;
             let answer = room.run_file_step(identity, request.clone(), deadline.reply).await?;
-            Ok::<_, Error>(Ok(answer))
+            Ok::<_, Error>(Ok::<_, Error>(answer))
         };
-        let remote = |owner: Owner, _: Attempt| async move {
+        let remote = |owner: Owner, attempt: Attempt| async move {
+            note(attempt);
             let relayed =
                 self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
             relayed.map(|answer| answer.and_then(|encoded| Parcel::<Answer>::decode(&encoded)))
         };
         let call = Call { is_relayed, is_repeatable: true, is_read, priority, ..Call::new(name, deadline) };
         // Boxed, because each transfer has this future in several places.
-        let answer: Result<Parcel<Answer>, Error> = Box::pin(self.call(call, local, remote)).await?;
-        answer.map_err(CallError::from)
+        let failure = match Box::pin(self.call(call, local, remote)).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(error)) => Failure::from(error),
+            Err(CallError::Failed(failure)) => failure,
+            Err(misdirected @ CallError::Misdirected(_)) => return Err(misdirected),
+        };
+        if has_object && may_be_done.load(Ordering::Relaxed) && !failure.error.code.is_unknown() {
+            return Err(errors::no_owner().into());
+        }
+        Err(CallError::Failed(failure))
     }
 
     /// The store for a file that has a folder.

@@ -111,6 +111,7 @@ impl Upload {
             self.rooms.limiter.pace(meter, length).await;
         }
         let (object, bytes) = match &state.folder {
+            Some(folder) if folder.is_full => return Err(errors::upload(UploadError::TooManyPieces)),
             Some(folder) => {
                 let stored =
                     self.rooms.required_file_store()?.put(&folder.name, &folder.key, position, piece).await;
@@ -119,10 +120,15 @@ impl Upload {
             }
             None => (None, piece),
         };
+        let name = object.as_ref().map(|object| object.name.clone());
         let head = Request { life: Some(state.life), step: Step::Append { file: self.id, position, object } };
-        let answer = self.rooms.file_step(&self.room, &self.identity, Parcel { head, bytes }).await?;
+        let answer = self.rooms.file_step(&self.room, &self.identity, Parcel { head, bytes }).await;
+        let is_refused = answer.as_ref().is_err_and(|error| !error.code.is_unknown());
+        if let Some(name) = name.filter(|_| is_refused) {
+            self.rooms.required_file_store()?.discard(&name).await;
+        }
         // A repeated piece stores nothing, and ends at this offset too. Any other offset is the work of a concurrent request.
-        let state = expect_offset(state_in(answer.head)?, position + length as u64)?;
+        let state = expect_offset(state_in(answer?.head)?, position + length as u64)?;
         self.rooms.metrics.file_bytes.of(Direction::Up).inc_by(length as u64);
         Ok(state)
     }

@@ -11,6 +11,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use roomkeeper_auth::LinkHolder;
 use roomkeeper_protocol::{Error, ErrorCode, LinksOk};
+use roomkeeper_room::PIECES_MAX;
 use roomkeeper_room::row::FileRow;
 use roomkeeper_types::{FileId, LifeId, Offset, Timestamp, UserId};
 use serde::de::DeserializeOwned;
@@ -127,13 +128,16 @@ pub struct UploadState {
 pub(crate) struct Folder {
     pub(crate) name: String,
     pub(crate) key: [u8; 32],
+    /// Whether the file has as many objects as it may have.
+    pub(crate) is_full: bool,
 }
 
 impl UploadState {
     pub(crate) fn new(life: LifeId, file: FileRow) -> Self {
         let expires = file.expires();
-        let FileRow { size, received, key, folder, .. } = file;
-        Self { size, received, expires, life, folder: folder.map(|name| Folder { name, key: key.0 }) }
+        let FileRow { size, received, pieces, key, folder, .. } = file;
+        let folder = folder.map(|name| Folder { name, key: key.0, is_full: pieces >= PIECES_MAX });
+        Self { size, received, expires, life, folder }
     }
 }
 
@@ -164,4 +168,31 @@ pub(crate) struct StoredObject {
     pub(crate) key: [u8; 32],
     /// The number of the file's bytes before it.
     pub(crate) position: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_room::FileKey;
+    use roomkeeper_room::row::FileState;
+    use roomkeeper_types::ShardId;
+
+    use super::*;
+
+    #[test]
+    fn folder_is_full_when_the_log_would_refuse_another_object() {
+        let is_full = |pieces: u32| {
+            let file = FileRow {
+                uploader: "ann".parse().unwrap(),
+                number: 0,
+                size: 1 << 30,
+                received: pieces.into(),
+                pieces,
+                key: FileKey([7; 32]),
+                folder: Some("f".to_owned()),
+                state: FileState::Unattached { touched: Timestamp(0), due: Timestamp(1) },
+            };
+            UploadState::new(LifeId { shard: ShardId(0), index: 1, ordinal: 0 }, file).folder.unwrap().is_full
+        };
+        assert_eq!([PIECES_MAX - 1, PIECES_MAX].map(is_full), [false, true]);
+    }
 }

@@ -1,9 +1,13 @@
 //! Uploads by tus, at the owner and at other nodes.
 
-use std::time::Duration;
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::future::ready;
+use std::time::{Duration, SystemTime};
 
 use http::Method;
 use roomkeeper_objects::FileStore;
+use roomkeeper_rooms::folder_prefix;
 use roomkeeper_rooms::host::DiskUsage;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
@@ -62,6 +66,36 @@ async fn piece_whose_owner_is_lost_is_stored_once() {
     assert_eq!(ann.patch(&id, 0, &bytes).await.header("upload-offset"), "600000");
     ann.attach(&uuid(), photo(&id, bytes.len())).await;
     assert!(ann.download(&id).await.body == bytes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_object_is_deleted_unless_a_former_owner_may_have_committed_it() {
+    for (loses_owner, status, folders) in [(false, 404, 0), (true, 503, 1)] {
+        let (cluster, owner, other) = two_nodes().await;
+        let store = FileStore::in_memory();
+        owner.rooms.use_file_store(store.clone());
+        let shard = cluster.shard_of("team");
+        let ann = User::named(&owner.url, "ann");
+        let id = uuid();
+        ann.create(&id, 1).await;
+        let before = cluster.submissions(shard);
+        cluster.set_log(shard, Log::Stalls);
+        let patching = async {
+            cluster.submitted(shard, before + 1).await;
+            ann.patch(&id, 0, "x").await
+        };
+        let resuming = async {
+            cluster.submitted(shard, before + 2).await;
+            cluster.set_log(shard, if loses_owner { Log::LosesOwner(other.id()) } else { Log::Works });
+        };
+        let (_, patched, ()) = tokio::join!(ann.ask(Method::DELETE, &id), patching, resuming);
+        assert_eq!(patched.status.as_u16(), status, "{patched:?}");
+
+        let prefix = folder_prefix(owner.rooms.host.identity().cluster, shard);
+        let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+        let swept = store.sweep(&prefix, Duration::MAX, SystemTime::UNIX_EPOCH, find_named).await.unwrap();
+        assert_eq!(swept.marked, folders);
+    }
 }
 
 #[tokio::test(start_paused = true)]
