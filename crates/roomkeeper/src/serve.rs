@@ -395,6 +395,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     );
     let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
     rooms.customers.register_metrics(&mut registry);
+    rooms.searches.register_metrics(&mut registry);
     let figures = metrics::routes(registry);
     let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))
         .merge(backups::routes(backups, node.clone()))

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use roomkeeper_rooms::SearchConfig;
@@ -236,6 +238,23 @@ async fn pages_give_no_hint_of_hidden_or_redacted_words() {
     }
     assert!(hits(&node, "bob", TEAM, json!({ "q": "filler", "after": ann_cursor })).await.is_empty());
     assert_eq!(snippets(&node, "ann", json!({ "q": "zeppelin" })).await, ["|zeppelin|hangar"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn gauge_shows_the_memory_of_filters() {
+    let (_cluster, node) = one_node().await;
+    let mut registry = Registry::default();
+    node.rooms.searches.register_metrics(&mut registry);
+    let filter_bytes = || -> u64 {
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        text.lines().find_map(|line| line.strip_prefix("roomkeeper_search_filter_bytes ")).unwrap().parse().unwrap()
+    };
+    let mut ann = socket(&node, "ann").await;
+    fill(&mut ann, "team", 130).await;
+    assert_eq!(filter_bytes(), 0);
+    pages(&node, "ann", TEAM, json!({ "q": "jabberwockies" })).await;
+    assert!(filter_bytes() > 0);
 }
 
 #[tokio::test(start_paused = true)]

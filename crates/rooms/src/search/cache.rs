@@ -134,6 +134,11 @@ impl FilterCache {
         RoomFilters { cache: self, room, epoch, memory, now }
     }
 
+    /// The memory that counts against the cache's bound.
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.lock().bytes
+    }
+
     pub(super) fn forget(&self, life: LifeId) {
         let removed = self.0.lock().remove(life);
         // Outside the lock.

@@ -10,6 +10,7 @@
 //! Absent here: which rooms a reader may search. `local/search.rs` decides that.
 
 mod cache;
+mod metrics;
 mod page;
 mod plan;
 mod room;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use prometheus_client::registry::Registry;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, ShardId, Via};
 use tokio::task::spawn_blocking;
@@ -76,6 +78,12 @@ impl Searches {
             }
         }));
         Self { config: Mutex::default(), cache, queue: SearchQueue::new(limited) }
+    }
+
+    /// Adds the metric `roomkeeper_search_filter_bytes`.
+    pub fn register_metrics(&self, registry: &mut Registry) {
+        let collector = metrics::OfFilters(self.cache.clone());
+        registry.sub_registry_with_prefix("roomkeeper_search").register_collector(Box::new(collector));
     }
 
     /// Replaces the settings. Existing filters stay.
