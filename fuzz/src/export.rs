@@ -9,10 +9,11 @@ use crate::shard::{self, Shard};
 pub const TARGET: Target = Target { name: "export", parse, seeds };
 
 pub(crate) const ROOM: &str = "quiz:1";
-pub(crate) const SAMPLES: [&str; 3] = [
+pub(crate) const SAMPLES: [&str; 4] = [
     include_str!("../../crates/export/tests/export/version-1.jsonl"),
     include_str!("../../crates/export/tests/export/with-grants.jsonl"),
     include_str!("../../crates/export/tests/export/conversation.jsonl"),
+    include_str!("../../crates/export/tests/export/files.jsonl"),
 ];
 
 fn parse(input: &Bytes) -> bool {
@@ -26,7 +27,7 @@ fn parse(input: &Bytes) -> bool {
 }
 
 /// Shards that have imported the samples.
-pub(crate) fn imported() -> [Shard; 3] {
+pub(crate) fn imported() -> [Shard; 4] {
     SAMPLES.map(|sample| {
         let mut shard = Shard::new();
         shard.import(ROOM, sample, false).unwrap();

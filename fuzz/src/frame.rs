@@ -1,14 +1,18 @@
 //! A client's frames in both codecs, and the bodies of its HTTP requests.
 
 use bytes::Bytes;
-use roomkeeper_auth::{SessionKey, Ticket};
+use roomkeeper_auth::{Identity, LinkHolder, SessionKey, Ticket};
 use roomkeeper_protocol::{Codec, Frame, Limits, rest};
-use roomkeeper_types::LifeId;
+use roomkeeper_types::{LifeId, ShardId, Timestamp};
 
 use crate::Target;
 
 /// The target.
 pub const TARGET: Target = Target { name: "frame", parse, seeds };
+
+/// The file whose tickets open.
+const FILE_KEY: [u8; 32] = [7; 32];
+const LIFE: LifeId = LifeId { shard: ShardId(1), index: 2, ordinal: 3 };
 
 fn parse(input: &Bytes) -> bool {
     let limits = Limits::default();
@@ -38,6 +42,7 @@ fn parse(input: &Bytes) -> bool {
         // The life in `Last-Event-ID`, and a ticket or a connection's key.
         String::from_utf8_lossy(input).parse::<LifeId>().is_ok(),
         SessionKey::open::<Ticket>(&String::from_utf8_lossy(input), [&SessionKey::new(b"")]).is_ok(),
+        LinkHolder::of_ticket(&String::from_utf8_lossy(input), &FILE_KEY, LIFE).is_some(),
     ]
     .contains(&true)
 }
@@ -57,7 +62,7 @@ const MORE_REQUESTS: [&str; 11] = [
     r#"{"id":1,"publish":{"messages":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e03","files":[{"id":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01","name":"a.png","type":"image/png","size":9,"width":4,"height":3,"thumbnail":"0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e02"}],"data":{}}]}}"#,
 ];
 
-/// The valid requests among the protocol's examples and [`MORE_REQUESTS`], in both codecs and as bodies.
+/// The valid requests among the protocol's examples and [`MORE_REQUESTS`], in both codecs and as bodies. Also a file's ticket.
 fn seeds() -> Vec<Bytes> {
     let examples = include_str!("../../docs/protocol.md").lines().filter_map(|line| line.split_once(") → "));
     let mut seeds = Vec::new();
@@ -73,5 +78,8 @@ fn seeds() -> Vec<Bytes> {
     }
     // Not every command has a body, and the short heartbeat has no protobuf form.
     seeds.retain(parse);
+    let ann = Identity::new("ann".parse().unwrap(), Vec::new(), None);
+    let holder = LinkHolder::new(&ann, &"team".parse().unwrap(), Timestamp(0));
+    seeds.push(holder.ticket(&FILE_KEY, LIFE).unwrap().into());
     seeds
 }

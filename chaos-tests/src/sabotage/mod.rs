@@ -50,7 +50,8 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         | Bug::SignalAfterRevocation
         | Bug::EditNotRedacted
         | Bug::WebhookBacklogDropped
-        | Bug::ResultStoredTwice => "chat",
+        | Bug::ResultStoredTwice
+        | Bug::DownloadIgnoresSince => "chat",
         Bug::RevocationMissedInFailover | Bug::GapAfterResume | Bug::WrongUnread => "readers",
         Bug::DedupeInMemory
         | Bug::PartialBulk

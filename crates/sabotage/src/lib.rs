@@ -113,6 +113,8 @@ bugs! {
     GapAfterResume = "gap_after_resume",
     /// A node that advances a summary counts the user's own messages as unread.
     WrongUnread = "wrong_unread",
+    /// A user can download the files of messages from before the start of the user's grant.
+    DownloadIgnoresSince = "download_ignores_since",
 }
 
 /// The bug that this process was told to have. Always `None` without the feature `armed`.

@@ -10,6 +10,7 @@ use roomkeeper_protocol::{Error, ErrorCode, LinksOk};
 use roomkeeper_room::read::{self, AttachedFile};
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{FileKey, PIECE_BYTES, Piece, PieceContent, RowsError};
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Attachment, FileId, LifeId, Offset};
 use tokio::time::Instant;
 
@@ -31,7 +32,8 @@ struct Readable {
 
 impl Readable {
     fn file(self, view: &View, id: FileId) -> Result<Option<AttachedFile>, RowsError> {
-        Ok(read::file(view, self.life, id)?.filter(|file| file.offset >= self.first))
+        let file = read::file(view, self.life, id)?;
+        Ok(file.filter(|file| file.offset >= self.first || sabotage::is(Bug::DownloadIgnoresSince)))
     }
 }
 
