@@ -34,7 +34,9 @@ fn time_in(record: &[u8], adopter: ClusterId) -> Option<Timestamp> {
 fn adopted_in(records: &Records, adopter: ClusterId) -> Vec<Adoption> {
     let of_files = records.iter().filter(|((table, _), _)| *table == TABLE);
     of_files
-        .filter_map(|((_, key), record)| Some(Adoption { cluster: key.parse().ok()?, time: time_in(record, adopter)? }))
+        .filter_map(|((_, key), record)| {
+            Some(Adoption { cluster: key.parse().ok()?, time: time_in(record, adopter)? })
+        })
         .collect()
 }
 

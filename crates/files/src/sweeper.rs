@@ -91,7 +91,8 @@ impl Sweeper {
         adoptions.extend(adoption::adopted(&self.node).into_iter().map(Some));
         for adoption in adoptions {
             let cluster = adoption.map_or(self.node.identity().cluster, |adoption| adoption.cluster);
-            let since = UNIX_EPOCH + Duration::from_millis(adoption.map_or(0, |adoption| adoption.time.millis()));
+            let since =
+                UNIX_EPOCH + Duration::from_millis(adoption.map_or(0, |adoption| adoption.time.millis()));
             let keep_removed = self.rooms.config().files.keep_removed;
             let prefix = folder_prefix(cluster, shard);
             let lookup = Lookup {

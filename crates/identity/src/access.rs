@@ -9,7 +9,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{
     Behalf, CentrifugeToken, CentrifugoTokens, Identity, Invalid, Revocations, Sealed, SessionGrant,
-    SessionKey, SessionTokenError, TokenRef, UnknownVoucher, Unverified, Verifier, Vouching, is_session_token,
+    SessionKey, SessionTokenError, TokenRef, UnknownVoucher, Unverified, Verifier, Vouching,
+    is_session_token,
 };
 use roomkeeper_cluster::{Clock, SessionSecret};
 use roomkeeper_protocol::{Error, ErrorCode};

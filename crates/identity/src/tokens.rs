@@ -367,8 +367,11 @@ mod tests {
         let tokens = tokens(&fake);
         // `None`: the node cannot tell.
         let is_withdrawn = async |kid: &str| {
-            let token =
-                TokenRef { issuer: Some("corp".to_owned()), key: Some(kid.to_owned()), ..TokenRef::default() };
+            let token = TokenRef {
+                issuer: Some("corp".to_owned()),
+                key: Some(kid.to_owned()),
+                ..TokenRef::default()
+            };
             tokens.find_key_of_verified(&token).await.then(|| tokens.verifier().is_withdrawn(&token))
         };
         assert_eq!(is_withdrawn("first").await, None);

@@ -36,7 +36,10 @@ async fn sweep(store: &FileStore, keep_removed: Duration, named: &[&str]) -> Swe
     let store = store.clone();
     let named: HashSet<String> = named.iter().map(|folder| (*folder).to_owned()).collect();
     let find_named = move |_: Vec<String>| ready(Ok::<_, Infallible>(named.clone()));
-    tokio::spawn(async move { store.sweep("c/1", keep_removed, UNIX_EPOCH, find_named).await }).await.unwrap().unwrap()
+    tokio::spawn(async move { store.sweep("c/1", keep_removed, UNIX_EPOCH, find_named).await })
+        .await
+        .unwrap()
+        .unwrap()
 }
 
 #[tokio::test]

@@ -171,7 +171,9 @@ pub enum UploadError {
         max: u64,
     },
     /// A new upload, or the files of a publish, exceed the room's `retain_bytes`. They would trim all its messages (too large).
-    #[error("the room keeps at most {max} bytes (retain_bytes), so the files of one publish cannot have more")]
+    #[error(
+        "the room keeps at most {max} bytes (retain_bytes), so the files of one publish cannot have more"
+    )]
     AboveRetention {
         /// The limit.
         max: u64,
@@ -183,7 +185,9 @@ pub enum UploadError {
         size: u64,
     },
     /// The upload has as many objects as its size allows (too large).
-    #[error("the upload has too many pieces for its size: upload the file again, with more bytes in each request")]
+    #[error(
+        "the upload has too many pieces for its size: upload the file again, with more bytes in each request"
+    )]
     TooManyPieces,
     /// See [`UploadLimits::embedded_bytes_per_shard`] (storage is full).
     #[error(

@@ -138,7 +138,8 @@ fn visit_dead_pieces<R: Rows>(rows: &R, mut visit: impl FnMut(KeyRange) -> bool)
     let mut visit_room = |(life, mut numbers): (LifeId, Vec<u64>)| {
         numbers.sort_unstable();
         for number in numbers {
-            let gap = std::mem::replace(&mut start, keys::piece(life, number + 1, 0))..keys::piece(life, number, 0);
+            let gap =
+                std::mem::replace(&mut start, keys::piece(life, number + 1, 0))..keys::piece(life, number, 0);
             goes_on = goes_on && (gap.is_empty() || visit(gap));
         }
         goes_on

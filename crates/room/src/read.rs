@@ -19,8 +19,8 @@ use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Times
 pub use conversation::{first_members, meta, notify_setting, restriction, seen, users_at_level};
 pub(crate) use current::Related;
 pub use current::{CurrentMessage, PageReader};
-pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
 pub(crate) use files::file_row;
+pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};

@@ -162,7 +162,9 @@ impl Rooms {
         let attempts = async {
             let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
-                true => Box::pin(self.admit_read(name, priority, &mut deadline)).await.map_err(Error::from)?,
+                true => {
+                    Box::pin(self.admit_read(name, priority, &mut deadline)).await.map_err(Error::from)?
+                }
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };

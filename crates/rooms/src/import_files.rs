@@ -89,8 +89,14 @@ impl<'a> FileCopier<'a> {
             }
             Record::File(FileRecord { id, offset, size, .. }) => {
                 let FilePlace { key, folder } = self.rooms.new_file_place(self.shard);
-                self.current =
-                    Some(Current { id, size, key, folder: folder.clone(), stored: 0, buffer: BytesMut::new() });
+                self.current = Some(Current {
+                    id,
+                    size,
+                    key,
+                    folder: folder.clone(),
+                    stored: 0,
+                    buffer: BytesMut::new(),
+                });
                 Record::File(FileRecord { id, offset, size, key, folder })
             }
             Record::Piece(id, piece) => match &mut self.current {
@@ -150,12 +156,17 @@ mod tests {
         let pieces = |length: usize| -> Vec<Piece> {
             let chunks = (0_u64..).step_by(length).zip(bytes.chunks(length));
             chunks
-                .map(|(position, chunk)| Piece { position, content: PieceContent::Embedded(chunk.to_vec().into()) })
+                .map(|(position, chunk)| Piece {
+                    position,
+                    content: PieceContent::Embedded(chunk.to_vec().into()),
+                })
                 .collect()
         };
-        let whole: Vec<Record> = pieces(PIECE_BYTES).into_iter().map(|piece| Record::Piece(id, piece)).collect();
+        let whole: Vec<Record> =
+            pieces(PIECE_BYTES).into_iter().map(|piece| Record::Piece(id, piece)).collect();
         for length in [7, PIECE_BYTES + 1, bytes.len()] {
-            let mut file = Current { id, size, key: FileKey([7; 32]), folder: None, stored: 0, buffer: BytesMut::new() };
+            let mut file =
+                Current { id, size, key: FileKey([7; 32]), folder: None, stored: 0, buffer: BytesMut::new() };
             let mut staged = Vec::new();
             for piece in pieces(length) {
                 file.append(&piece).unwrap();

@@ -135,7 +135,8 @@ mod tests {
         let empty =
             RoomRow::new("a".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
         // Attached: 20 embedded bytes and 4,000 in S3. Unattached: 300 and 50,000.
-        let files = FileTallies { next_number: 4, upload_bytes: 50_300, embedded_bytes: 320, object_bytes: 54_000 };
+        let files =
+            FileTallies { next_number: 4, upload_bytes: 50_300, embedded_bytes: 320, object_bytes: 54_000 };
         let row = RoomRow { bytes: 4_021, files: Some(files), ..empty };
         let key = keys::room(LifeId { shard: ShardId(3), index: 1, ordinal: 0 });
         assert_eq!(decode(&key, &row.encode()).unwrap().1.bytes, 321);

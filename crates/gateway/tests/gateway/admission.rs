@@ -151,7 +151,8 @@ async fn false_ticket_waits_behind_joins_and_needs_no_quorum() {
     cluster.lose_at_next_read(cluster.shard_of(room));
     let asked = Instant::now();
     let ticket = Credential::Ticket("x".to_owned());
-    let opened = Download::open(node.rooms.clone(), room.parse().unwrap(), uuid().parse().unwrap(), ticket).await;
+    let opened =
+        Download::open(node.rooms.clone(), room.parse().unwrap(), uuid().parse().unwrap(), ticket).await;
     assert_eq!(opened.err().unwrap().code, ErrorCode::NotFound);
     assert!(asked.elapsed() > Duration::from_secs(3));
     assert!(cluster.is_owned_by(cluster.shard_of(room), node.id()));

@@ -248,7 +248,11 @@ async fn gauge_shows_the_memory_of_filters() {
     let filter_bytes = || -> u64 {
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
-        text.lines().find_map(|line| line.strip_prefix("roomkeeper_search_filter_bytes ")).unwrap().parse().unwrap()
+        text.lines()
+            .find_map(|line| line.strip_prefix("roomkeeper_search_filter_bytes "))
+            .unwrap()
+            .parse()
+            .unwrap()
     };
     let mut ann = socket(&node, "ann").await;
     fill(&mut ann, "team", 130).await;

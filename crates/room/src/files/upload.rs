@@ -81,7 +81,12 @@ impl<R: Rows> Applier<'_, R> {
 
 impl<R: Rows> Run<'_, R> {
     /// Checks a new upload against its limits.
-    fn admit_upload(&mut self, user: &UserId, new: &NewUpload, retain_bytes: Option<u64>) -> Result<(), Stop> {
+    fn admit_upload(
+        &mut self,
+        user: &UserId,
+        new: &NewUpload,
+        retain_bytes: Option<u64>,
+    ) -> Result<(), Stop> {
         let limits = new.limits;
         check_new_file(new.size, new.folder.as_deref(), limits.file_bytes)?;
         check_retention(new.size, retain_bytes)?;

@@ -100,8 +100,11 @@ impl Download {
     pub async fn read(self, range: Range<u64>) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let piece_bytes = if self.info.is_embedded { READ_BYTES } else { OBJECT_BYTES_MAX.into() };
         let limiter = &self.source.rooms.limiter;
-        let permit =
-            Arc::new(limiter.admit_transfer(&self.info.reader, Direction::Down, self.info.size.min(piece_bytes)).await?);
+        let permit = Arc::new(
+            limiter
+                .admit_transfer(&self.info.reader, Direction::Down, self.info.size.min(piece_bytes))
+                .await?,
+        );
         let mut pieces = stream::try_unfold(Reading { download: self, range, permit }, Reading::next).boxed();
         let first = pieces.try_next().await?;
         Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())

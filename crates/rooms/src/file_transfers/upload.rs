@@ -89,8 +89,11 @@ impl Upload {
         }
         let piece_bytes =
             u64::from(if state.folder.is_some() { OBJECT_BYTES_MAX } else { SHARD_FLIGHT_BYTES });
-        let _permit =
-            self.rooms.limiter.admit_transfer(self.identity.user(), Direction::Up, length.min(2 * piece_bytes)).await?;
+        let _permit = self
+            .rooms
+            .limiter
+            .admit_transfer(self.identity.user(), Direction::Up, length.min(2 * piece_bytes))
+            .await?;
         let open = state.received..state.received + length;
         let mut pieces = Pieces::new(body, open, piece_bytes, self.rooms.stop.clone());
         let mut next = pieces.next().await;

@@ -105,7 +105,9 @@ impl LocalRoom {
             is_embedded: row.folder.is_none(),
         });
         let (object, bytes) = match range {
-            Some(range) => self.wait_for_rows(move || read_start(&view, &bill, readable.life, &row, range)).await?,
+            Some(range) => {
+                self.wait_for_rows(move || read_start(&view, &bill, readable.life, &row, range)).await?
+            }
             None => (None, Bytes::new()),
         };
         Ok(Parcel { head: Answer::File { info, object }, bytes })
@@ -139,7 +141,10 @@ impl LocalRoom {
     async fn verify(&self, holder: LinkHolder, is_first_step: bool) -> Result<Identity, Error> {
         let access = &self.rooms.access;
         let ended = || {
-            Error::new(ErrorCode::Unauthorized, "the link has expired, or its token was revoked: get a new one")
+            Error::new(
+                ErrorCode::Unauthorized,
+                "the link has expired, or its token was revoked: get a new one",
+            )
         };
         if is_first_step && access.now() >= holder.expires() {
             return Err(ended());

@@ -41,7 +41,8 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<Parcel<Answer>, Error> {
         let Parcel { head: Request { life, step }, bytes } = request;
-        let target = |id: FileId| check_uploader(identity, &self.name).map(|()| Target { identity, life, id });
+        let target =
+            |id: FileId| check_uploader(identity, &self.name).map(|()| Target { identity, life, id });
         let answer = match step {
             Step::Status(file) => Answer::Upload(self.upload_status(target(file)?).await?),
             Step::Begin { file, size } => {
@@ -151,7 +152,8 @@ impl LocalRoom {
     ) -> Result<UploadState, Error> {
         self.wait_until_paid(target.identity, deadline).await?;
         let position = piece.position;
-        let is_stored = async { self.received(target).await.map(|bytes| bytes.is_some_and(|it| position < it)) };
+        let is_stored =
+            async { self.received(target).await.map(|bytes| bytes.is_some_and(|it| position < it)) };
         let reservation = self.admit_upload_piece(target.identity, piece.size(), is_stored).await?;
         let permit = match &piece.content {
             PieceContent::Embedded(bytes) => {
@@ -165,7 +167,9 @@ impl LocalRoom {
             }
             PieceContent::Object { .. } => None,
         };
-        uploaded(self.submit_upload(target, UploadStep::Append(piece), deadline, (reservation, permit)).await?)
+        uploaded(
+            self.submit_upload(target, UploadStep::Append(piece), deadline, (reservation, permit)).await?,
+        )
     }
 
     async fn drop_upload(&self, target: Target<'_>, deadline: Instant) -> Result<(), Error> {

@@ -150,7 +150,8 @@ async fn short_range_costs_the_work_of_its_whole_object() {
         let credential =
             Credential::Client { identity: Identity::at_its_word("bob".parse().unwrap()), life: None };
         let opened =
-            Download::open(node.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential).await;
+            Download::open(node.rooms.clone(), "team".parse().unwrap(), id.parse().unwrap(), credential)
+                .await;
         let mut pieces = opened.unwrap().read(0..1).await.unwrap();
         assert_eq!(pieces.try_next().await.unwrap().unwrap().len(), 1);
     }

@@ -339,7 +339,7 @@ fn tiny_objects_meet_the_limit_of_pieces_and_go_in_few_writes() {
         let earlier = shard.writes.len();
         shard.ok(step("ann", 1, UploadStep::Drop));
         assert!(shard.writes.len() - earlier < 10);
-    shard.assert_counted();
+        shard.assert_counted();
         shard.assert_no_files();
     }
 }
