@@ -93,7 +93,7 @@ impl CheckedPublishes {
 fn refusal(left: Duration) -> Error {
     let text = "too many publishes of this socket wait for checks; wait, then publish again in order";
     // Rounded up, so that a punctual retry arrives after the pause.
-    let retry_after_ms = u64::try_from(left.as_nanos().div_ceil(1_000_000)).ok();
+    let retry_after_ms = u32::try_from(left.as_nanos().div_ceil(1_000_000)).ok();
     Error { retry_after_ms, ..Error::new(ErrorCode::RateLimited, text) }
 }
 
@@ -105,7 +105,7 @@ mod tests {
         format!("room-{number}").parse().unwrap()
     }
 
-    fn delay_ms(admitted: Result<CheckedUnits, Error>) -> Option<u64> {
+    fn delay_ms(admitted: Result<CheckedUnits, Error>) -> Option<u32> {
         admitted.err().and_then(|error| error.retry_after_ms)
     }
 
