@@ -77,6 +77,8 @@ export class Queue {
   readonly #progress = new Map<string, readonly number[]>();
   /** Groups that wait for the bytes of the group `root`: that one, and those that refer to it. A change of user leaves them here. */
   readonly #unready = new Map<string, { readonly root: string; group: Group }>();
+  /** The number of writes by `ready` that have not ended. */
+  #readying = 0;
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
   /** By stream: the number of discarded parts that its writer has yet to subtract. */
@@ -277,7 +279,12 @@ export class Queue {
     if (this.isUnready(root)) entries.push(...bytes);
     if (this.#groups.has(root)) this.bytes.keep(bytes);
     for (const { id } of groups) this.#unready.delete(id);
-    await Promise.all([this.vault.write(entries), this.save(groups, bytes)]);
+    if (groups.length === 0) return;
+    this.#readying++;
+    await Promise.all([this.vault.write(entries), this.save(groups, bytes)]).finally(() => {
+      this.#readying--;
+      this.store.changed();
+    });
   }
 
   /** Sets the progress of a group's files, in all tabs. */
@@ -300,8 +307,8 @@ export class Queue {
   async remove(groups: readonly Group[]): Promise<void> {
     const removed = groups.map((group) => group.id);
     for (const id of removed) {
-      this.#drop(id);
       this.#unready.delete(id);
+      this.#drop(id);
     }
     for (const { room, bytes = {} } of groups) {
       // A retry may have taken it over.
@@ -498,7 +505,8 @@ export class Queue {
   #snapshot(): OutboxSnapshot {
     const groups = [...this.#groups.values()].sort(inOrder);
     const { problem, isDurable } = this.vault;
-    return { messages: groups.flatMap((group) => this.#view(group)), durable: isDurable, ...(problem && { error: problem }) };
+    const durable = isDurable && this.#unready.size === 0 && this.#readying === 0;
+    return { messages: groups.flatMap((group) => this.#view(group)), durable, ...(problem && { error: problem }) };
   }
 
   #changed(room: string): void {

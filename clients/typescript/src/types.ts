@@ -554,7 +554,10 @@ export interface UnsentMessage extends Message {
 export interface OutboxSnapshot {
   /** In the order they were written. */
   readonly messages: readonly UnsentMessage[];
-  /** False if unsent messages would be lost when the page is closed. They are saved as soon as the storage works again. */
+  /**
+   * False if unsent messages would be lost when the page is closed: while the storage fails, and from the `send` of files until they are
+   * prepared and saved. Messages are saved as soon as the storage works again.
+   */
   readonly durable: boolean;
   /** Problem with the storage: full, denied, deleted, damaged, or without an answer for 3 s. Messages are sent nevertheless. */
   readonly error?: RoomkeeperError;

@@ -141,6 +141,43 @@ describe("storage", () => {
     expect([log(), pending(next)]).toEqual([["text"], []]);
   });
 
+  /** A page with a photo whose decoding lasts until the test calls `decode`. */
+  async function preparing(write: Storage["write"] = storage.write) {
+    let decode = (): void => {};
+    vi.stubGlobal("createImageBitmap", () => new Promise((_, reject) => (decode = () => reject(new Error("cannot decode")))));
+    const { client, room } = await page({ storage: { ...storage, durable: true, write }, connect: false });
+    const heard: boolean[] = [];
+    client.outbox.subscribe(() => heard.push(client.outbox.getSnapshot().durable));
+    const id = room.send("photo", { files: [{ ...note(), type: "image/jpeg" }] });
+    await pass();
+    return { client, id, heard, decode };
+  }
+
+  it("the outbox is not durable until a photo is prepared and written", async () => {
+    let finishWrite: (() => void) | undefined;
+    const { heard, decode } = await preparing(async (entries) => {
+      if (entries.some(([key]) => key.startsWith("b/"))) await new Promise<void>((resolve) => (finishWrite = resolve));
+      await storage.write(entries);
+    });
+    decode();
+    while (!finishWrite) await vi.advanceTimersByTimeAsync(0);
+    await pass();
+    const early = [...new Set(heard)];
+    finishWrite();
+    await pass();
+    expect([early, heard.at(-1), await fileKeys()]).toEqual([[false], true, ["b/", "f/"]]);
+  });
+
+  it("the outbox is durable again when a photo is discarded while it is prepared", async () => {
+    const { client, id, heard, decode } = await preparing();
+    await client.outbox.discard(id);
+    await pass();
+    const states = [heard[0], heard.at(-1)];
+    decode();
+    await pass();
+    expect([states, heard.lastIndexOf(false) < heard.indexOf(true)]).toEqual([[false, true], true]);
+  });
+
   it("a message, its bytes and its reply are written in one transaction", async () => {
     const writes: string[][] = [];
     const write = (entries: readonly Entry[]) => {
