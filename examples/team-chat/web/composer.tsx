@@ -7,6 +7,7 @@ import { useDrop } from "./drop.ts";
 import { Editor, type EditorProps } from "./editor.tsx";
 import { describeSize, isPicture } from "./files.ts";
 import { Icon, IconButton, Problem } from "./parts.tsx";
+import { UnsavedNotice } from "./unsaved.tsx";
 
 /** Roomkeeper's limit. */
 const FILES_MAX = 10;
@@ -96,6 +97,7 @@ export function Composer({ onSend, ...editor }: ComposerProps) {
     <>
       {isDragging && <p className="drop">Drop files to attach them</p>}
       <Problem>{problem}</Problem>
+      <UnsavedNotice />
       <div aria-live="polite">
         {chosen.length > 0 && (
           <ul className="chosen" aria-label="Files to send">

@@ -12,6 +12,7 @@ import { Problem } from "./parts.tsx";
 import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
 import { me, openRoom, useAction } from "./session.ts";
 import { Tidy } from "./tidy.tsx";
+import { LeaveWarning } from "./unsaved.tsx";
 
 const toGeneral = () => goTo({ room: GENERAL });
 
@@ -83,6 +84,7 @@ export function Workspace({ users }: { users: string[] }) {
         content
       )}
       {granted.status === "live" && <Tidy rooms={granted.rooms} />}
+      <LeaveWarning />
       {isAdding && <AddChannel joined={rooms.map(({ name }) => name)} onOpen={open} onClose={() => setAdding(false)} />}
     </div>
   );
