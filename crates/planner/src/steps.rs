@@ -52,11 +52,12 @@ pub fn next_step(wanted: &Wanted, status: &Status, is_well: impl Fn(NodeId) -> b
     }
     let now: BTreeSet<Member> = status.voters.iter().copied().collect();
     let voters: BTreeSet<Member> = wanted.voters.iter().copied().collect();
-    if now == voters && !status.joint {
+    // The leader may be a learner: a replica can win an election until the entry that takes its vote is committed.
+    if now == voters && !status.joint && voters.contains(&me) {
         let gone: Vec<Member> = present.difference(&all).copied().collect();
         return if gone.is_empty() { Step::Nothing } else { Step::Change(Change::Forget(gone)) };
     }
-    let ready = |member: &Member| is_well(member.node) && has_caught_up(member, status);
+    let ready = |member: &Member| is_well(member.node) && (*member == me || has_caught_up(member, status));
     let behind: Vec<NodeId> =
         voters.difference(&now).filter(|member| !ready(member)).map(|member| member.node).collect();
     if !behind.is_empty() {

@@ -83,6 +83,13 @@ fn leader_that_leaves_votes_until_the_preferred_one_leads() {
 }
 
 #[test]
+fn learner_that_leads_gets_its_vote_back_or_hands_over() {
+    let elected = || status(2, &[1, 3, 4], &[2], &[]);
+    assert_eq!(walk(&wanted(&[1, 2, 4], &[]), elected()), ["vote [1, 2, 4]", "forget [3]"]);
+    assert_eq!(walk(&wanted(&[1, 3, 4], &[]), elected()), ["hand over to 1", "forget [2]"]);
+}
+
+#[test]
 fn two_nodes_have_one_voter_and_the_third_brings_two() {
     let steps = walk(&wanted(&[1], &[2]), status(1, &[1], &[], &[]));
     assert_eq!(steps, ["learn [2]"]);
