@@ -198,6 +198,16 @@ describe("storage", () => {
     expect([log(), pending(client)[0]!.error?.code]).toEqual([[], "client_storage_damaged"]);
   });
 
+  it("after one file could not be read, a retry does not upload the original of another", async () => {
+    const { client, room } = await page({ storage: json() });
+    const gone = Object.assign(new Blob(["gone"]), { arrayBuffer: () => Promise.reject(new DOMException("deleted", "NotFoundError")) });
+    const id = room.send("photos", { files: [{ ...note("exif"), type: "image/jpeg" }, gone] });
+    await settled(client.outbox.drained());
+    client.outbox.retry(id);
+    await settled(client.outbox.drained());
+    expect([sentBytes(), log(), pending(client)[0]?.error?.code]).toEqual([0, [], "client_storage_damaged"]);
+  });
+
   it("the outbox has a bound for all files together", async () => {
     const { client, room } = await page({ storage: json(), connect: false });
     const large = (size: number) => Object.defineProperty(new Blob(["x"]), "size", { value: size });

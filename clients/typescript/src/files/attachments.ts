@@ -61,6 +61,8 @@ export class Attachments {
       if (!(error instanceof RoomkeeperError)) throw error;
       const { code, message, retry } = error;
       entries.length = 0;
+      // A retry would upload the originals, which have their metadata.
+      this.queue.bytes.forget(inputs.map(({ file }) => BYTES + file.id));
       finish = (group) => ({ ...group, ended: { state: "refused", code, message, retry } });
     }
     await this.queue.loaded;
