@@ -7,6 +7,7 @@ import json
 import os
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from fake_node import CUT, Answer, FakeNodes, error, ok
@@ -14,7 +15,7 @@ from roomkeeper import AsyncClient, Client, File, Message, RefusedError, Unavail
 from roomkeeper._file import Source, clean_name
 
 FORMAT_5 = ok(format=5)
-CREATED = Answer(201)
+CREATED = Answer(201, headers={"upload-offset": 0})
 DELETED = Answer(204)
 PUBLISHED = ok(duplicates=[False])
 DIGITS = File(b"0123456789", "digits.txt")
@@ -79,6 +80,15 @@ def test_upload_repeats_its_creation_and_renews_its_token(fake: FakeNodes, clien
     assert (methods(fake), fake.received[-1].authorization) == ("POST POST PATCH HEAD HEAD PATCH", "Bearer token1")
 
 
+def test_repeated_publish_continues_only_the_upload_of_the_same_bytes(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, *[Answer(201, headers={"upload-offset": 7}), at(10), PUBLISHED] * 4]
+    same = uuid4()
+    for id, file in [(same, DIGITS), (same, DIGITS), (same, File(b"9876543210", "digits.txt")), (uuid4(), DIGITS)]:
+        client.publish("room", {}, id=id, files=[file])
+    first, *others = (each.path for each in fake.received if each.method == "PATCH")
+    assert ([path == first for path in others], pieces(fake)[0]) == ([True, False, False], (7, b"789"))
+
+
 def test_failed_upload_is_a_definite_failure_of_the_publish(fake: FakeNodes, client: Client) -> None:
     fake.answers = [FORMAT_5, CREATED, CUT, Answer(404), error("not_found")]
     with pytest.raises(RefusedError, match="not_found: status 404"):
@@ -114,7 +124,7 @@ def test_file_that_shrinks_is_not_published(fake: FakeNodes, client: Client) -> 
 
     fake.answers = [FORMAT_5, CREATED, DELETED]
     with pytest.raises(ValueError, match="shorter"):
-        client.publish("room", {}, files=[Shrinking(b"x")])
+        client.publish("room", {}, files=[io.BytesIO(), Shrinking(b"x")])
 
 
 def test_path_that_is_replaced_is_not_spliced(tmp_path: Path) -> None:

@@ -110,9 +110,12 @@ class AsyncClient(ConversationCommands, FileCommands):
         async with Uploads(self._nodes, room, life) as uploads:
             for message, files in zip(encoded, checked, strict=True):
                 if files:
-                    message["files"] = [await uploads.send(file) if isinstance(file, CheckedFile) else file for file in files]
+                    message["files"] = [
+                        await uploads.send(file, f"{message['id']}/{index}") if isinstance(file, CheckedFile) else file
+                        for index, file in enumerate(files)
+                    ]
             published = await self._append(room, "messages", encoded, life, expect=expect, hold_ms=hold_ms)
-        # A duplicate keeps the files of its first publish. Nodes refuse to delete those.
+        # The duplicate of a redacted message has made new uploads. Nodes refuse to delete attached ones.
         if any(checked) and any(published["duplicates"]):
             await uploads.discard()
         return published

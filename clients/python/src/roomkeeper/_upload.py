@@ -1,12 +1,13 @@
 """Uploads by tus 1.0, which resume on any node. An upload changes no message, so its failure is never an unknown outcome."""
 
 import base64
+import hashlib
 import time
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Self
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 from ._call import Call, log
 from ._errors import RefusedError, UnavailableError, UnknownOutcomeError
@@ -36,9 +37,11 @@ class Uploads:
         if isinstance(error, Exception) and not isinstance(error, UnavailableError | UnknownOutcomeError):
             await self.discard()
 
-    async def send(self, file: CheckedFile) -> Attachment:
-        id = await self._send_bytes(file.source)
-        return file.describe(id, None if file.thumbnail is None else await self._send_bytes(file.thumbnail))
+    async def send(self, file: CheckedFile, place: str | None = None) -> Attachment:
+        """The same bytes at the same `place` in a message get the same id. With another, a repeated publish would be a conflict."""
+        id = await self._send_bytes(file.source, place)
+        thumbnail = None if file.thumbnail is None else await self._send_bytes(file.thumbnail, place and f"{place}/thumbnail")
+        return file.describe(id, thumbnail)
 
     async def discard(self) -> None:
         """Frees the sender's allowance for unattached uploads. Those that it cannot delete expire after a day."""
@@ -53,12 +56,12 @@ class Uploads:
                 log.warning("cannot delete unused uploads: %s", error)
                 return
 
-    async def _send_bytes(self, source: Source) -> str:
-        id = str(uuid4())
+    async def _send_bytes(self, source: Source, place: str | None) -> str:
+        id = str(uuid4() if place is None else await self._nodes.io.run(partial(_derive_id, place, source)))
         headers = {"upload-length": str(source.size), "upload-metadata": f"id {base64.b64encode(id.encode()).decode()}"}
-        await Call(self._nodes, self._request("POST", headers=headers)).run()
+        create = replace(self._request("POST", headers=headers), decode=partial(_read_offset, source.size))
+        offset = int(await Call(self._nodes, create).run())
         self._created.append(id)
-        offset = 0
         while offset < source.size:
             offset = await self._send_piece(id, source, offset)
         return id
@@ -114,6 +117,13 @@ class _Append(Call):
         if offset <= self._offset:
             raise AttemptError("the node stored none of the piece")
         return offset
+
+
+def _derive_id(place: str, source: Source) -> UUID:
+    digest = hashlib.sha256(f"{place}\0".encode())
+    for start in range(0, source.size, PIECE_BYTES_MAX):
+        digest.update(source.read(start, min(start + PIECE_BYTES_MAX, source.size)))
+    return UUID(bytes=digest.digest()[:16], version=4)
 
 
 async def _read_offset(size: int, response: Response) -> int:
