@@ -113,6 +113,9 @@ fn next_step(error: &Error) -> Option<&'static str> {
                 Some("`roomkeeper room read ROOM` shows the ids of files.")
             }
             ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
+            ErrorCode::Unavailable if error.message.starts_with("the storage of files ") => {
+                Some("The nodes cannot reach the bucket of `files.place`. Their logs have the reason.")
+            }
             ErrorCode::Unavailable | ErrorCode::Timeout => {
                 Some("`roomkeeper status` shows which nodes and shards are unavailable.")
             }

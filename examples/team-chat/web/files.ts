@@ -5,7 +5,7 @@ import { plainSnippet, plainText } from "./markdown.ts";
 
 /** The types that nodes serve inline. None of them can run a script, as an SVG can. */
 const PICTURE = /^image\/(png|jpeg|gif|webp|avif)$/;
-const AUDIO = /^audio\/(mpeg|mp4|aac|ogg|wav|webm|flac)$/;
+const AUDIO = /^audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)$/;
 const VIDEO = /^video\/(mp4|webm|ogg|quicktime)$/;
 
 /** A larger picture without a thumbnail is loaded only on request. */

@@ -9,7 +9,7 @@ import { refusalOf, request } from "./http.js";
 import { OCTET_STREAM } from "./inputs.js";
 
 /** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
-const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac)|video\/(mp4|webm|ogg|quicktime))$/;
+const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)|video\/(mp4|webm|ogg|quicktime))$/;
 /** The most files of one `links` command. */
 const BATCH_MAX = 100;
 /** Beyond this number, the oldest link is forgotten. */

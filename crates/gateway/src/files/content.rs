@@ -12,7 +12,7 @@ pub(super) const ALWAYS: &[(&str, &str)] = &[
 ];
 
 /// The types that browsers show, and that cannot have a script. The TypeScript SDK has the same list for its `blob:` URLs.
-const INLINE: [&str; 16] = [
+const INLINE: [&str; 18] = [
     "image/png",
     "image/jpeg",
     "image/gif",
@@ -25,6 +25,8 @@ const INLINE: [&str; 16] = [
     "audio/wav",
     "audio/webm",
     "audio/flac",
+    "audio/x-m4a",
+    "audio/x-wav",
     "video/mp4",
     "video/webm",
     "video/ogg",

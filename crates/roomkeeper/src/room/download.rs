@@ -1,6 +1,8 @@
 //! `roomkeeper room download`: saves a message's file.
 
+use std::fs::Permissions;
 use std::io::{self, IsTerminal};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -10,7 +12,6 @@ use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{FileId, RoomName, clean_file_name};
 use roomkeeper_client::{Client, Download, Error};
 use serde_json::json;
-use tempfile::NamedTempFile;
 use tokio::fs::File;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
@@ -99,7 +100,12 @@ async fn save(download: &mut Download, path: &Path, replaces: bool) -> Result<u6
         Ok(existing) if replaces => existing,
         Ok(_) | Err(_) => std::path::absolute(path)?,
     };
-    let (file, partial) = NamedTempFile::new_in(target.parent().unwrap_or(&target))?.into_parts();
+    let folder = target.parent().unwrap_or(&target);
+    ensure!(folder.is_dir(), "its folder does not exist");
+    // The umask applies, as for any new file.
+    let temporary =
+        tempfile::Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)?;
+    let (file, partial) = temporary.into_parts();
     let mut file = File::from_std(file);
     let size = tokio::select! {
         copied = copy(download, &mut file) => copied?,

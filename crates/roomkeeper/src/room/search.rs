@@ -89,6 +89,7 @@ pub(super) async fn search(client: &Client, args: SearchArgs, json: bool) -> Res
         std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let marks = if has_colour { HIGHLIGHT } else { [""; 2] };
     let limit = args.limit as usize;
+    let may_have_meant_room = args.has.is_some() && args.room.is_none() && args.query.is_some();
     let mut search = client.search(args.into());
     let mut found = 0;
     while found < limit
@@ -106,6 +107,11 @@ pub(super) async fn search(client: &Client, args: SearchArgs, json: bool) -> Res
     }
     if !json && found == 0 {
         eprintln!("-- no messages");
+        if may_have_meant_room {
+            eprintln!(
+                "-- a single argument is the query. For the files of one room, use: room search ROOM '' --has file"
+            );
+        }
     } else if !json && (found > limit || search.has_more()) {
         eprintln!("-- older messages may match: raise --limit");
     }
