@@ -81,6 +81,8 @@ export class Queue {
   #readying = 0;
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
+  /** For each running `load`, the groups that were stored or removed since it began. What it has read may still have them. */
+  readonly #loads = new Set<Set<string>>();
   /** By stream: the number of discarded parts that its writer has yet to subtract. */
   readonly #discarded = new Map<string, number>();
   /** The ids of the last messages that were redacted before the server had them. */
@@ -109,7 +111,13 @@ export class Queue {
   }
 
   /** Loads the groups on disk that are not in memory. */
-  async load(): Promise<void> {
+  load(): Promise<void> {
+    const settled = new Set<string>();
+    this.#loads.add(settled);
+    return this.#load(settled).finally(() => this.#loads.delete(settled));
+  }
+
+  async #load(settled: ReadonlySet<string>): Promise<void> {
     const prefixes = [OUTBOX, FILE_OUTBOX];
     const [plain, withFiles] = (await this.account.read()) ? await Promise.all(prefixes.map((prefix) => this.vault.list(prefix))) : [];
     const entries = plain && withFiles && [...plain, ...withFiles];
@@ -117,7 +125,7 @@ export class Queue {
     for (const entry of entries ?? prefixes.flatMap((prefix) => this.vault.unsaved(prefix))) {
       const [, value] = entry;
       if (!isGroup(value)) await this.vault.setAside(entry);
-      else if (isNews(value, this.#groups.get(value.id))) this.#admit(value);
+      else if (!settled.has(value.id) && isNews(value, this.#groups.get(value.id))) this.#admit(value);
     }
     if (entries && !this.#isRead) {
       this.#isRead = true;
@@ -298,7 +306,7 @@ export class Queue {
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length === 0) return;
     const entries = this.host.stored(known);
-    for (const [group] of known) this.#drop(group.id);
+    for (const [group] of known) this.#settle(group.id);
     if (known.some(([{ bytes }]) => bytes)) this.vault.compact();
     await this.vault.write([...this.#deletions(known.map(([group]) => group)), ...entries]);
     this.tabs.tell({ stored: known });
@@ -308,7 +316,7 @@ export class Queue {
     const removed = groups.map((group) => group.id);
     for (const id of removed) {
       this.#unready.delete(id);
-      this.#drop(id);
+      this.#settle(id);
     }
     for (const { room, bytes = {} } of groups) {
       // A retry may have taken it over.
@@ -383,8 +391,9 @@ export class Queue {
     }
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length > 0) this.host.stored(known);
-    const gone = [...known.map(([group]) => group.id), ...removed].flatMap((id) => this.#groups.get(id) ?? []);
-    for (const { id } of gone) this.#drop(id);
+    const settled = [...stored.map(([group]) => group.id), ...removed];
+    const gone = settled.flatMap((id) => this.#groups.get(id) ?? []);
+    for (const id of settled) this.#settle(id);
     // The disk may have refused them so far.
     this.vault.cancel([...gone.map(keyOf), ...this.#unused(gone)]);
     if (sending) this.#mark(sending, true);
@@ -393,7 +402,7 @@ export class Queue {
 
   /** The unsent messages of a room, in order. */
   unsent(room: string): readonly UnsentMessage[] {
-    return this.of(room).flatMap((group) => this.#view(group));
+    return this.#messages(this.of(room));
   }
 
   /**
@@ -456,6 +465,12 @@ export class Queue {
     this.#changed(group.room);
   }
 
+  /** Drops a group that was stored or removed, also from the loads that are running. */
+  #settle(id: string): void {
+    for (const settled of this.#loads) settled.add(id);
+    this.#drop(id);
+  }
+
   #drop(id: string): void {
     const group = this.#groups.get(id);
     if (!group) return;
@@ -476,6 +491,12 @@ export class Queue {
       else this.#sending.delete(id);
       this.#changed(group.room);
     }
+  }
+
+  /** Lists each message once. Two groups have it while another tab merges or replaces them. */
+  #messages(groups: readonly Group[]): UnsentMessage[] {
+    const ids = new Set<string>();
+    return groups.flatMap((group) => this.#view(group)).filter(({ id }) => !ids.has(id) && ids.add(id));
   }
 
   /** Returns the same objects until something changes, so that lists can skip them when they render. */
@@ -506,7 +527,7 @@ export class Queue {
     const groups = [...this.#groups.values()].sort(inOrder);
     const { problem, isDurable } = this.vault;
     const durable = isDurable && this.#unready.size === 0 && this.#readying === 0;
-    return { messages: groups.flatMap((group) => this.#view(group)), durable, ...(problem && { error: problem }) };
+    return { messages: this.#messages(groups), durable, ...(problem && { error: problem }) };
   }
 
   #changed(room: string): void {

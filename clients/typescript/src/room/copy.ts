@@ -47,10 +47,19 @@ export class RoomCopy<T> {
 
   /** What the user has written, and the subscription has not delivered. */
   undelivered(): Undelivered<T> {
-    const unsent = this.host.queue.unsent(this.name);
+    // The disk or a late tab may put a stored message back into the outbox.
+    const unsent = this.host.queue.unsent(this.name).filter(({ id }) => !this.acked.has(id));
     const acked = [...this.acked.values()];
     const items = [...acked.flatMap(({ item }) => item ?? []), ...(unsent.filter(({ action }) => !action) as Message[] as Message<T>[])];
     return { items, acked: acked.map(({ row }) => row), unsent };
+  }
+
+  /** The log's items, then those of `own` that it lacks. The server may accept a trimmed message's id again; the newer one counts. */
+  itemsWith(own: readonly Item<T>[]): Item<T>[] {
+    const items = this.log.items();
+    const newest = new Map<string, Item<T>>();
+    for (const item of items) newest.set(item.id, item);
+    return [...items.filter((item) => newest.get(item.id) === item), ...own.filter(({ id }) => !newest.has(id))];
   }
 
   /** Takes what has changed since the join: the read position of the user's other devices, and what was trimmed. */

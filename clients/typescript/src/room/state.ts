@@ -375,7 +375,7 @@ export class RoomState<T> {
     const { log, meta, restored } = this.copy;
     const { status, error, owner, isRevoked } = this.subscription;
     const own = this.copy.undelivered();
-    const items = withChanges([...log.items(), ...own.items], own.acked, own.unsent);
+    const items = withChanges(this.copy.itemsWith(own.items), own.acked, own.unsent);
     const accessChanges = log.accessChanges();
     return {
       status: status === "live" && this.#older.isFilling ? (items.length > 0 ? "stale" : "loading") : status,
