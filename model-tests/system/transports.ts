@@ -14,7 +14,7 @@ export interface Transport {
   isPlain?: true;
   /** Whether the settings choose its actions, which include `create`. */
   hasFixedActions?: true;
-  /** Whether it shows files. Centrifuge's protocol has none, and the other clients here do not ask for them in `hello`. */
+  /** Whether it shows files. Plain publications of Centrifuge have none, and our own sockets here do not ask for them in `hello`. */
   hasFiles?: true;
   read(source: Source, reader: Reader): void | Promise<void>;
 }
@@ -157,12 +157,12 @@ async function readFallback(source: Source, reader: Reader, isPolling: boolean):
 export const TRANSPORTS = {
   socket: { action: "subscribe", read: (source, reader) => readSocket("/v1/ws", source, reader) },
   events: { action: "subscribe", hasFiles: true, read: readEvents },
-  centrifuge: { action: "subscribe", read: subscribeWithOwnToken },
+  centrifuge: { action: "subscribe", hasFiles: true, read: subscribeWithOwnToken },
   history: { action: "history", hasFiles: true, read: readHistory },
   fallback: { action: "subscribe", read: (source, reader) => readFallback(source, reader, false) },
   roomSocket: { action: "subscribe", read: (source, reader) => readSocket(`/v1/rooms/${source.room}/ws`, source, reader) },
   ticket: { action: "subscribe", hasFiles: true, read: readWithTicket },
-  channelToken: { action: "subscribe", hasFixedActions: true, read: subscribeWithChannelToken },
+  channelToken: { action: "subscribe", hasFixedActions: true, hasFiles: true, read: subscribeWithChannelToken },
   polling: { action: "subscribe", read: (source, reader) => readFallback(source, reader, true) },
   centrifugeHistory: { action: "history", isPlain: true, read: readCentrifugeHistory },
 } satisfies Record<string, Transport>;
