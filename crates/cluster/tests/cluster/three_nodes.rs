@@ -24,8 +24,15 @@ async fn cluster_of_three_starts_with_the_preferred_owners() {
         assert_eq!((counts.shards_held, counts.shards_without_owner), (8, 0));
         assert_eq!((counts.nodes, counts.nodes_alive), (3, 3));
         assert!(counts.epoch_changes >= 8 && counts.stages.sync.count() > 0, "{counts:?}");
-        let elections = counts.events.iter().find(|(kind, _)| *kind == EventKind::Election);
-        assert!(elections.unwrap().1 >= counts.shards_owned as u64, "{counts:?}");
+    }
+    // A node records an election just after it begins to own the shard.
+    for node in &nodes {
+        until(|| {
+            let counts = node.counts();
+            let elections = counts.events.iter().find(|(kind, _)| *kind == EventKind::Election).unwrap().1;
+            if elections >= counts.shards_owned as u64 { Ok(()) } else { Err(format!("{counts:?}")) }
+        })
+        .await;
     }
     for shard in nodes[0].shards().iter() {
         let owner = owner(&nodes, shard).unwrap();
