@@ -65,6 +65,11 @@ fn explain(error: &anyhow::Error) -> String {
     if !error.is::<ConfigError>() {
         text = print::harmless(&text);
     }
+    if let Some(until) = error.downcast_ref().and_then(Error::restricted_until) {
+        let millis = until.millis();
+        let readable = format!("restricted until {}", print::time(millis));
+        text = text.replace(&format!("restricted until {millis}"), &readable);
+    }
     if let Some(next) = error.downcast_ref().and_then(next_step) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n{next}");
@@ -104,7 +109,13 @@ fn next_step(error: &Error) -> Option<&'static str> {
             ErrorCode::NotFound if error.message.starts_with("from.id") => {
                 Some("`roomkeeper room read ROOM --json` shows the ids of messages.")
             }
+            ErrorCode::NotFound if error.message.starts_with("no file ") => {
+                Some("`roomkeeper room read ROOM` shows the ids of files.")
+            }
             ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
+            ErrorCode::Unavailable if error.message.starts_with("the storage of files ") => {
+                Some("The nodes cannot reach the bucket of `files.place`. Their logs have the reason.")
+            }
             ErrorCode::Unavailable | ErrorCode::Timeout => {
                 Some("`roomkeeper status` shows which nodes and shards are unavailable.")
             }
@@ -149,6 +160,14 @@ mod tests {
             |text: &str| Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, text));
         assert_eq!(next_step(&forbidden("restricted until 1800000000000")), None);
         assert!(next_step(&forbidden("the token does not allow this")).unwrap().contains("token inspect"));
+    }
+
+    #[test]
+    fn end_of_a_restriction_is_a_date() {
+        let message = "restricted until 1800000000000 by a manager";
+        let error = Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, message));
+        let text = explain(&anyhow::Error::new(error).context("publishing"));
+        assert!(text.contains("restricted until 2027-01-15T08:00:00Z by a manager"), "{text}");
     }
 
     #[test]

@@ -32,6 +32,10 @@ pub enum JobKind {
     Call,
     /// Asks the service of one check.
     Check,
+    /// Loads the stored checks.
+    LoadChecks,
+    /// Deletes the objects of removed files from S3.
+    FileSweep,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -50,6 +54,8 @@ impl JobKind {
             Self::Webhook => "webhook",
             Self::Call => "call",
             Self::Check => "check",
+            Self::LoadChecks => "load_checks",
+            Self::FileSweep => "file_sweep",
             Self::Other => "other",
         }
     }
@@ -64,6 +70,8 @@ impl JobKind {
             | Self::Scrub
             | Self::Erasure
             | Self::Webhook
+            | Self::LoadChecks
+            | Self::FileSweep
             | Self::Other => None,
         }
     }

@@ -6,11 +6,13 @@ import { flushSync } from "react-dom";
 import { type Conversation, conversationOf, GENERAL } from "../app/model.ts";
 import { Chat } from "./chat.tsx";
 import { AddChannel } from "./dialogs.tsx";
+import { describeFiles } from "./files.ts";
 import { Inbox } from "./inbox.tsx";
 import { Problem } from "./parts.tsx";
 import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
 import { me, openRoom, useAction } from "./session.ts";
 import { Tidy } from "./tidy.tsx";
+import { LeaveWarning } from "./unsaved.tsx";
 
 const toGeneral = () => goTo({ room: GENERAL });
 
@@ -82,6 +84,7 @@ export function Workspace({ users }: { users: string[] }) {
         content
       )}
       {granted.status === "live" && <Tidy rooms={granted.rooms} />}
+      <LeaveWarning />
       {isAdding && <AddChannel joined={rooms.map(({ name }) => name)} onOpen={open} onClose={() => setAdding(false)} />}
     </div>
   );
@@ -127,9 +130,9 @@ function Closed({ room, children }: ClosedProps) {
   return (
     <main className="empty">
       {children}
-      {unsent.map(({ id, data }) => (
+      {unsent.map(({ id, data, files }) => (
         <p key={id} role="alert">
-          Not sent: {(data as { text?: string } | null)?.text ?? "a change"}{" "}
+          Not sent: {(data as { text?: string } | null)?.text ?? "a change"} {describeFiles(files)}{" "}
           <button type="button" onClick={() => discard(id)}>
             Discard
           </button>

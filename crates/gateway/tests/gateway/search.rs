@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use roomkeeper_rooms::SearchConfig;
@@ -239,6 +241,27 @@ async fn pages_give_no_hint_of_hidden_or_redacted_words() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn gauge_shows_the_memory_of_filters() {
+    let (_cluster, node) = one_node().await;
+    let mut registry = Registry::default();
+    node.rooms.searches.register_metrics(&mut registry);
+    let filter_bytes = || -> u64 {
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        text.lines()
+            .find_map(|line| line.strip_prefix("roomkeeper_search_filter_bytes "))
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let mut ann = socket(&node, "ann").await;
+    fill(&mut ann, "team", 130).await;
+    assert_eq!(filter_bytes(), 0);
+    pages(&node, "ann", TEAM, json!({ "q": "jabberwockies" })).await;
+    assert!(filter_bytes() > 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn full_cache_evicts_only_rooms_that_are_not_being_searched() {
     let (_cluster, node) = one_node().await;
     node.rooms.searches.configure(SearchConfig { memory: 2_100, page_bytes: 1, ..SearchConfig::default() });
@@ -286,6 +309,23 @@ async fn hits_of_several_nodes_merge_by_time_and_a_cursor_outlasts_a_failover() 
     cluster.set_owner(cluster.shard_of(&far), Some(owner.id()));
     let found = hits(&other, "bob", ACROSS, json!({ "q": "soup", "after": first["next"] })).await;
     assert_eq!(numbers(found), json!([2, 1, 0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_terms_across_rooms_read_little_beyond_the_end_of_each_page() {
+    let (_cluster, node) = one_node().await;
+    // A page reads about 70 of the 240 messages. In whole spans, that would not reach each of the rooms.
+    node.rooms.searches.configure(SearchConfig { page_bytes: 80_000, ..SearchConfig::default() });
+    let mut ann = socket(&node, "ann").await;
+    for _ in 0..30 {
+        for room in 0..8 {
+            send_all(&mut ann, &format!("r{room}"), vec![format!("ok {}", "x".repeat(1_000))]).await;
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    let empty_pages = pages(&node, "ann", ACROSS, json!({ "q": "zz" })).await.len();
+    assert!(empty_pages <= 12, "{empty_pages}");
+    assert_eq!(hits(&node, "ann", ACROSS, json!({ "q": "ok", "limit": 100 })).await.len(), 240);
 }
 
 #[tokio::test(start_paused = true)]

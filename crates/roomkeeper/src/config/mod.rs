@@ -5,6 +5,7 @@ mod auth;
 mod backup;
 mod centrifuge;
 mod edit;
+mod files;
 mod load;
 mod monitoring;
 mod origin;
@@ -24,7 +25,7 @@ use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
 use roomkeeper_net::{AddressLimits, Encryption};
-use roomkeeper_rooms::{GatewayConfig, SearchConfig};
+use roomkeeper_rooms::{FileSettings, GatewayConfig, SearchConfig};
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +66,7 @@ settings! {
         disk: Disk,
         storage: Storage,
         search: Search,
+        files: Files,
         apps: Apps,
         backup: Backup,
         outbound: Outbound,
@@ -234,8 +236,8 @@ settings! {
     Disk {
         /// Writes are refused when free space drops below this size or 1 % of the disk, whichever is larger.
         reserve: Size => disk_reserve,
-        /// Size of a ballast file that is deleted to free space if the disk suddenly fills up; at most an eighth of the disk. 0:
-        /// no ballast.
+        /// Size of a ballast file that is deleted to free space if the disk suddenly fills up. It grows with the write buffer of
+        /// the log, and takes at most an eighth of the disk. 0: no ballast.
         ballast: Size => disk_ballast,
         /// How long the disk may stall before the node gives up its shards until the disk responds again.
         stall_max: Time => disk_stall_max,
@@ -257,6 +259,23 @@ settings! {
     Search {
         /// Memory for the filters that let searches skip most messages. Messages without a filter are read again by every search.
         memory: Size = SearchConfig::default().memory.into(),
+    }
+
+    /// The files of messages.
+    Files {
+        /// s3://BUCKET/PREFIX for new files, the same on every node; unset: they are embedded in their room's shard. Files that are
+        /// already in S3 are read from this place, so copy their objects before you change it.
+        place: Option<String>,
+        /// Source of the credentials for S3: keys (in the environment), web-identity or instance.
+        credentials: roomkeeper_objects::Credentials,
+        /// Maximum size of a file; unset: 25MiB, or 2GiB with files.place.
+        max_bytes: Option<Size>,
+        /// Maximum size of all embedded files in one shard. 0: only files in S3 are accepted.
+        shard_max_bytes: Size = FileSettings::default().shard_max_bytes.into(),
+        /// How long the objects of a removed file stay in S3. An older backup may lack files after a restore.
+        keep_removed: Time = FileSettings::default().keep_removed.into(),
+        /// Interval at which a shard's owner lists its objects in S3, to find and delete those of removed files.
+        sweep_every: Time = FileSettings::default().sweep_every.into(),
     }
 
     /// How this node runs apps.
@@ -436,6 +455,7 @@ impl Config {
         }
         self.validate_tls()?;
         self.validate_backup()?;
+        self.validate_files()?;
         self.validate_traces()?;
         self.log_filter()?;
         self.connections.addresses()?;

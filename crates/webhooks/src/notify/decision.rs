@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::audience::{Audience, read_position};
 use super::query::{Next, Query, Rest};
 use super::round::{Reason, Round};
-use crate::rows::BATCH_BYTES;
+use crate::rows::{BATCH_BYTES, counted_bytes};
 
 /// Most users that one decision considers.
 const CANDIDATES_MAX: usize = 500;
@@ -47,7 +47,7 @@ pub struct Recipient {
     pub reason: Reason,
     /// The only message of the request that this user may be shown.
     pub offset: Offset,
-    /// The user's unread messages in the room.
+    /// The user's unread messages in the room, and the message at `offset` if that stays in its thread.
     pub unread: u64,
     /// The user's unread mentions among the recent items.
     pub mentions: u64,
@@ -148,7 +148,7 @@ impl<'a, R: Rows> Draft<'a, R> {
             user: user.clone(),
             reason: lead.reason,
             offset: lead.offset,
-            unread: self.tail.unread(rows, &visible, user, committed)?,
+            unread: self.tail.unread(rows, &visible, user, committed)? + u64::from(lead.thread.is_some()),
             mentions: self.tail.mentions(rows, &visible, user, committed)?,
             thread: lead.thread,
         });
@@ -161,8 +161,9 @@ impl<'a, R: Rows> Draft<'a, R> {
         let users_max = self.query.users_max.min(limits.items.map_or(usize::MAX, NonZeroUsize::get));
         let bytes_max = limits.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
         let user_bytes = RECIPIENT_BYTES + user.as_str().len();
-        let message_bytes = message
-            .map_or(0, |message| message.item.size() + message.parts.iter().map(Bytes::len).sum::<usize>());
+        let message_bytes = message.map_or(0, |message| {
+            counted_bytes(&message.item) + message.parts.iter().map(Bytes::len).sum::<usize>()
+        });
         if self.recipients.is_empty() {
             // Otherwise a large message would need one request for each of its users.
             self.bytes = user_bytes + message_bytes.min(bytes_max / 2);
