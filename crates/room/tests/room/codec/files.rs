@@ -141,7 +141,8 @@ fn rows_have_the_bytes_they_always_had() {
     rows.apply_writes(&writes);
 
     let life = hex(&LifeId { shard: ShardId(0), index: 1, ordinal: 0 }.to_bytes());
-    let (one, day) = ("0000000000000001", "0000000005265c01");
+    let one = "0000000000000001";
+    let day = "0000000005265c01";
     let zero = "0000000000000000";
     let expected = [
         format!("07 {day} {life} 0f 6200 ID = 01"),
