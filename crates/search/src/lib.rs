@@ -19,7 +19,7 @@ pub use filter::{Filter, FilterBuilder, Probe};
 pub use position::{InvalidCursor, Position};
 pub use query::{Query, QueryError};
 pub use text::Text;
-pub use timeline::last_up_to;
+pub use timeline::{is_near_path, last_up_to};
 
 /// Consecutive offsets of a room that share one filter.
 pub const SPAN_ITEMS: u64 = 64;

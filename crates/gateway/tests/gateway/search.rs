@@ -329,6 +329,35 @@ async fn short_terms_across_rooms_read_little_beyond_the_end_of_each_page() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn cold_pages_across_rooms_find_their_starts_without_reading_messages_again() {
+    let (cluster, node) = one_node().await;
+    let rooms = ["a", "b", "c", "d"];
+    let absent = json!({ "q": "jabberwockies" });
+    let mut ann = socket(&node, "ann").await;
+    for room in rooms {
+        fill(&mut ann, room, 1).await;
+    }
+    // Every page lists the rooms. This one also reads two rows of each.
+    cluster.take_counts();
+    assert_eq!(pages(&node, "ann", ACROSS, absent.clone()).await.len(), 1);
+    let rows_per_page = cluster.take_counts().rows;
+
+    for _ in 0..5 {
+        for room in rooms {
+            fill(&mut ann, room, 64).await;
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    take_single_steps(&node);
+    cluster.take_counts();
+    let page_count = pages(&node, "ann", ACROSS, absent).await.len();
+    let rows = cluster.take_counts().rows;
+    let messages = rooms.len() * (1 + 5 * 64);
+    assert!(page_count >= 20, "{page_count}");
+    assert!(rows <= messages + page_count * rows_per_page, "{rows} rows in {page_count} pages");
+}
+
+#[tokio::test(start_paused = true)]
 async fn imported_rooms_with_equal_and_unordered_times_give_each_hit_once() {
     let (_cluster, node) = one_node().await;
     fill(&mut socket(&node, "ann").await, "equal", 150).await;

@@ -59,12 +59,17 @@ struct State {
     bytes: u64,
 }
 
+/// The stored times of some items. They do not change within an epoch, and say nothing about any text.
+pub(super) type Times = Box<[(Offset, Timestamp)]>;
+
 /// The filters of one room.
 struct Entry {
     /// Filters do not outlast an ownership, because a forced recovery may have replaced the log since.
     epoch: Epoch,
     /// By [`span_start`].
     spans: BTreeMap<Offset, Span>,
+    /// What the next page needs to find its start.
+    times: Times,
     /// No span has text from below this offset.
     first: Offset,
     /// The spans reflect the items below this offset.
@@ -78,6 +83,7 @@ impl State {
     fn remove(&mut self, life: LifeId) -> Option<Entry> {
         let entry = self.rooms.pop(&life)?;
         self.bytes -= ROOM_OVERHEAD + entry.spans.values().map(Span::bytes).sum::<u64>();
+        self.bytes -= size_of_val(&*entry.times) as u64;
         Some(entry)
     }
 
@@ -224,6 +230,22 @@ impl RoomFilters<'_> {
         })
     }
 
+    /// Replaces the times that the room keeps between pages, and returns the former ones. It keeps none without filters or memory.
+    pub(super) fn swap_times(&self, times: Times) -> Times {
+        let mut guard = self.cache.0.lock();
+        let state = &mut *guard;
+        let entry = state.rooms.peek_mut(&self.room.life).filter(|entry| entry.epoch == self.epoch);
+        let Some(entry) = entry else { return Times::default() };
+        let former = std::mem::take(&mut entry.times);
+        state.bytes -= size_of_val(&*former) as u64;
+        let bytes = state.bytes + size_of_val(&*times) as u64;
+        if bytes <= self.memory {
+            state.bytes = bytes;
+            entry.times = times;
+        }
+        former
+    }
+
     /// Whether no filter covers this item.
     pub(super) fn lacks(&self, offset: Offset) -> bool {
         let newest = self.read(|entry| entry.spans.get(&span_start(offset)).map(|span| span.newest));
@@ -244,6 +266,7 @@ impl RoomFilters<'_> {
             Entry {
                 epoch: self.epoch,
                 spans: BTreeMap::new(),
+                times: Times::default(),
                 first,
                 checked: next,
                 checked_at: self.now,

@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use roomkeeper_protocol::Hit;
 use roomkeeper_room::read::{self, RoomInfo, SearchReader, Version};
 use roomkeeper_room::{Item, RowsError};
-use roomkeeper_search::{FilterBuilder, Position, SPAN_ITEMS, Text, last_up_to};
+use roomkeeper_search::{FilterBuilder, Position, SPAN_ITEMS, Text, is_near_path, last_up_to};
 use roomkeeper_types::{Epoch, Offset, Timestamp};
 
 use super::Plan;
-use super::cache::{RoomFilters, Span, span_start};
+use super::cache::{RoomFilters, Span, Times, span_start};
 use crate::fanout::current_to_protocol;
 use crate::host::View;
 
@@ -49,7 +49,7 @@ pub(super) struct RoomScan<'a> {
     plan: &'a Plan,
     reader: SearchReader<'a, View>,
     filters: RoomFilters<'a>,
-    /// The stored times that were read for positions.
+    /// The stored times that this page has read, or that an earlier one has left.
     times: HashMap<Offset, Timestamp>,
     /// Most items that the next step reads.
     step_items: u64,
@@ -58,7 +58,14 @@ pub(super) struct RoomScan<'a> {
 impl<'a> RoomScan<'a> {
     pub(super) fn new(room: &'a Searched, plan: &'a Plan, filters: RoomFilters<'a>) -> Self {
         let reader = SearchReader { rows: &room.rows, room: &room.info };
-        Self { room, plan, reader, filters, times: HashMap::new(), step_items: SPAN_ITEMS }
+        let times: HashMap<Offset, Timestamp> = filters.swap_times(Times::default()).iter().copied().collect();
+        Self { room, plan, reader, filters, times, step_items: SPAN_ITEMS }
+    }
+
+    /// Leaves the next page the times that lead to the first unread item.
+    pub(super) fn keep_times(&self, unread: Offset) {
+        let known = self.times.iter().map(|(offset, time)| (*offset, *time));
+        self.filters.swap_times(known.filter(|(offset, _)| is_near_path(*offset, unread)).collect());
     }
 
     /// Makes the first steps shorter than a span. They build no filters.
@@ -133,7 +140,7 @@ impl<'a> RoomScan<'a> {
         Ok(items.iter().map(Item::size).sum())
     }
 
-    fn read_span(&self, newest: Offset) -> Result<Step, RowsError> {
+    fn read_span(&mut self, newest: Offset) -> Result<Step, RowsError> {
         let Searched { info, first, .. } = self.room;
         let end = newest.next();
         let start = span_start(newest).max(info.first);
@@ -143,10 +150,14 @@ impl<'a> RoomScan<'a> {
         let mut oldest = start;
         let mut step = Step { reached: end, matches: Vec::new(), bytes: 0 };
 
-        let items = self.reader.newest_items(start.max(*first).max(lowest)..end, STEP_BYTES)?;
+        let from = start.max(lowest);
+        // The time of the item before the step gives the next position.
+        let before = Offset(from.get().saturating_sub(1));
+        let items = self.reader.newest_items(before.max(*first)..end, STEP_BYTES)?;
+        self.times.extend(items.iter().map(|item| (item.offset, item.time)));
         let time = items.first().map(|item| item.time);
         for item in items {
-            if step.bytes >= STEP_BYTES {
+            if item.offset < from || step.bytes >= STEP_BYTES {
                 break;
             }
             step.reached = item.offset;

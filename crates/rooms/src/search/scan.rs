@@ -58,6 +58,13 @@ impl Searches {
             }
         }
 
+        // In a single room, the cursor's offset finds the start with few reads.
+        if rooms.len() > 1 {
+            for (position, index) in &unread {
+                scans[*index].keep_times(position.offset);
+            }
+        }
+
         let mut found = SearchPage::ending_at(unread.pop().map(|(position, _)| position));
         for (position, (index, version)) in candidates.into_iter().rev() {
             if !found.takes(&position, plan.limit) {
