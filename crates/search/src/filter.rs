@@ -61,12 +61,14 @@ impl FilterBuilder {
         if self.grams.len() > GRAMS_MAX {
             return None;
         }
-        self.grams.sort_unstable();
+        radix_sort(&mut self.grams);
         self.grams.dedup();
         let len = (self.grams.len() * BITS_PER_GRAM).div_ceil(64).max(1);
         let mut words = vec![0_u64; len].into_boxed_slice();
-        for bit in self.grams.into_iter().flat_map(|gram| bits(gram, len)) {
-            words[bit / 64] |= 1 << (bit % 64);
+        for gram in self.grams {
+            for bit in bits(gram, len) {
+                words[bit / 64] |= 1 << (bit % 64);
+            }
         }
         Some(Filter { words })
     }
@@ -109,6 +111,30 @@ impl Filter {
 
 /// Appends the grams of a folded text. `starts_word` is false for a term that may begin inside a word.
 fn push_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
+    if folded.is_ascii() {
+        push_ascii_grams(folded.as_bytes(), starts_word, grams);
+    } else {
+        push_unicode_grams(folded, starts_word, grams);
+    }
+}
+
+/// Gives the same grams as [`push_unicode_grams`]. It does not branch at the ends of words, which a processor cannot predict.
+fn push_ascii_grams(folded: &[u8], starts_word: bool, grams: &mut Vec<Gram>) {
+    let mut count = grams.len();
+    grams.resize(count + folded.len(), 0);
+    let mut window = 0_u64;
+    let mut len = u64::from(starts_word);
+    for byte in folded {
+        let in_word = u64::from(byte.is_ascii_alphanumeric()).wrapping_neg();
+        window = ((window << 16) | u64::from(*byte)) & in_word;
+        len = (len & in_word) + 1;
+        grams[count] = mix(window) as Gram;
+        count += usize::from(len >= 4);
+    }
+    grams.truncate(count);
+}
+
+fn push_unicode_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
     let mut class = if starts_word { Class::Separator } else { Class::Spaced };
     // The last four characters of this class, in 16 bits each. Zeros precede the first one, and stand for the word's start.
     let mut window = 0_u64;
@@ -127,6 +153,30 @@ fn push_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
             Class::Cjk if len >= 2 => grams.push(mix(window & 0xffff_ffff) as Gram),
             Class::Separator | Class::Spaced | Class::Unspaced | Class::Cjk => {}
         }
+    }
+}
+
+/// Sorts by one byte at a time. Unlike a hash set, it takes linear time for any text.
+fn radix_sort(grams: &mut Vec<Gram>) {
+    let mut sorted: Vec<Gram> = vec![0; grams.len()];
+    for shift in [0_u32, 8, 16, 24] {
+        let digit = |gram: Gram| usize::from((gram >> shift) as u8);
+        let mut places = [0_usize; 256];
+        for gram in grams.iter() {
+            places[digit(*gram)] += 1;
+        }
+        let mut total = 0_usize;
+        for place in &mut places {
+            let count = *place;
+            *place = total;
+            total += count;
+        }
+        for gram in grams.iter() {
+            let place = &mut places[digit(*gram)];
+            sorted[*place] = *gram;
+            *place += 1;
+        }
+        std::mem::swap(grams, &mut sorted);
     }
 }
 
@@ -210,6 +260,21 @@ mod tests {
         }
         let without_files = (0..100).map(|n| filter_of("ann", &format!("\"word{n}\"")).unwrap());
         assert!(without_files.filter(|filter| filter.rules_out(&probe(""))).count() > 50);
+    }
+
+    #[test]
+    fn shortcuts_for_ascii_and_for_sorting_change_no_grams() {
+        let text: String = (0..128_u8).flat_map(|byte| ['a', 'b', '1', char::from(byte)]).collect();
+        for starts_word in [false, true] {
+            let mut grams = vec![FILE_GRAM];
+            let mut expected = grams.clone();
+            push_ascii_grams(text.as_bytes(), starts_word, &mut grams);
+            push_unicode_grams(&text, starts_word, &mut expected);
+            assert_eq!(grams, expected);
+            radix_sort(&mut grams);
+            expected.sort_unstable();
+            assert_eq!(grams, expected);
+        }
     }
 
     #[test]

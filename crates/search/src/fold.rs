@@ -16,7 +16,15 @@ pub(crate) fn fold(text: &str) -> String {
 /// Appends the folded text. Folding a text in pieces gives the same result, if each piece ends at a [`cluster_end`].
 pub(crate) fn fold_into(text: &str, folded: &mut String) {
     if text.is_ascii() {
-        return push_spaced(text.bytes().map(|byte| char::from(byte.to_ascii_lowercase())), folded);
+        let start = folded.len();
+        let has_controls = text.bytes().min().is_some_and(|least| least < b' ');
+        if has_controls || text.starts_with(' ') || text.contains("  ") {
+            push_spaced(text.chars(), folded);
+        } else {
+            folded.push_str(text);
+        }
+        folded[start..].make_ascii_lowercase();
+        return;
     }
     let decomposed = DecomposingNormalizerBorrowed::new_nfkd().normalize(text);
     let caseless = UniCase::unicode(&*decomposed).to_folded_case();

@@ -154,7 +154,8 @@ fn unquote(quoted: &[u8]) -> Cow<'_, str> {
     {
         return Cow::Owned(String::from_utf8_lossy(&unescaped).into_owned());
     }
-    String::from_utf8_lossy(inner)
+    // The strict check is much faster than the lossy one.
+    str::from_utf8(inner).map_or_else(|_| String::from_utf8_lossy(inner), Cow::Borrowed)
 }
 
 #[cfg(test)]
