@@ -48,9 +48,24 @@ impl<R: Rows> SearchReader<'_, R> {
     /// # Errors
     /// The rows could not be read.
     pub fn newest_items(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Vec<Item>, RowsError> {
+        let count = offsets.end.get().saturating_sub(offsets.start.get());
+        let retained = self.room.next.get().saturating_sub(self.room.first.get());
+        let expected_bytes = (self.room.bytes / retained.max(1)).saturating_mul(count);
+        // A store seeks less often when it reads forward. That gives the same items if all of them fit.
+        if expected_bytes <= max_bytes as u64 / 4 {
+            let mut items = self.items(offsets.clone(), Order::Forward, max_bytes)?;
+            if items.len() as u64 == count {
+                items.reverse();
+                return Ok(items);
+            }
+        }
+        self.items(offsets, Order::Backward, max_bytes)
+    }
+
+    fn items(&self, offsets: Range<Offset>, order: Order, max_bytes: usize) -> Result<Vec<Item>, RowsError> {
         let mut items = Vec::new();
         let mut budget = Budget::of(max_bytes);
-        MessageLog::scan(self.rows, self.room.life, offsets, Order::Backward, |item| {
+        MessageLog::scan(self.rows, self.room.life, offsets, order, |item| {
             let fits = budget.takes(item.size());
             if fits {
                 items.push(item);

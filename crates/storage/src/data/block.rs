@@ -6,6 +6,8 @@
 //!
 //! A message is either in one block or a row of its own. So the first row at or after a message's key is the one that holds it.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use roomkeeper_room::message_log::keys::{self, read_message_key};
 use roomkeeper_types::{LifeId, Offset};
@@ -24,26 +26,31 @@ pub(super) type Message<'v> = ((LifeId, Offset), &'v [u8]);
 /// A copy of a stored block.
 pub(super) struct Block {
     pub key: Vec<u8>,
-    messages: Vec<((LifeId, Offset), Bytes)>,
+    value: Bytes,
+    /// Where each message is in `value`.
+    messages: Vec<((LifeId, Offset), Range<usize>)>,
 }
 
 impl Block {
     /// `None` if the RocksDB row is no block.
     pub(super) fn read(key: &[u8], value: &Bytes) -> Result<Option<Self>, Error> {
-        let own = |(place, message)| (place, value.slice_ref(message));
-        let messages = unpack(key, value)?.map(|messages| messages.into_iter().map(own).collect());
-        Ok(messages.map(|messages| Self { key: key.to_vec(), messages }))
+        let Some(messages) = unpack(key, value)? else { return Ok(None) };
+        let located = messages.into_iter().map(|(place, message)| {
+            let start = message.as_ptr().addr() - value.as_ptr().addr();
+            (place, start..start + message.len())
+        });
+        Ok(Some(Self { key: key.to_vec(), value: value.clone(), messages: located.collect() }))
     }
 
     /// The row under this key, if it is one of the block's messages. It is a copy, so that its reader does not keep the block in memory.
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         let place = read_message_key(key)?;
         let index = self.messages.binary_search_by_key(&place, |(place, _)| *place).ok()?;
-        Some(Bytes::copy_from_slice(&self.messages[index].1))
+        Some(Bytes::copy_from_slice(&self.value[self.messages[index].1.clone()]))
     }
 
     pub(super) fn messages(&self) -> impl Iterator<Item = Message<'_>> {
-        self.messages.iter().map(|(place, message)| (*place, &message[..]))
+        self.messages.iter().map(|(place, range)| (*place, &self.value[range.clone()]))
     }
 }
 
