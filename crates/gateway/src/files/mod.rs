@@ -8,12 +8,14 @@ pub(crate) mod download;
 mod range;
 pub(crate) mod tus;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use futures::stream;
 use http::header::ACCESS_CONTROL_EXPOSE_HEADERS;
 use http::{HeaderName, HeaderValue, Method, StatusCode, request};
 use roomkeeper_auth::Behalf;
@@ -83,7 +85,7 @@ pub(crate) async fn relayed_step(
     }
     let step = body(&edge, edge.rooms.limits(true).max_frame, unread).await?;
     match edge.rooms.serve_file_step(&room, &identity, &step).await {
-        Ok(answer) => Ok(Response::new(Body::from(answer))),
+        Ok(parts) => Ok(Response::new(Body::from_stream(stream::iter(parts.map(Ok::<_, Infallible>))))),
         Err(CallError::Failed(failure)) => Err(failure.error.into()),
         Err(CallError::Misdirected(route)) => Err(misdirected(edge.rooms.host.as_ref(), &route).into()),
     }

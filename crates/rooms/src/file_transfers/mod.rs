@@ -33,7 +33,7 @@ pub use download::{Credential, Download};
 pub use upload::Upload;
 
 impl Rooms {
-    /// Runs an encoded step that another node relays, and encodes the answer. That may have a file's key, so it is only for nodes.
+    /// Runs an encoded step that another node relays, and encodes the answer in parts. That may have a file's key, so it is only for nodes.
     ///
     /// # Errors
     /// As the step.
@@ -42,9 +42,9 @@ impl Rooms {
         room: &RoomName,
         identity: &Identity,
         step: &Bytes,
-    ) -> Result<Bytes, CallError> {
+    ) -> Result<[Bytes; 2], CallError> {
         let request: Parcel<Request> = Parcel::decode(step)?;
-        Ok(self.call_file_step(room, identity, &request, true).await?.encode())
+        Ok(self.call_file_step(room, identity, &request, true).await?.encode_parts())
     }
 
     /// Runs the command `links` of a connected client. A channel to the owner would not carry its token, which a ticket needs.

@@ -33,10 +33,14 @@ impl<T: Serialize + DeserializeOwned> Parcel<T> {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut encoded = serde_json::to_vec(&self.head).expect("the keys of its maps are text");
-        encoded.push(b'\n');
-        encoded.extend_from_slice(&self.bytes);
-        encoded.into()
+        self.encode_parts().concat().into()
+    }
+
+    /// The same encoding without a copy of the embedded bytes.
+    pub(crate) fn encode_parts(&self) -> [Bytes; 2] {
+        let mut head = serde_json::to_vec(&self.head).expect("the keys of its maps are text");
+        head.push(b'\n');
+        [head.into(), self.bytes.clone()]
     }
 
     pub(crate) fn decode(encoded: &Bytes) -> Result<Self, Error> {

@@ -88,7 +88,8 @@ impl LocalRoom {
             self.wait_until_paid(&reader, deadline).await?;
         }
         let bill = self.rooms.limiter.work.bill(vec![Payer::of(&reader)]);
-        let view = bill.meter(self.owned.view());
+        // A file's pieces would evict the rows of chats from the cache.
+        let view = bill.meter(if range.is_some() { self.owned.uncached_view() } else { self.owned.view() });
         let readable = self.readable(&view, &reader, life).await?;
         let file = self.read(&view, move |view| readable.file(view, id)).await?;
         let AttachedFile { row, offset, attachment, is_thumbnail } =

@@ -58,7 +58,8 @@ pub(super) struct RoomScan<'a> {
 impl<'a> RoomScan<'a> {
     pub(super) fn new(room: &'a Searched, plan: &'a Plan, filters: RoomFilters<'a>) -> Self {
         let reader = SearchReader { rows: &room.rows, room: &room.info };
-        let times: HashMap<Offset, Timestamp> = filters.swap_times(Times::default()).iter().copied().collect();
+        let times: HashMap<Offset, Timestamp> =
+            filters.swap_times(Times::default()).iter().copied().collect();
         Self { room, plan, reader, filters, times, step_items: SPAN_ITEMS }
     }
 
