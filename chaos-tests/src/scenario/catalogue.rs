@@ -56,9 +56,8 @@ fn light(seed: u64) -> Plan {
     Plan { members: false, pause: plan.pause * 3, ..plan }
 }
 
-/// The same with retries that outlast the restart of their node.
-fn through_restarts(seed: u64) -> Plan {
-    let plan = light(seed);
+/// The same load with retries that outlast the restart of their node. Each retry may use only one node.
+fn through_restarts(plan: Plan) -> Plan {
     Plan { retry_deadline: plan.deadline, ..plan }
 }
 
@@ -169,7 +168,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         disk: DiskKind::Folder,
         timers: Timers::Production,
-        plan: churning,
+        plan: |seed| through_restarts(churning(seed)),
         steps: |_, _| (0..3).map(|k| Step::new(Drain(Target::Node(k)), ms(300))).collect(),
         at_least: &[("faults.drain", 3)],
         at_most: &[("fails", 0), ("infos", 0)],
@@ -519,7 +518,7 @@ const UPGRADE: Scenario = Scenario {
     nodes: 3,
     disk: DiskKind::Folder,
     timers: Timers::Relaxed,
-    plan: through_restarts,
+    plan: |seed| through_restarts(light(seed)),
     steps: |_, machine| upgrade::steps(Release::FORMAT_4, machine),
     at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
     at_most: &[("fails", 0), ("infos", 0)],
