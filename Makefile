@@ -20,8 +20,8 @@ DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
-# The parts of vitest.config.ts. TIER=all adds their slow files.
-SDK_PARTS := sdk-client sdk-console sdk-examples sdk-model sdk-others
+# The parts of vitest.config.ts, the longest first. TIER=all adds their slow files.
+SDK_PARTS := sdk-others sdk-model sdk-client sdk-console sdk-examples
 TIER ?= quick
 
 .PHONY: demo build build-pgo build-profiling dist dist-npm dist-python dist-test test test-all prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short dependencies \
@@ -128,7 +128,7 @@ $(SDK_PARTS): sdk-%: programs web
 sdk-all:
 	scripts/setup.sh sdk
 	scripts/python.sh >/dev/null
-	$(MAKE) --keep-going sdk TIER=all
+	$(MAKE) --keep-going --jobs=2 --output-sync=target sdk TIER=all
 
 # The Python package and its example. `python-all` adds the installed wheel across a killed owner, and Centrifugo's `cent`.
 python: programs
