@@ -24,6 +24,8 @@ const REPEATS: usize = 11;
 const ABSENT: &str = "roomkeeper";
 /// Both systems find a word of this length anywhere in a longer one.
 const LETTERS_MIN: usize = 5;
+/// SQLite needs a minute and 250 MB to index this many, so larger trials run without it.
+const SQLITE_MESSAGES_MAX: usize = 1_000_000;
 
 #[derive(Debug, Clone, Copy, Deserialize)]
 struct Page {
@@ -45,10 +47,12 @@ pub(crate) async fn measure(
     servers: &mut Servers,
     settings: &Settings,
 ) -> Result<Figures> {
+    let has_peer = messages <= SQLITE_MESSAGES_MAX;
     let messages = messages.div_ceil(settings.shrink);
     let [common, rare] = choose_words(&settings.text, messages)?;
     let words = [common.as_str(), rare.as_str(), ABSENT];
-    let sqlite = measure_sqlite(messages, words, servers, &settings.text).await?;
+    let sqlite =
+        if has_peer { Some(measure_sqlite(messages, words, servers, &settings.text).await?) } else { None };
     let run = Run::filled(messages, program, servers, settings).await?;
     let cluster = &run.cluster;
 
@@ -65,9 +69,11 @@ pub(crate) async fn measure(
         (Figure::ColdAbsentMillis, cold_absent.millis),
         (Figure::CpuSeconds, cpu.servers * cpu.seconds),
         (Figure::ResidentBytes, (resident_kib(&run.pids)? - kib_before) * 1024.0 / count),
-        (Figure::SqliteIndexSeconds, sqlite.index_seconds),
-        (Figure::SqliteIndexBytes, sqlite.index_bytes / count),
     ]);
+    if let Some(sqlite) = &sqlite {
+        figures.insert(Figure::SqliteIndexSeconds, sqlite.index_seconds);
+        figures.insert(Figure::SqliteIndexBytes, sqlite.index_bytes / count);
+    }
     let filter_bytes = cluster.sum_metric("roomkeeper_search_filter_bytes").await?;
     figures.extend(filter_bytes.map(|bytes| (Figure::FilterBytes, bytes / count)));
 
@@ -76,15 +82,21 @@ pub(crate) async fn measure(
         (Figure::RareMillis, Figure::SqliteRareMillis),
         (Figure::AbsentMillis, Figure::SqliteAbsentMillis),
     ];
-    for ((word, expected), (ours, theirs)) in words.into_iter().zip(sqlite.pages).zip(warm) {
+    for (index, (word, (ours, theirs))) in words.into_iter().zip(warm).enumerate() {
+        let expected = sqlite.as_ref().map(|sqlite| sqlite.pages[index]);
         let mut times = Vec::new();
         for _ in 0..REPEATS {
             let Page { millis, hits } = first_page(cluster, word).await?;
-            ensure!(hits == expected.hits, "\"{word}\" has {hits} hits, but {} in SQLite", expected.hits);
+            match expected {
+                Some(page) => {
+                    ensure!(hits == page.hits, "\"{word}\" has {hits} hits, but {} in SQLite", page.hits)
+                }
+                None => ensure!((hits == 0) == (word == ABSENT), "\"{word}\" has {hits} hits"),
+            }
             times.push(millis);
         }
         figures.extend(Summary::of_values(times.into_iter()).map(|times| (ours, times.median)));
-        figures.insert(theirs, expected.millis);
+        figures.extend(expected.map(|page| (theirs, page.millis)));
     }
 
     let searches = Cell::new(0_usize);

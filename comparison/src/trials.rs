@@ -32,7 +32,7 @@ pub(crate) enum Trial {
     NoisyNeighbour,
     /// The first page of a search in a million messages, beside SQLite, and a chat's latency during searches
     Search,
-    /// The same with ten million
+    /// The same with ten million, and without SQLite
     SearchLarge,
     /// A chat's latency during 10 MiB/s of uploads
     Uploads,
