@@ -26,6 +26,11 @@ impl Budget {
         self.left = self.left.saturating_sub(bytes);
         fits
     }
+
+    /// Whether nothing more can fit.
+    pub(crate) fn is_spent(self) -> bool {
+        !self.is_first && self.left == 0
+    }
 }
 
 /// The direction of a scan.

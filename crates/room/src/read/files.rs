@@ -88,6 +88,9 @@ pub fn pieces<R: Rows>(
             break;
         }
         found.push(piece);
+        if budget.is_spent() {
+            break;
+        }
     }
     Ok(found)
 }

@@ -522,6 +522,19 @@ impl Rows for PieceReads<'_> {
 }
 
 #[test]
+fn download_reads_no_piece_beyond_those_that_it_returns() {
+    let mut shard = shard_with(RoomOptions::default());
+    shard.upload("ann", 1, &vec![0; 5 * PIECE_BYTES]);
+    shard.ok(send("ann", 1, vec![attachment(1, 5 * PIECE_BYTES as u64)]));
+    let file = shard.file(1).unwrap().row;
+    for (max_bytes, count) in [(0, 1), (PIECE_BYTES, 1), (3 * PIECE_BYTES, 3)] {
+        let rows = PieceReads { rows: &shard.rows, count: Cell::new(0) };
+        let pieces = read::pieces(&rows, shard.info().life, &file, 0, max_bytes).unwrap();
+        assert_eq!((pieces.len(), rows.count.get()), (count, count));
+    }
+}
+
+#[test]
 fn page_of_a_file_takes_one_scan_and_misses_no_piece() {
     let mut shard = shard_with(RoomOptions::default());
     shard.upload("ann", 1, &vec![0; 5 * PIECE_BYTES]);
