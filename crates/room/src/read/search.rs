@@ -15,6 +15,9 @@ use crate::row::decode_edits;
 use crate::scan::{Budget, Order};
 use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError};
 
+/// A forward read gives up after this part of its bytes, so a range of large items wastes little.
+const FORWARD_PART: usize = 16;
+
 /// Reads one room for a search.
 pub struct SearchReader<'a, R> {
     /// The rows.
@@ -49,15 +52,11 @@ impl<R: Rows> SearchReader<'_, R> {
     /// The rows could not be read.
     pub fn newest_items(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Vec<Item>, RowsError> {
         let count = offsets.end.get().saturating_sub(offsets.start.get());
-        let retained = self.room.next.get().saturating_sub(self.room.first.get());
-        let expected_bytes = (self.room.bytes / retained.max(1)).saturating_mul(count);
         // A store seeks less often when it reads forward. That gives the same items if all of them fit.
-        if expected_bytes <= max_bytes as u64 / 4 {
-            let mut items = self.items(offsets.clone(), Order::Forward, max_bytes)?;
-            if items.len() as u64 == count {
-                items.reverse();
-                return Ok(items);
-            }
+        let mut items = self.items(offsets.clone(), Order::Forward, max_bytes / FORWARD_PART)?;
+        if items.len() as u64 == count {
+            items.reverse();
+            return Ok(items);
         }
         self.items(offsets, Order::Backward, max_bytes)
     }

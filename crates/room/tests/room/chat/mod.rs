@@ -11,6 +11,7 @@ mod random;
 mod reactions;
 mod refusals;
 mod removals;
+mod search;
 mod settings;
 mod streams;
 mod work;
