@@ -25,8 +25,9 @@ const SLOW = [
   "model-tests/stories.test.ts",
 ];
 
-/** Files that start their own nodes, in packages whose other files share a cluster. */
+/** Files that start their own nodes or need none, in packages whose other files share a cluster. */
 const STANDALONE = [
+  "clients/typescript/test/device-limits.test.ts",
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/transport/*.test.ts",
   "comparison/users/test/*.test.ts",

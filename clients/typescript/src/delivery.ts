@@ -325,7 +325,7 @@ export class Delivery {
     const tried = this.connection.now();
     await this.queue.save([...groups].map((group) => (ready.has(group.room) && !group.withFiles ? { ...group, tried } : group)));
     for (const room of rooms) this.pump(room);
-    for (const room of changed) this.tabs.whileNobodySends(() => amend(this.queue, room, true));
+    for (const room of changed) void this.tabs.whileNobodySends(() => amend(this.queue, room, true));
     this.tabs.nudge();
   }
 

@@ -57,6 +57,8 @@ export interface Group {
   readonly bytes?: Readonly<Record<string, string>>;
   /** Set until its pictures are prepared, by file. It is not uploaded before. */
   readonly pictures?: Readonly<Record<string, PicturePlan>> | undefined;
+  /** How often a page that was opened after its writing has begun to prepare its pictures. */
+  readonly restarts?: number;
   /** Set if it has files, or refers to an unsent message with files. Tabs of releases without files must not see it. */
   readonly withFiles?: true;
   /** Why the client stopped sending it. */

@@ -98,10 +98,10 @@ export class Tabs {
   }
 
   /** Runs a task under the lock of the sending tab, if no tab has it. */
-  whileNobodySends(task: () => Promise<void>): void {
+  async whileNobodySends(task: () => Promise<void>): Promise<void> {
     if (!this.#channel || this.#isAlone || this.isLeading) return;
     const request = async () => navigator.locks.request(this.#name!, { ifAvailable: true }, (lock) => lock && task());
-    request().catch(() => {
+    await request().catch(() => {
       // The lock was refused or stolen. The tab that sends does the same work first.
     });
   }

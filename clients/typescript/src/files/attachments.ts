@@ -7,11 +7,15 @@ import type { Draft, Queue } from "../queue.js";
 import type { Tabs } from "../tabs.js";
 import { uuid } from "../uuid.js";
 import type { Input } from "./inputs.js";
-import { toPicture } from "./pictures.js";
+import { JPEG, type Picture, toPicture } from "./pictures.js";
 import type { MessageFile } from "./types.js";
 import { checkSizes, waitForDisk } from "./uploads.js";
 
+/** How many later pages may begin to prepare a message. Decoding a picture can crash the tab. */
+const RESTARTS_MAX = 2;
+
 export class Attachments {
+  readonly #opened: number = Date.now();
   /** Messages are prepared one at a time, because a decoded photo needs much memory. */
   #isBusy = false;
   /** A tab that does not send tries each group once. */
@@ -65,7 +69,11 @@ export class Attachments {
   }
 
   async #prepare(group: Group): Promise<void> {
-    const { queue, tabs, connection } = this;
+    const { queue } = this;
+    const { id, written, restarts = 0 } = group;
+    // Open tabs may all prepare a new message at once, which is no sign of a crash.
+    const isRestart = written < this.#opened || written > Date.now();
+    const countRestart = (current: Group): Group => ({ ...current, restarts: restarts + 1 });
     const files: MessageFile[] = [];
     const bytes = { ...group.bytes };
     /** By key. */
@@ -82,7 +90,14 @@ export class Attachments {
       for (const file of filesOf(group)) {
         const key = bytes[file.id]!;
         const plan = group.pictures![file.id];
-        const picture = plan && (await toPicture(await queue.bytes.read(key), file.type, plan.isOriginal));
+        let picture: Picture | undefined;
+        if (plan && restarts < RESTARTS_MAX) {
+          const original = await queue.bytes.read(key);
+          if (isRestart && !(await this.#save(id, countRestart))) return;
+          picture = await toPicture(original, file.type, plan.isOriginal);
+        } else if (plan && file.type === JPEG && !plan.isOriginal) {
+          throw new RoomkeeperError("too_large", `${file.name}: this device could not remove its metadata; send a smaller picture`, false);
+        }
         const { blob, thumbnail, ...pixels } = picture ?? {};
         if (blob) add(file.id, versionOf(key, "e"), blob);
         if (thumbnail) add(plan!.thumbnail, versionOf(key, "t"), thumbnail);
@@ -94,13 +109,22 @@ export class Attachments {
       if (retry) return waitForDisk();
       finish = (current) => ({ ...current, ended: { state: "refused", code, message, retry } });
     }
+    await this.#save(id, finish);
+  }
+
+  /** Changes a group that is still unprepared. Returns false if it is not, or if another tab may be sending. */
+  async #save(id: string, change: (current: Group) => Group): Promise<boolean> {
+    const { queue, tabs, connection } = this;
+    let isSaved = false;
     const save = async (): Promise<void> => {
       // Another tab may have been quicker, and may be uploading its result.
       if (!connection.isClosed) await queue.load();
-      const current = queue.get(group.id);
-      if (current?.pictures && !connection.isClosed) await queue.save([finish(current)]);
+      const current = queue.get(id);
+      if (!current?.pictures || connection.isClosed) return;
+      await queue.save([change(current)]);
+      isSaved = true;
     };
-    if (tabs.isLeading || tabs.isExclusive) await save();
-    else tabs.whileNobodySends(save);
+    await (tabs.isLeading || tabs.isExclusive ? save() : tabs.whileNobodySends(save));
+    return isSaved;
   }
 }

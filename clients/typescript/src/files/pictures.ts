@@ -1,6 +1,6 @@
 /** Measures pictures, draws their thumbnails, and removes the metadata of JPEGs by encoding them again. */
 
-const JPEG = "image/jpeg";
+export const JPEG = "image/jpeg";
 /** The longer side of a thumbnail. */
 const THUMBNAIL_PIXELS = 480;
 const THUMBNAIL_BYTES_MAX = 256 * 1024;

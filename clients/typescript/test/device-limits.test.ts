@@ -1,0 +1,80 @@
+/** The outbox on a device that runs out of memory or disk space, with a paused clock and a fake room. */
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import type { Entry } from "../src/index.js";
+import { close, connect, pass, server, storage } from "./support/fake-device.js";
+import { fileKeys, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
+
+const jpeg = { ...note("exif"), type: "image/jpeg" };
+const decode = vi.fn<() => Promise<unknown>>();
+const bitmap = { width: 30, height: 40, close: () => {} };
+
+class Canvas {
+  getContext = () => ({ drawImage: () => {} });
+  convertToBlob = async () => new Blob(["drawn"]);
+}
+
+beforeEach(() => {
+  decode.mockReset().mockResolvedValue(bitmap);
+  vi.stubGlobal("createImageBitmap", decode);
+  vi.stubGlobal("OffscreenCanvas", Canvas);
+});
+
+describe("a picture that crashes the tab", () => {
+  /** Sends a picture and reloads, `crashes` pages in all. Each leaves the disk as it was when the decoding began. */
+  async function crash(file: typeof jpeg, crashes: number, options: Parameters<typeof connect>[0] = {}): Promise<void> {
+    for (let count = 0; count < crashes; count++) {
+      let saved: readonly Entry[] | undefined;
+      decode.mockImplementationOnce(async () => {
+        saved = await storage.read("", "\uffff");
+        return new Promise(() => {});
+      });
+      const client = connect(options);
+      if (count === 0) client.room("a").send("photo", { files: [file] });
+      await until(() => saved);
+      await close(client);
+      await storage.write(saved!);
+    }
+    decode.mockClear();
+  }
+
+  it.each(["online", "offline"])("%s, a JPEG is refused with its metadata unsent, and can be retried", async (state) => {
+    const options = { storage: shared(), connect: state === "online" };
+    await crash(jpeg, 3, options);
+    const client = connect(options);
+    await until(() => decode.mock.calls.length > 0 || pending(client)[0]?.error);
+    expect(decode).not.toHaveBeenCalled();
+    expect([pending(client), server.files.calls]).toMatchObject([[{ state: "refused", error: { code: "too_large" } }], []]);
+    client.connect();
+    client.outbox.retry(pending(client)[0]!.id);
+    await settled(client.outbox.drained());
+    expect([String(uploaded()), await fileKeys()]).toEqual(["drawn", []]);
+  });
+
+  it.each([
+    ["a PNG", { ...jpeg, type: "image/png" }],
+    ["an original JPEG", { ...jpeg, original: true }],
+  ])("%s is sent without a thumbnail", async (_, file) => {
+    await crash(file, 3);
+    await settled(connect().outbox.drained());
+    expect(decode).not.toHaveBeenCalled();
+    expect([String(uploaded()), server.items[0]!.files![0]!.thumbnail]).toEqual(["exif", undefined]);
+  });
+
+  it("the last try can succeed", async () => {
+    await crash(jpeg, 2);
+    await settled(connect().outbox.drained());
+    expect(String(uploaded())).toBe("drawn");
+  });
+
+  it("tabs that were open when it was sent use up no tries", async () => {
+    decode.mockReturnValue(new Promise(() => {}));
+    const options = { storage: shared(), connect: false };
+    const tabs = Array.from({ length: 5 }, () => connect(options));
+    await pass();
+    tabs[0]!.room("a").send("photo", { files: [jpeg] });
+    await until(() => decode.mock.calls.length === tabs.length);
+    decode.mockResolvedValue(bitmap);
+    await settled(connect({ storage: options.storage }).outbox.drained());
+    expect(String(uploaded())).toBe("drawn");
+  });
+});
