@@ -261,7 +261,8 @@ export class Delivery {
     // `pictures` names files by their ids: with new ones, the originals would be uploaded.
     const mayBeAttached = first.bytes && !first.pictures && (ended.state === "uncertain" || ended.code === "conflict");
     const content = mayBeAttached ? withNewUploads(first) : { messages, bytes: first.bytes };
-    const ids = this.send(room, { ...content, pictures: first.pictures, action, life, needsRoom, privateLife });
+    const { extraSize, pictures } = first;
+    const ids = this.send(room, { ...content, extraSize, pictures, action, life, needsRoom, privateLife });
     if (first.candidates) this.queue.bytes.sign(this.queue.get(ids[0]!)!);
     void this.queue.remove(groups);
     // Edits and replies follow their target to its new id.

@@ -55,6 +55,8 @@ export interface Group {
   readonly allowGaps?: true;
   /** Set if its only message has files: the key of the bytes for each upload, thumbnails included. */
   readonly bytes?: Readonly<Record<string, string>>;
+  /** Stored bytes beyond the sizes of its files: thumbnails, and the originals of JPEGs that were encoded again. */
+  readonly extraSize?: number | undefined;
   /** Set until its pictures are prepared, by file. It is not uploaded before. */
   readonly pictures?: Readonly<Record<string, PicturePlan>> | undefined;
   /** How often a page that was opened after its writing has begun to prepare its pictures. */

@@ -27,6 +27,7 @@ export interface Draft {
   readonly needsRoom?: boolean;
   readonly privateLife?: string | undefined;
   readonly bytes?: Group["bytes"];
+  readonly extraSize?: Group["extraSize"];
   readonly pictures?: Group["pictures"];
 }
 
@@ -238,7 +239,8 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, { messages: drafts, action, life, together, allowGaps, needsRoom, privateLife, bytes, pictures }: Draft): Group {
+  add(room: string, draft: Draft): Group {
+    const { messages: drafts, action, life, together, allowGaps, needsRoom, privateLife, bytes, extraSize, pictures } = draft;
     const messages = drafts.map((message) => ({ ...message, id: uuid() }));
     const group = this.account.sign({
       id: messages[0]!.id,
@@ -251,7 +253,7 @@ export class Queue {
       ...(privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),
-      ...(bytes && { bytes, pictures }),
+      ...(bytes && { bytes, extraSize, pictures }),
       ...((bytes || this.#followsFiles(messages[0]!.ref)) && { withFiles: true }),
     });
     this.#put(group);

@@ -1,12 +1,13 @@
 /** The outbox on a device that runs out of memory or disk space, with a paused clock and a fake room. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Entry } from "../src/index.js";
-import { close, connect, pass, server, storage } from "./support/fake-device.js";
+import type { Client, Entry } from "../src/index.js";
+import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
 import { fileKeys, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
 
 const jpeg = { ...note("exif"), type: "image/jpeg" };
 const decode = vi.fn<() => Promise<unknown>>();
 const bitmap = { width: 30, height: 40, close: () => {} };
+const isPrepared = (client: Client) => pending(client).at(-1)?.files?.[0]?.thumbnail;
 
 class Canvas {
   getContext = () => ({ drawImage: () => {} });
@@ -76,5 +77,34 @@ describe("a picture that crashes the tab", () => {
     decode.mockResolvedValue(bitmap);
     await settled(connect({ storage: options.storage }).outbox.drained());
     expect(String(uploaded())).toBe("drawn");
+  });
+});
+
+describe("the bound on bytes", () => {
+  const large = (size: number, type = "") => Object.defineProperty(new Blob(["x"], { type }), "size", { value: size });
+  const full = expect.objectContaining({ code: "client_storage_full" });
+
+  it("counts the original of a photo that waits to be prepared", async () => {
+    decode.mockReturnValue(new Promise(() => {}));
+    const { room } = await page({ connect: false });
+    room.send("photo", { files: [large(3 * 2 ** 30, "image/jpeg")] });
+    expect(() => room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
+  });
+
+  it("counts the original of a prepared photo, also after a reload and a retry", async () => {
+    const first = await page({ storage: shared(), connect: false });
+    const id = first.room.send("photo", { files: [large(3 * 2 ** 30, "image/jpeg")] });
+    await until(() => isPrepared(first.client));
+    expect(() => first.room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
+    await close(first.client);
+    server.files.bytesMax = 2 ** 32;
+    server.features.pop();
+    const { client, room } = await page();
+    await settled(client.outbox.drained());
+    client.outbox.retry(id);
+    await settled(client.outbox.drained());
+    expect(() => room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
+    await client.outbox.discard(pending(client)[0]!.id);
+    room.send("video", { files: [large(2 * 2 ** 30)] });
   });
 });

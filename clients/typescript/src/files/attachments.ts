@@ -38,7 +38,8 @@ export class Attachments {
     if (draft.together) throw new TypeError("files: not in a room with the option together, since other messages do not wait for uploads");
     const files = inputs.map(({ file }) => file);
     checkSizes(files, this.connection);
-    const total = [...queue.uploads().flatMap(filesOf), ...files].reduce((sum, { size }) => sum + size, 0);
+    const queued = queue.uploads().flatMap((group) => [...filesOf(group), { size: group.extraSize ?? 0 }]);
+    const total = [...queued, ...files].reduce((sum, { size }) => sum + size, 0);
     if (total > queue.bytes.max) {
       throw new RoomkeeperError("client_storage_full", `the outbox holds at most ${queue.bytes.max} bytes of files`, false);
     }
@@ -76,6 +77,7 @@ export class Attachments {
     const countRestart = (current: Group): Group => ({ ...current, restarts: restarts + 1 });
     const files: MessageFile[] = [];
     const bytes = { ...group.bytes };
+    let extraSize = 0;
     /** By key. */
     const drawn = new Map<string, Blob>();
     const add = (id: string, key: string, blob: Blob): void => {
@@ -84,7 +86,7 @@ export class Attachments {
     };
     let finish = (current: Group): Group => {
       for (const [key, blob] of drawn) queue.bytes.add(key, blob);
-      return { ...current, pictures: undefined, bytes, messages: [{ ...current.messages[0]!, files }] };
+      return { ...current, pictures: undefined, bytes, extraSize, messages: [{ ...current.messages[0]!, files }] };
     };
     try {
       for (const file of filesOf(group)) {
@@ -101,6 +103,7 @@ export class Attachments {
         const { blob, thumbnail, ...pixels } = picture ?? {};
         if (blob) add(file.id, versionOf(key, "e"), blob);
         if (thumbnail) add(plan!.thumbnail, versionOf(key, "t"), thumbnail);
+        extraSize += (blob ? file.size : 0) + (thumbnail?.size ?? 0);
         files.push({ ...file, size: blob?.size ?? file.size, ...pixels, ...(thumbnail && { thumbnail: plan!.thumbnail }) });
       }
     } catch (error) {
