@@ -37,6 +37,10 @@ export type Stored = readonly [group: Group, offset: number];
 /** Changes that tabs broadcast. */
 export interface QueueNews {
   groups?: readonly Group[];
+  /** Set if the disk may lack these versions of `groups`. */
+  unsaved?: boolean;
+  /** The tab's disk has failed, and has now saved everything. */
+  recovered?: boolean;
   stored?: readonly Stored[];
   removed?: readonly string[];
   sending?: readonly string[];
@@ -77,6 +81,8 @@ export class Queue {
   readonly #progress = new Map<string, readonly number[]>();
   /** The number of entries of bytes that are being written. */
   #savingBytes = 0;
+  /** Groups whose last version another tab could not save. A reload would bring back an earlier one, without its edits. */
+  readonly #unsavedElsewhere = new Set<string>();
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
   /** For each running `load`, the groups that were stored or removed since it began. What it has read may still have them. */
@@ -265,7 +271,10 @@ export class Queue {
   async save(groups: readonly Group[]): Promise<void> {
     // Some may have been stored or discarded meanwhile.
     const current = groups.filter((group) => this.#groups.has(group.id));
-    for (const group of current) this.#put(group);
+    for (const group of current) {
+      this.#put(group);
+      this.#unsavedElsewhere.delete(group.id);
+    }
     const bytes = this.bytes.take(current);
     this.#savingBytes += bytes.length;
     await this.vault.write([...current.map(toEntry), ...bytes]);
@@ -273,7 +282,7 @@ export class Queue {
     if (bytes.length > 0) this.store.changed();
     // Some may have left while the disk was slow, and other tabs must not take them back.
     const remaining = current.filter((group) => this.#groups.has(group.id));
-    this.tabs.tell({ groups: remaining, bytes: this.bytes.entries(remaining) });
+    this.tabs.tell({ groups: remaining, bytes: this.bytes.entries(remaining), unsaved: !this.vault.isDurable });
   }
 
   /** Sets the progress of a group's files, in all tabs. */
@@ -358,9 +367,17 @@ export class Queue {
   }
 
   /** Applies changes of another tab. */
-  hear({ groups = [], stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
+  hear({ groups = [], unsaved, recovered, stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
     this.#countGaps(gaps);
-    for (const group of groups) this.#admit(group);
+    for (const group of groups) {
+      this.#admit(group);
+      if (unsaved && this.#groups.has(group.id)) this.#unsavedElsewhere.add(group.id);
+      else this.#unsavedElsewhere.delete(group.id);
+    }
+    if (recovered) {
+      this.#unsavedElsewhere.clear();
+      this.store.changed();
+    }
     this.bytes.keep(bytes);
     this.bytes.forget(this.#unused(groups));
     if (progress && this.#groups.has(progress[0])) {
@@ -451,6 +468,7 @@ export class Queue {
     if (!group) return;
     for (const known of [this.#groups, this.#errors, this.#views, this.#sending, this.#early, this.#withFiles, this.#progress])
       known.delete(id);
+    this.#unsavedElsewhere.delete(id);
     this.bytes.forget(this.#unused([group]));
     const room = this.#rooms.get(group.room)!;
     room.splice(room.findIndex((other) => other.id === id), 1);
@@ -501,7 +519,7 @@ export class Queue {
   #snapshot(): OutboxSnapshot {
     const groups = [...this.#groups.values()].sort(inOrder);
     const { problem, isDurable } = this.vault;
-    const durable = isDurable && this.bytes.unwritten.size + this.#savingBytes === 0;
+    const durable = isDurable && this.bytes.unwritten.size + this.#savingBytes + this.#unsavedElsewhere.size === 0;
     return { messages: this.#messages(groups), durable, ...(problem && { error: problem }) };
   }
 

@@ -546,8 +546,8 @@ export interface OutboxSnapshot {
   /** In the order they were written. */
   readonly messages: readonly UnsentMessage[];
   /**
-   * False if unsent messages would be lost when the page is closed: while the storage fails, and from the `send` of files until they are
-   * saved. Messages are saved as soon as the storage works again.
+   * False if unsent messages or their edits would be lost when the page is closed: while the storage fails, also for another tab, and from
+   * the `send` of files until they are saved. Messages are saved as soon as the storage works again.
    */
   readonly durable: boolean;
   /** Problem with the storage: full, denied, deleted, damaged, or without an answer for 3 s. Messages are sent nevertheless. */

@@ -1,8 +1,10 @@
 /** The outbox on a device that runs out of memory or disk space, with a paused clock and a fake room. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Client, Entry } from "../src/index.js";
+import { blobWriters } from "../src/files/bytes.js";
+import { BYTES } from "../src/group.js";
+import type { Client, Entry, Storage } from "../src/index.js";
 import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
-import { fileKeys, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
+import { fileKeys, log, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
 
 const jpeg = { ...note("exif"), type: "image/jpeg" };
 const decode = vi.fn<() => Promise<unknown>>();
@@ -106,5 +108,64 @@ describe("the bound on bytes", () => {
     expect(() => room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
     await client.outbox.discard(pending(client)[0]!.id);
     room.send("video", { files: [large(2 * 2 ** 30)] });
+  });
+});
+
+describe.each([
+  ["prepared pictures", ([key, value]: Entry) => value !== undefined && key.startsWith(BYTES) && !key.endsWith("o")],
+  ["any change of the message", ([, value]: Entry) => JSON.stringify(value ?? null).includes('"edited"')],
+])("an edit while the disk refuses %s", (_, isRefused) => {
+  const state = (client: Client) => [pending(client).map(({ data }) => data), client.outbox.getSnapshot().durable];
+  let isFull = true;
+
+  function device(base: Storage): Storage {
+    isFull = true;
+    const write = async (entries: readonly Entry[]) => {
+      if (isFull && entries.some(isRefused)) throw new DOMException("full", "QuotaExceededError");
+      await base.write(entries);
+    };
+    blobWriters.add(write);
+    return { ...base, durable: true, write };
+  }
+
+  it("is reported, and a reload sends the text that it shows", async () => {
+    const { client, room } = await page({ storage: device(storage), connect: false });
+    let finish = (_: unknown): void => {};
+    decode.mockReturnValueOnce(new Promise((resolve) => (finish = resolve)));
+    const id = room.send("first", { files: [jpeg] });
+    await until(async () => (await fileKeys()).length > 0);
+    finish(bitmap);
+    await until(() => isPrepared(client));
+    room.edit(id, "edited");
+    await pass();
+    expect([state(client), client.outbox.getSnapshot().error?.code]).toEqual([[["edited"], false], "client_storage_full"]);
+    await close(client);
+    const next = await page({ connect: false });
+    expect(state(next.client)[0]).toEqual(["first"]);
+    next.client.connect();
+    await settled(next.client.outbox.drained());
+    expect(log()).toEqual(["first secret.txt"]);
+  });
+
+  it.each(["the disk has room", "the message is sent"])("is reported in a tab that does not send, until %s", async (end) => {
+    const options = { storage: device(shared()) };
+    await page(options);
+    const { client, room } = await page(options);
+    let resume = (): void => {};
+    const resumed = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
+    server.files.intercept = () => resumed;
+    const id = room.send("first", { files: [jpeg] });
+    await until(() => isPrepared(client));
+    room.edit(id, "edited");
+    await vi.advanceTimersByTimeAsync(6_000);
+    expect(state(client)).toEqual([["edited"], false]);
+    if (end === "the disk has room") {
+      isFull = false;
+      await vi.advanceTimersByTimeAsync(6_000);
+      expect(state(client)).toEqual([["edited"], true]);
+    }
+    resume();
+    await settled(client.outbox.drained());
+    expect([log(), state(client)]).toEqual([["edited secret.txt"], [[], true]]);
   });
 });
