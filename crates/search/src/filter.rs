@@ -57,13 +57,11 @@ impl FilterBuilder {
 
     /// `None` if the messages have too much text for one filter.
     #[must_use]
-    pub fn build(mut self) -> Option<Filter> {
+    pub fn build(self) -> Option<Filter> {
         if self.grams.len() > GRAMS_MAX {
             return None;
         }
-        radix_sort(&mut self.grams);
-        self.grams.dedup();
-        let len = (self.grams.len() * BITS_PER_GRAM).div_ceil(64).max(1);
+        let len = (estimate_distinct(&self.grams) * BITS_PER_GRAM).div_ceil(64).max(1);
         let mut words = vec![0_u64; len].into_boxed_slice();
         for gram in self.grams {
             for bit in bits(gram, len) {
@@ -156,28 +154,14 @@ fn push_unicode_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
     }
 }
 
-/// Sorts by one byte at a time. Unlike a hash set, it takes linear time for any text.
-fn radix_sort(grams: &mut Vec<Gram>) {
-    let mut sorted: Vec<Gram> = vec![0; grams.len()];
-    for shift in [0_u32, 8, 16, 24] {
-        let digit = |gram: Gram| usize::from((gram >> shift) as u8);
-        let mut places = [0_usize; 256];
-        for gram in grams.iter() {
-            places[digit(*gram)] += 1;
-        }
-        let mut total = 0_usize;
-        for place in &mut places {
-            let count = *place;
-            *place = total;
-            total += count;
-        }
-        for gram in grams.iter() {
-            let place = &mut places[digit(*gram)];
-            sorted[*place] = *gram;
-            *place += 1;
-        }
-        std::mem::swap(grams, &mut sorted);
+/// Marks each gram in a sparse bitmap, and counts the marks. Collisions hide at most about one distinct gram in thirty.
+fn estimate_distinct(grams: &[Gram]) -> usize {
+    let words = (grams.len() / 4).next_power_of_two();
+    let mut marks = vec![0_u64; words];
+    for gram in grams {
+        marks[(*gram as usize / 64) & (words - 1)] |= 1 << (gram % 64);
     }
+    marks.iter().map(|word| word.count_ones() as usize).sum()
 }
 
 fn author_gram(author: &UserId) -> Gram {
@@ -263,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn shortcuts_for_ascii_and_for_sorting_change_no_grams() {
+    fn shortcut_for_ascii_changes_no_grams() {
         let text: String = (0..128_u8).flat_map(|byte| ['a', 'b', '1', char::from(byte)]).collect();
         for starts_word in [false, true] {
             let mut grams = vec![FILE_GRAM];
@@ -271,9 +255,15 @@ mod tests {
             push_ascii_grams(text.as_bytes(), starts_word, &mut grams);
             push_unicode_grams(&text, starts_word, &mut expected);
             assert_eq!(grams, expected);
-            radix_sort(&mut grams);
-            expected.sort_unstable();
-            assert_eq!(grams, expected);
+        }
+    }
+
+    #[test]
+    fn size_of_a_filter_follows_the_distinct_grams() {
+        for (distinct, repeats) in [(0_u64, 1), (1, 1), (1_024, 1), (1_000, 7), (50_000, 2)] {
+            let grams: Vec<Gram> = (0..distinct * repeats).map(|n| mix(n % distinct) as Gram).collect();
+            let estimate = estimate_distinct(&grams) as u64;
+            assert!((distinct * 95 / 100..=distinct).contains(&estimate), "{estimate} of {distinct}");
         }
     }
 
