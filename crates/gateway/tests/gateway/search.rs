@@ -358,6 +358,24 @@ async fn cold_pages_across_rooms_find_their_starts_without_reading_messages_agai
 }
 
 #[tokio::test(start_paused = true)]
+async fn cold_search_reads_several_spans_in_one_scan_and_builds_the_filter_of_each() {
+    let (cluster, node) = one_node().await;
+    let mut ann = socket(&node, "ann").await;
+    for span in 0..20 {
+        fill(&mut ann, "team", 63).await;
+        send(&mut ann, "team", json!({ "data": if span % 9 == 0 { "xylophonists" } else { "filler" } }))
+            .await;
+    }
+    let scans_before = cluster.scans();
+    assert_eq!(hits(&node, "ann", TEAM, json!({ "q": "xylophon" })).await.len(), 3);
+    let scans = cluster.scans() - scans_before;
+    assert!(scans < 14, "{scans}");
+
+    take_single_steps(&node);
+    assert_eq!(pages(&node, "ann", TEAM, json!({ "q": "jabberwockies" })).await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn imported_rooms_with_equal_and_unordered_times_give_each_hit_once() {
     let (_cluster, node) = one_node().await;
     fill(&mut socket(&node, "ann").await, "equal", 150).await;

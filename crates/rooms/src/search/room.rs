@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
+use std::ops::Range;
 
 use roomkeeper_protocol::Hit;
 use roomkeeper_room::read::{self, RoomInfo, SearchReader, Version};
@@ -16,6 +17,8 @@ use crate::host::View;
 
 /// A step stops inside its span after reading this much. That span gets no filter.
 const STEP_BYTES: usize = 1 << 20;
+/// Most spans that one step reads. A seek decompresses a block in each of several tables, which costs as much as matching a span.
+const STEP_SPANS: usize = 4;
 /// The items of a room's first step, if steps start short. Each further step doubles them, up to a span.
 const SHORT_STEP_ITEMS: u64 = 4;
 /// Most new items that one step examines for their effect on the filters.
@@ -117,15 +120,16 @@ impl<'a> RoomScan<'a> {
         Ok(time)
     }
 
-    /// Covers the item at `newest` and some before it: the spans that the filters rule out, or else the rest of one span.
-    pub(super) fn step(&mut self, newest: Offset) -> Result<Step, RowsError> {
+    /// Covers the item at `newest` and some before it: the spans that the filters rule out, or else the rest of its span and
+    /// perhaps further ones.
+    pub(super) fn step(&mut self, newest: Offset, page_bytes_left: usize) -> Result<Step, RowsError> {
         let caught_up = self.catch_up()?;
         let end = newest.next();
         let reached = self.filters.skip(self.room.first..end, &self.plan.probe);
         let step = if reached < end {
             Step { reached, matches: Vec::new(), bytes: (end.get() - reached.get()) as usize }
         } else {
-            self.read_span(newest)?
+            self.read(self.lowest_of_step(newest, page_bytes_left)..end)?
         };
         self.step_items = SPAN_ITEMS.min(2 * self.step_items);
         Ok(Step { bytes: step.bytes + caught_up, ..step })
@@ -141,47 +145,90 @@ impl<'a> RoomScan<'a> {
         Ok(items.iter().map(Item::size).sum())
     }
 
-    fn read_span(&mut self, newest: Offset) -> Result<Step, RowsError> {
+    /// The lowest offset that a step from `newest` reads.
+    ///
+    /// The next page needs filters to skip what this one has read beyond its end. So a step reads further spans only if it can build
+    /// theirs, and if the filter of the span after it shows that the cache has space.
+    fn lowest_of_step(&self, newest: Offset, page_bytes_left: usize) -> Offset {
+        let first = self.room.first;
+        let end = newest.next();
+        if self.step_items < SPAN_ITEMS {
+            return span_start(newest).max(Offset(end.get().saturating_sub(self.step_items)));
+        }
+        let mut lowest = span_start(newest);
+        let reads_ahead = page_bytes_left >= STEP_BYTES
+            && !self.plan.probe.is_empty()
+            && self.filters.lacks(newest)
+            && !self.filters.lacks(end);
+        if reads_ahead {
+            for _ in 1..STEP_SPANS {
+                if lowest <= first || !self.filters.lacks(Offset(lowest.get() - 1)) {
+                    break;
+                }
+                lowest = Offset(lowest.get() - SPAN_ITEMS);
+            }
+        }
+        lowest
+    }
+
+    fn read(&mut self, offsets: Range<Offset>) -> Result<Step, RowsError> {
+        // The time of the item before the step gives the next position.
+        let before = Offset(offsets.start.get().saturating_sub(1));
+        let items = self.reader.newest_items(before.max(self.room.first)..offsets.end, STEP_BYTES)?;
+        self.times.extend(items.iter().map(|item| (item.offset, item.time)));
+
+        let mut step = Step { reached: offsets.end, matches: Vec::new(), bytes: 0 };
+        let mut items = items.into_iter().take_while(|item| item.offset >= offsets.start).peekable();
+        while step.bytes < STEP_BYTES
+            && let Some(newest) = items.peek()
+        {
+            let start = span_start(newest.offset);
+            let newest = (newest.offset, newest.time);
+            let of_span = std::iter::from_fn(|| items.next_if(|item| item.offset >= start));
+            self.match_span(newest, offsets.start, of_span, &mut step)?;
+        }
+        Ok(step)
+    }
+
+    /// Adds the items of one span to a step that reads down to `lowest`. Builds the span's filter if they are all of its items.
+    fn match_span(
+        &self,
+        (newest, time): (Offset, Timestamp),
+        lowest: Offset,
+        items: impl Iterator<Item = Item>,
+        step: &mut Step,
+    ) -> Result<(), RowsError> {
         let Searched { info, first, .. } = self.room;
         let end = newest.next();
         let start = span_start(newest).max(info.first);
-        let lowest = Offset(end.get().saturating_sub(self.step_items));
         let is_whole = lowest <= start && (end == info.next || end.get().is_multiple_of(SPAN_ITEMS));
         let mut builder = (is_whole && self.filters.lacks(newest)).then(FilterBuilder::default);
         let mut oldest = start;
-        let mut step = Step { reached: end, matches: Vec::new(), bytes: 0 };
-
-        let from = start.max(lowest);
-        // The time of the item before the step gives the next position.
-        let before = Offset(from.get().saturating_sub(1));
-        let items = self.reader.newest_items(before.max(*first)..end, STEP_BYTES)?;
-        self.times.extend(items.iter().map(|item| (item.offset, item.time)));
-        let time = items.first().map(|item| item.time);
         for item in items {
-            if item.offset < from || step.bytes >= STEP_BYTES {
-                break;
-            }
             step.reached = item.offset;
             step.bytes += item.size();
-            let Some(version) = self.reader.version(item)? else { continue };
-            step.bytes += version.cost;
-            let text = text_of(&version);
-            if let Some(builder) = &mut builder {
-                builder.add(&version.message.from, &text);
-                oldest = oldest.min(version.message.offset);
+            if let Some(version) = self.reader.version(item)? {
+                step.bytes += version.cost;
+                let text = text_of(&version);
+                if let Some(builder) = &mut builder {
+                    builder.add(&version.message.from, &text);
+                    oldest = oldest.min(version.message.offset);
+                }
+                let is_match = version.message.offset >= *first && self.plan.matches(&version, &text);
+                drop(text);
+                if is_match {
+                    step.matches.push(version);
+                }
             }
-            let is_match = version.message.offset >= *first && self.plan.matches(&version, &text);
-            drop(text);
-            if is_match {
-                step.matches.push(version);
+            if step.bytes >= STEP_BYTES {
+                break;
             }
         }
 
-        let filter = builder.filter(|_| step.reached == start).and_then(FilterBuilder::build);
-        if let Some((filter, time)) = filter.zip(time) {
+        if let Some(filter) = builder.filter(|_| step.reached == start).and_then(FilterBuilder::build) {
             self.filters.insert(Span { filter, oldest, newest, time });
         }
-        Ok(step)
+        Ok(())
     }
 
     pub(super) fn hit(&self, version: Version) -> Result<Hit, RowsError> {

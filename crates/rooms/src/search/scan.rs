@@ -47,7 +47,7 @@ impl Searches {
         let mut bytes = 0;
         while let Some((position, index)) = unread.pop() {
             let scan = &mut scans[index];
-            let step = scan.step(position.offset)?;
+            let step = scan.step(position.offset, config.page_bytes - bytes)?;
             keep_greatest(&mut candidates, plan.limit, (index, &mut *scan), step.matches)?;
             unread.extend(scan.position_before(step.reached)?.map(|position| (position, index)));
             bytes += step.bytes;
