@@ -16,7 +16,7 @@ use crate::scan::{Budget, Order};
 use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError};
 
 /// A forward read gives up after this part of its bytes, so a range of large items wastes little.
-const FORWARD_PART: usize = 16;
+const FORWARD_PART: usize = 4;
 
 /// Reads one room for a search.
 pub struct SearchReader<'a, R> {
