@@ -92,14 +92,18 @@ impl<'a> Run<'a, Roomkeeper> {
         publishes.buffer_unordered(PUBLISHES_AT_ONCE).try_collect().await
     }
 
-    /// Measures the p99 of a chat's acks, first alone and then during `work`, each for the duration.
+    /// Measures the p99 of a chat's acks, alone, during `work` and alone again, each for the duration.
+    ///
+    /// The lower quiet value counts. A stall of the machine in a single one would hide the effect of the work.
     pub(crate) async fn chat_during(
         &self,
         work: impl Future<Output = Result<Infallible>>,
     ) -> Result<Figures> {
         let epochs_before = self.cluster.sum_epochs().await?;
-        let quiet = self.chat_p99("quiet", std::future::pending()).await?;
+        let before = self.chat_p99("before", std::future::pending()).await?;
         let busy = self.chat_p99("busy", work).await?;
+        let after = self.chat_p99("after", std::future::pending()).await?;
+        let quiet = before.min(after);
         Ok(Figures::from([
             (Figure::P99BeforeMillis, quiet),
             (Figure::P99Millis, busy),
