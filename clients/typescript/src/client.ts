@@ -422,7 +422,7 @@ class ClientState {
 
   /** Uses what is on disk, which could not be read so far. */
   #recovered(): void {
-    this.#tabs.tell({ recovered: this.#vault.isDurable });
+    void this.#queue.saveAgain();
     void this.#lead();
     void this.#known.loaded();
     void this.#expiry.sweep();

@@ -37,10 +37,8 @@ export type Stored = readonly [group: Group, offset: number];
 /** Changes that tabs broadcast. */
 export interface QueueNews {
   groups?: readonly Group[];
-  /** Set if the disk may lack these versions of `groups`. */
-  unsaved?: boolean;
-  /** The tab's disk has failed, and has now saved everything. */
-  recovered?: boolean;
+  /** The keys of `groups` and `bytes` that the tab could not write. Earlier releases do not set it. */
+  unsaved?: readonly string[];
   stored?: readonly Stored[];
   removed?: readonly string[];
   sending?: readonly string[];
@@ -81,8 +79,8 @@ export class Queue {
   readonly #progress = new Map<string, readonly number[]>();
   /** The number of entries of bytes that are being written. */
   #savingBytes = 0;
-  /** Groups whose last version another tab could not save. A reload would bring back an earlier one, without its edits. */
-  readonly #unsavedElsewhere = new Set<string>();
+  /** Groups that were announced as unsaved, and whether by another tab. The vault reports the failures of this one. */
+  readonly #unsaved = new Map<string, boolean>();
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
   /** For each running `load`, the groups that were stored or removed since it began. What it has read may still have them. */
@@ -273,7 +271,7 @@ export class Queue {
     const current = groups.filter((group) => this.#groups.has(group.id));
     for (const group of current) {
       this.#put(group);
-      this.#unsavedElsewhere.delete(group.id);
+      this.#unsaved.delete(group.id);
     }
     const bytes = this.bytes.take(current);
     this.#savingBytes += bytes.length;
@@ -282,7 +280,24 @@ export class Queue {
     if (bytes.length > 0) this.store.changed();
     // Some may have left while the disk was slow, and other tabs must not take them back.
     const remaining = current.filter((group) => this.#groups.has(group.id));
-    this.tabs.tell({ groups: remaining, bytes: this.bytes.entries(remaining), unsaved: !this.vault.isDurable });
+    const unsaved = keysOf(remaining).filter((key) => this.vault.lacks(key));
+    for (const group of remaining) if (keysOf([group]).some((key) => this.vault.lacks(key))) this.#markUnsaved(group, false);
+    this.tabs.tell({ groups: remaining, bytes: this.bytes.entries(remaining), unsaved });
+  }
+
+  /**
+   * Saves the groups that were announced as unsaved, because their tab may have been closed, and thereby tells all tabs that they are on
+   * disk. It needs the lock of the sending tab: another tab's version could replace a newer one, or bring back a sent message.
+   */
+  async saveAgain(): Promise<void> {
+    if (this.#unsaved.size === 0) return;
+    this.tabs.later(() => void this.saveAgain());
+    if (!this.vault.isDurable) return;
+    const save = async (): Promise<void> => {
+      await this.load();
+      await this.save([...this.#unsaved.keys()].map((id) => this.#groups.get(id)!));
+    };
+    await (this.tabs.isLeading ? save() : this.tabs.whileNobodySends(save));
   }
 
   /** Sets the progress of a group's files, in all tabs. */
@@ -367,18 +382,16 @@ export class Queue {
   }
 
   /** Applies changes of another tab. */
-  hear({ groups = [], unsaved, recovered, stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
+  hear({ groups = [], unsaved, stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
     this.#countGaps(gaps);
+    this.bytes.keep(bytes, unsaved);
     for (const group of groups) {
       this.#admit(group);
-      if (unsaved && this.#groups.has(group.id)) this.#unsavedElsewhere.add(group.id);
-      else this.#unsavedElsewhere.delete(group.id);
+      this.#unsaved.delete(group.id);
+      if (keysOf([group]).some((key) => unsaved?.includes(key) || this.bytes.unwritten.has(key))) this.#markUnsaved(group, true);
+      // The vault would write its older version when the disk recovers.
+      if (this.vault.lacks(keyOf(group))) void this.vault.write([toEntry(group)]);
     }
-    if (recovered) {
-      this.#unsavedElsewhere.clear();
-      this.store.changed();
-    }
-    this.bytes.keep(bytes);
     this.bytes.forget(this.#unused(groups));
     if (progress && this.#groups.has(progress[0])) {
       const [id, files] = progress;
@@ -429,6 +442,11 @@ export class Queue {
     return [...groups.map(keyOf), ...this.#unused(groups)].map((key) => [key, undefined]);
   }
 
+  #markUnsaved({ id }: Group, isElsewhere: boolean): void {
+    if (this.#groups.has(id)) this.#unsaved.set(id, isElsewhere);
+    this.tabs.later(() => void this.saveAgain());
+  }
+
   #countGaps(streams: readonly string[]): void {
     for (const stream of streams) {
       this.#discarded.set(stream, this.takeDiscarded(stream) + 1);
@@ -468,7 +486,7 @@ export class Queue {
     if (!group) return;
     for (const known of [this.#groups, this.#errors, this.#views, this.#sending, this.#early, this.#withFiles, this.#progress])
       known.delete(id);
-    this.#unsavedElsewhere.delete(id);
+    this.#unsaved.delete(id);
     this.bytes.forget(this.#unused([group]));
     const room = this.#rooms.get(group.room)!;
     room.splice(room.findIndex((other) => other.id === id), 1);
@@ -519,7 +537,7 @@ export class Queue {
   #snapshot(): OutboxSnapshot {
     const groups = [...this.#groups.values()].sort(inOrder);
     const { problem, isDurable } = this.vault;
-    const durable = isDurable && this.bytes.unwritten.size + this.#savingBytes + this.#unsavedElsewhere.size === 0;
+    const durable = isDurable && this.bytes.unwritten.size + this.#savingBytes === 0 && ![...this.#unsaved.values()].includes(true);
     return { messages: this.#messages(groups), durable, ...(problem && { error: problem }) };
   }
 
@@ -537,6 +555,10 @@ export function errorOf({ code, message, retry, items = [] }: Ended): Roomkeeper
 function isNews(saved: Group, known: Group | undefined): boolean {
   if (known?.pictures && !saved.pictures) return true;
   return !known || (saved.tried !== undefined && known.tried === undefined && !known.mayBeStored);
+}
+
+function keysOf(groups: readonly Group[]): string[] {
+  return [...groups.map(keyOf), ...bytesOf(groups)];
 }
 
 function toEntry(group: Group): Entry {

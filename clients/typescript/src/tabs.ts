@@ -45,6 +45,7 @@ export class Tabs {
   #release: (() => void) | undefined;
   #isAwake = true;
   #nudgeTimer: ReturnType<typeof setTimeout> | undefined;
+  #laterTimer: ReturnType<typeof setTimeout> | undefined;
 
   /** @param sharedAs name of the shared storage. Without one, each tab sends for itself. */
   constructor(
@@ -106,6 +107,27 @@ export class Tabs {
     });
   }
 
+  /** Runs a task at once, under the lock `name` unless another tab has it. A crash releases the lock. */
+  async tryLock(name: string, task: (isTaken: boolean) => Promise<void>): Promise<void> {
+    let result: Promise<void> | undefined;
+    const request = async () => navigator.locks.request(name, { ifAvailable: true }, (lock) => (result = task(!lock)));
+    if (this.#channel) {
+      await request().catch(() => {
+        // Web Locks are missing or refused, or `result` has the error.
+      });
+    }
+    return result ?? task(false);
+  }
+
+  /** Runs a task after a while, unless one is scheduled already or this tab leaves the others. */
+  later(task: () => void): void {
+    if (!this.#channel) return;
+    this.#laterTimer ??= setTimeout(() => {
+      this.#laterTimer = undefined;
+      task();
+    }, SILENCE_MS);
+  }
+
   /** Waits for the lock of the sending tab, or steals it. Only tabs with a connection compete. */
   compete(steal = false): void {
     if (!this.#channel || this.#isAlone) return this.#lead(true);
@@ -162,6 +184,8 @@ export class Tabs {
 
   close(): void {
     this.yield();
+    clearTimeout(this.#laterTimer);
+    this.#laterTimer = undefined;
     this.#channel?.close();
     // Writes that are still in progress have nobody to tell.
     this.#channel = undefined;

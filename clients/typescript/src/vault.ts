@@ -106,6 +106,11 @@ export class Vault {
     await this.#inTime(() => saved);
   }
 
+  /** Whether the disk fails, and lacks the last value of this key. */
+  lacks(key: string): boolean {
+    return !!this.#failure && this.#unsaved.has(key);
+  }
+
   /** Gives up writing these entries, if they are not on disk yet. It deletes them, because their write may have begun. */
   cancel(keys: readonly string[]): void {
     void this.write(keys.filter((key) => this.#unsaved.has(key)).map((key) => [key, undefined]));

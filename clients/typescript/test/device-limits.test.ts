@@ -27,14 +27,17 @@ describe("a picture that crashes the tab", () => {
   async function crash(file: typeof jpeg, crashes: number, options: Parameters<typeof connect>[0] = {}): Promise<void> {
     for (let count = 0; count < crashes; count++) {
       let saved: readonly Entry[] | undefined;
+      let releaseLock = (_: unknown): void => {};
       decode.mockImplementationOnce(async () => {
         saved = await storage.read("", "\uffff");
-        return new Promise(() => {});
+        return new Promise((resolve) => (releaseLock = resolve));
       });
       const client = connect(options);
       if (count === 0) client.room("a").send("photo", { files: [file] });
       await until(() => saved);
       await close(client);
+      releaseLock(bitmap);
+      await pass();
       await storage.write(saved!);
     }
     decode.mockClear();
@@ -69,13 +72,29 @@ describe("a picture that crashes the tab", () => {
     expect(String(uploaded())).toBe("drawn");
   });
 
+  it.each([1, 2])("tabs that are restored together use up one try, after %i interrupted pages", async (crashes) => {
+    const options = { storage: shared(), connect: false };
+    await crash(jpeg, crashes, options);
+    let finish = (_: unknown): void => {};
+    decode.mockReturnValue(new Promise((resolve) => (finish = resolve)));
+    const tabs = [connect(options)];
+    await until(() => decode.mock.calls.length > 0);
+    while (tabs.length < 3) tabs.push((await page(options)).client);
+    tabs[2]!.connect();
+    await pass();
+    expect(tabs.map((tab) => pending(tab)[0]!.state)).toEqual(["queued", "queued", "queued"]);
+    finish(bitmap);
+    await settled(tabs[2]!.outbox.drained());
+    expect(String(uploaded())).toBe("drawn");
+  });
+
   it("tabs that were open when it was sent use up no tries", async () => {
     decode.mockReturnValue(new Promise(() => {}));
     const options = { storage: shared(), connect: false };
     const tabs = Array.from({ length: 5 }, () => connect(options));
     await pass();
     tabs[0]!.room("a").send("photo", { files: [jpeg] });
-    await until(() => decode.mock.calls.length === tabs.length);
+    await until(() => decode.mock.calls.length > 0);
     decode.mockResolvedValue(bitmap);
     await settled(connect({ storage: options.storage }).outbox.drained());
     expect(String(uploaded())).toBe("drawn");
@@ -167,5 +186,94 @@ describe.each([
     resume();
     await settled(client.outbox.drained());
     expect([log(), state(client)]).toEqual([["edited secret.txt"], [[], true]]);
+  });
+});
+
+describe("a write that fails in one of several tabs", () => {
+  const retries = () => vi.advanceTimersByTimeAsync(12_000);
+  const isDurable = (client: Client) => client.outbox.getSnapshot().durable;
+  const has = (text: string) => (entry: Entry) => JSON.stringify(entry).includes(text);
+
+  /** Opens a tab whose disk refuses the entries that `disk.refuses` selects. */
+  async function tab(base: Storage, isOnline = false) {
+    const disk = { refuses: (_: Entry): boolean => false };
+    const write = async (entries: readonly Entry[]) => {
+      if (entries.some(disk.refuses)) throw new DOMException("full", "QuotaExceededError");
+      await base.write(entries);
+    };
+    blobWriters.add(write);
+    return { disk, ...(await page({ storage: { ...base, durable: true, write }, connect: isOnline })) };
+  }
+
+  /** The texts that a reload would find. */
+  async function saved(): Promise<unknown[]> {
+    const { client } = await page({ connect: false });
+    const texts = pending(client).map(({ data }) => data);
+    await close(client);
+    return texts;
+  }
+
+  it.each(["offline", "sending"])("is repeated by another tab after the %s one was closed", async (state) => {
+    const base = shared();
+    const a = await tab(base, state === "sending");
+    const b = await tab(base);
+    server.files.intercept = () => new Promise(() => {});
+    const id = a.room.send("first", { files: [note()] });
+    await pass();
+    a.disk.refuses = b.disk.refuses = has("edited");
+    a.room.edit(id, "edited");
+    await retries();
+    await close(a.client);
+    expect(isDurable(b.client)).toBe(false);
+    b.disk.refuses = () => false;
+    await retries();
+    expect([isDurable(b.client), await saved()]).toEqual([true, ["edited"]]);
+  });
+
+  it("of a file is not hidden by the saving of its thumbnail", async () => {
+    const base = shared();
+    const b = await tab(base, true);
+    const a = await tab(base, true);
+    server.files.intercept = () => new Promise(() => {});
+    a.disk.refuses = b.disk.refuses = ([key, value]) => value !== undefined && key.startsWith(BYTES) && key.endsWith("o");
+    a.room.send("photo", { files: [{ ...jpeg, type: "image/png" }] });
+    await until(() => isPrepared(a.client));
+    await retries();
+    expect(isDurable(b.client)).toBe(false);
+    await close(a.client);
+    b.disk.refuses = () => false;
+    await retries();
+    expect([isDurable(b.client), (await fileKeys()).sort()]).toEqual([true, ["bytes", "bytes", "group"]]);
+  });
+
+  it("is still reported when a third tab recovers", async () => {
+    const base = shared();
+    const a = await tab(base);
+    const b = await tab(base);
+    const c = await tab(base);
+    a.disk.refuses = b.disk.refuses = has("large");
+    c.disk.refuses = () => true;
+    c.room.send("small");
+    a.room.send("large");
+    await pass();
+    c.disk.refuses = has("large");
+    await retries();
+    expect([isDurable(b.client), (await saved()).includes("large")]).toEqual([false, false]);
+  });
+
+  it.each(["edited", "discarded", "sent"])("does not come back after the message was %s", async (end) => {
+    const base = shared();
+    const a = await tab(base);
+    const b = await tab(base);
+    a.disk.refuses = has("first");
+    const id = a.room.send("first");
+    await pass();
+    if (end === "edited") b.room.edit(id, "edited");
+    else if (end === "discarded") await settled(b.client.outbox.discard(id));
+    else b.client.connect();
+    await pass();
+    a.disk.refuses = () => false;
+    await retries();
+    expect([isDurable(a.client), isDurable(b.client), await saved()]).toEqual([true, true, end === "edited" ? ["edited"] : []]);
   });
 });

@@ -63,17 +63,21 @@ export class Attachments {
     if (!group) return;
     this.#isBusy = true;
     this.#tried.add(group);
-    void this.#prepare(group).finally(() => {
+    const prepared = this.tabs.tryLock(group.id, (isElsewhere) => this.#prepare(group, isElsewhere));
+    void prepared.finally(() => {
       this.#isBusy = false;
       this.#update();
     });
   }
 
-  async #prepare(group: Group): Promise<void> {
+  /** @param isElsewhere another tab is preparing the group, so it has not crashed, and it counts the try. */
+  async #prepare(group: Group, isElsewhere: boolean): Promise<void> {
+    // The sending tab cannot wait for that tab, which may be frozen.
+    if (isElsewhere && !this.tabs.isLeading) return;
     const { queue } = this;
     const { id, written, restarts = 0 } = group;
-    // Open tabs may all prepare a new message at once, which is no sign of a crash.
-    const isRestart = written < this.#opened || written > Date.now();
+    // Open tabs may all try to prepare a new message, which is no sign of a crash.
+    const isRestart = !isElsewhere && (written < this.#opened || written > Date.now());
     const countRestart = (current: Group): Group => ({ ...current, restarts: restarts + 1 });
     const files: MessageFile[] = [];
     const bytes = { ...group.bytes };
@@ -93,7 +97,7 @@ export class Attachments {
         const key = bytes[file.id]!;
         const plan = group.pictures![file.id];
         let picture: Picture | undefined;
-        if (plan && restarts < RESTARTS_MAX) {
+        if (plan && (isElsewhere || restarts < RESTARTS_MAX)) {
           const original = await queue.bytes.read(key);
           if (isRestart && !(await this.#save(id, countRestart))) return;
           picture = await toPicture(original, file.type, plan.isOriginal);

@@ -38,9 +38,13 @@ export class UnsentBytes {
     this.unwritten.add(key);
   }
 
-  /** Keeps what `entries` has returned in another tab. */
-  keep(entries: readonly Entry[]): void {
-    for (const [key, value] of entries) this.#kept.set(key, (value as StoredBytes).content);
+  /** Keeps what `entries` has returned in another tab. `unsaved` has the keys that it could not write, if its release reports them. */
+  keep(entries: readonly Entry[], unsaved: readonly string[] | undefined): void {
+    for (const [key, value] of entries) {
+      this.#kept.set(key, (value as StoredBytes).content);
+      if (unsaved?.includes(key)) this.unwritten.add(key);
+      else if (unsaved) this.unwritten.delete(key);
+    }
   }
 
   forget(keys: readonly string[]): void {
