@@ -227,7 +227,7 @@ export class Delivery {
     }
     const ids = new Set(groups.flatMap((group) => group.messages.map((message) => message.id)));
     const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => (group.action || isPart(group)) && isIdle(group));
-    await Promise.all([this.queue.remove([...groups, ...changes]), this.queue.closeGaps(groups)]);
+    await Promise.all([this.queue.discard([...groups, ...changes]), this.queue.closeGaps(groups)]);
     return true;
   }
 

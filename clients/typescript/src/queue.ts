@@ -15,7 +15,8 @@ import type { Life, NewMessage } from "./wire.js";
 
 /** The discarded parts of at most this many streams are counted. */
 const STREAMS_MAX = 10_000;
-const WITHDRAWN_MAX = 1_000;
+/** This many ids of messages that the user took back are remembered. */
+const TAKEN_BACK_MAX = 1_000;
 
 /** What the caller decides about a new group. */
 export interface Draft {
@@ -89,6 +90,8 @@ export class Queue {
   readonly #discarded = new Map<string, number>();
   /** The ids of the last messages that were redacted before the server had them. */
   readonly withdrawn = new Set<string>();
+  /** The ids of the last groups that were discarded. */
+  readonly #tombstones = new Set<string>();
   #isRead = false;
   /** Whether the disk has waiting groups that were not admitted. */
   #hasHidden = false;
@@ -340,7 +343,13 @@ export class Queue {
   }
 
   withdraw(id: string): void {
-    if (this.withdrawn.add(id).size > WITHDRAWN_MAX) this.withdrawn.delete(this.withdrawn.keys().next().value!);
+    remember(this.withdrawn, id);
+  }
+
+  /** Removes groups whose messages must never be sent. */
+  discard(groups: readonly Group[]): Promise<void> {
+    for (const { id } of groups) remember(this.#tombstones, id);
+    return this.remove(groups);
   }
 
   /** Lowers the indexes of the parts that follow these discarded groups, because their streams are meant to go on without them. */
@@ -368,7 +377,7 @@ export class Queue {
 
   /** Removes all groups of the user, in all tabs. */
   clear(): Promise<void> {
-    return this.remove([...this.#groups.values()]);
+    return this.discard([...this.#groups.values()]);
   }
 
   /** Sets whether groups are shown as `sending`, and why the last attempt failed. */
@@ -393,6 +402,9 @@ export class Queue {
       if (this.vault.lacks(keyOf(group))) void this.vault.write([toEntry(group)]);
     }
     this.bytes.forget(this.#unused(groups));
+    // The other tab wrote them before it heard of their removal.
+    const stale = groups.filter(({ id }) => this.#tombstones.has(id) || this.withdrawn.has(id));
+    if (stale.length > 0) void this.remove(stale);
     if (progress && this.#groups.has(progress[0])) {
       const [id, files] = progress;
       this.#progress.set(id, files);
@@ -555,6 +567,10 @@ export function errorOf({ code, message, retry, items = [] }: Ended): Roomkeeper
 function isNews(saved: Group, known: Group | undefined): boolean {
   if (known?.pictures && !saved.pictures) return true;
   return !known || (saved.tried !== undefined && known.tried === undefined && !known.mayBeStored);
+}
+
+function remember(ids: Set<string>, id: string): void {
+  if (ids.add(id).size > TAKEN_BACK_MAX) ids.delete(ids.keys().next().value!);
 }
 
 function keysOf(groups: readonly Group[]): string[] {

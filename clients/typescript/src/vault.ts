@@ -106,9 +106,9 @@ export class Vault {
     await this.#inTime(() => saved);
   }
 
-  /** Whether the disk fails, and lacks the last value of this key. */
+  /** Whether the disk fails, and lacks the last value of this key. A deletion is no value. */
   lacks(key: string): boolean {
-    return !!this.#failure && this.#unsaved.has(key);
+    return !!this.#failure && this.#unsaved.get(key) !== undefined;
   }
 
   /** Gives up writing these entries, if they are not on disk yet. It deletes them, because their write may have begun. */

@@ -276,4 +276,27 @@ describe("a write that fails in one of several tabs", () => {
     await retries();
     expect([isDurable(a.client), isDurable(b.client), await saved()]).toEqual([true, true, end === "edited" ? ["edited"] : []]);
   });
+
+  it.each([
+    ["discarded", "works"],
+    ["discarded", "refuses the deletion"],
+    ["redacted", "refuses the deletion"],
+  ])("a %s message stays away if a frozen tab announces it later, and the disk %s", async (end, state) => {
+    const base = shared();
+    const a = await tab(base);
+    const b = await tab(base);
+    const told = vi.spyOn(BroadcastChannel.prototype, "postMessage");
+    const id = a.room.send("first");
+    await pass();
+    const announcement = told.mock.calls.findIndex(([news]) => news.groups?.length > 0);
+    if (state !== "works") b.disk.refuses = ([, value]) => value === undefined;
+    if (end === "discarded") await settled(b.client.outbox.discard(id));
+    else b.room.redact(id);
+    await pass();
+    (told.mock.contexts[announcement] as BroadcastChannel).postMessage(told.mock.calls[announcement]![0]);
+    await pass();
+    b.disk.refuses = () => false;
+    await retries();
+    expect([pending(a.client), pending(b.client), await saved()]).toEqual([[], [], []]);
+  });
 });
