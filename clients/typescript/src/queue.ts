@@ -42,6 +42,8 @@ export interface QueueNews {
   unsaved?: readonly string[];
   stored?: readonly Stored[];
   removed?: readonly string[];
+  /** The ids of groups that were discarded, and of messages that were redacted before the server had them. */
+  tombstones?: readonly string[];
   sending?: readonly string[];
   paused?: readonly string[];
   /** For each discarded part, the id of its stream. */
@@ -90,7 +92,7 @@ export class Queue {
   readonly #discarded = new Map<string, number>();
   /** The ids of the last messages that were redacted before the server had them. */
   readonly withdrawn = new Set<string>();
-  /** The ids of the last groups that were discarded. */
+  /** The last {@link QueueNews.tombstones} of all tabs. A disk that fails or a tab that was frozen may still have their messages. */
   readonly #tombstones = new Set<string>();
   #isRead = false;
   /** Whether the disk has waiting groups that were not admitted. */
@@ -130,7 +132,7 @@ export class Queue {
     for (const entry of entries ?? prefixes.flatMap((prefix) => this.vault.unsaved(prefix))) {
       const [, value] = entry;
       if (!isGroup(value)) await this.vault.setAside(entry);
-      else if (!settled.has(value.id) && isNews(value, this.#groups.get(value.id))) this.#admit(value);
+      else if (!settled.has(value.id) && !this.#isStale(value) && isNews(value, this.#groups.get(value.id))) this.#admit(value);
     }
     if (entries && !this.#isRead) {
       this.#isRead = true;
@@ -344,11 +346,12 @@ export class Queue {
 
   withdraw(id: string): void {
     remember(this.withdrawn, id);
+    this.#addTombstones([id]);
   }
 
   /** Removes groups whose messages must never be sent. */
   discard(groups: readonly Group[]): Promise<void> {
-    for (const { id } of groups) remember(this.#tombstones, id);
+    this.#addTombstones(groups.map(({ id }) => id));
     return this.remove(groups);
   }
 
@@ -391,20 +394,16 @@ export class Queue {
   }
 
   /** Applies changes of another tab. */
-  hear({ groups = [], unsaved, stored = [], removed = [], sending, paused, gaps = [], bytes = [], progress }: QueueNews): void {
+  hear(news: QueueNews): void {
+    const { groups = [], unsaved, stored = [], removed = [], tombstones = [], sending, paused, gaps = [], bytes = [], progress } = news;
+    for (const id of tombstones) remember(this.#tombstones, id);
     this.#countGaps(gaps);
     this.bytes.keep(bytes, unsaved);
     for (const group of groups) {
-      this.#admit(group);
-      this.#unsaved.delete(group.id);
-      if (keysOf([group]).some((key) => unsaved?.includes(key) || this.bytes.unwritten.has(key))) this.#markUnsaved(group, true);
-      // The vault would write its older version when the disk recovers.
-      if (this.vault.lacks(keyOf(group))) void this.vault.write([toEntry(group)]);
+      if (this.#isStale(group)) this.#undo(group);
+      else this.#adopt(group, unsaved);
     }
     this.bytes.forget(this.#unused(groups));
-    // The other tab wrote them before it heard of their removal.
-    const stale = groups.filter(({ id }) => this.#tombstones.has(id) || this.withdrawn.has(id));
-    if (stale.length > 0) void this.remove(stale);
     if (progress && this.#groups.has(progress[0])) {
       const [id, files] = progress;
       this.#progress.set(id, files);
@@ -452,6 +451,32 @@ export class Queue {
   /** The entries that delete groups which have left the queue. */
   #deletions(groups: readonly Group[]): Entry[] {
     return [...groups.map(keyOf), ...this.#unused(groups)].map((key) => [key, undefined]);
+  }
+
+  #addTombstones(tombstones: readonly string[]): void {
+    for (const id of tombstones) remember(this.#tombstones, id);
+    this.tabs.tell({ tombstones });
+  }
+
+  #isStale({ messages }: Group): boolean {
+    return messages.some(({ id }) => this.#tombstones.has(id));
+  }
+
+  /** Reverts the write of a tab that had not heard yet that a message was taken back. */
+  #undo(stale: Group): void {
+    const known = this.#groups.get(stale.id);
+    if (this.#tombstones.has(stale.id)) void this.remove([stale]);
+    else if (known && !this.#isStale(known)) void this.save([known]);
+  }
+
+  /** Takes another tab's version of a group. That tab could not write the keys in `unsaved`. */
+  #adopt(group: Group, unsaved: QueueNews["unsaved"]): void {
+    this.#admit(group);
+    this.#unsaved.delete(group.id);
+    if (keysOf([group]).some((key) => unsaved?.includes(key) || this.bytes.unwritten.has(key))) this.#markUnsaved(group, true);
+    // The vault would write its older version when the disk recovers. That is better only than one whose bytes it would not write.
+    const isWhole = bytesOf([group]).every((key) => !this.bytes.unwritten.has(key) || this.vault.lacks(key));
+    if (isWhole && this.vault.lacks(keyOf(group))) void this.vault.write([toEntry(group)]);
   }
 
   #markUnsaved({ id }: Group, isElsewhere: boolean): void {

@@ -277,26 +277,76 @@ describe("a write that fails in one of several tabs", () => {
     expect([isDurable(a.client), isDurable(b.client), await saved()]).toEqual([true, true, end === "edited" ? ["edited"] : []]);
   });
 
-  it.each([
-    ["discarded", "works"],
-    ["discarded", "refuses the deletion"],
-    ["redacted", "refuses the deletion"],
-  ])("a %s message stays away if a frozen tab announces it later, and the disk %s", async (end, state) => {
+  it("of a deletion does not have another tab load the discarded message", async () => {
     const base = shared();
     const a = await tab(base);
     const b = await tab(base);
-    const told = vi.spyOn(BroadcastChannel.prototype, "postMessage");
-    const id = a.room.send("first");
+    const id = b.room.send("regret");
     await pass();
-    const announcement = told.mock.calls.findIndex(([news]) => news.groups?.length > 0);
-    if (state !== "works") b.disk.refuses = ([, value]) => value === undefined;
-    if (end === "discarded") await settled(b.client.outbox.discard(id));
-    else b.room.redact(id);
-    await pass();
-    (told.mock.contexts[announcement] as BroadcastChannel).postMessage(told.mock.calls[announcement]![0]);
-    await pass();
-    b.disk.refuses = () => false;
+    a.disk.refuses = b.disk.refuses = has("large");
+    b.room.send("large");
     await retries();
-    expect([pending(a.client), pending(b.client), await saved()]).toEqual([[], [], []]);
+    await settled(b.client.outbox.discard(id));
+    a.disk.refuses = () => false;
+    await retries();
+    expect(pending(a.client).map(({ data }) => data)).toEqual(["large"]);
+  });
+
+  it("of a prepared picture leaves the original on disk, which the next page sends", async () => {
+    const base = shared();
+    const b = await tab(base, true);
+    const a = await tab(base, true);
+    server.files.intercept = () => new Promise(() => {});
+    const isBytes = ([key, value]: Entry) => value !== undefined && key.startsWith(BYTES);
+    a.disk.refuses = b.disk.refuses = isBytes;
+    a.room.send("photo", { files: [jpeg] });
+    await until(() => isPrepared(a.client));
+    a.disk.refuses = b.disk.refuses = (entry) => isBytes(entry) && !entry[0].endsWith("o");
+    await retries();
+    await close(a.client);
+    await close(b.client);
+    server.files.intercept = () => undefined;
+    await settled((await tab(base, true)).client.outbox.drained());
+    expect(log()).toEqual(["photo secret.txt"]);
+  });
+
+  describe("a frozen tab's late announcement does not bring back", () => {
+    /** Has `a` send the texts, and `b` take the last one back. Returns what the tabs and a reload have after `a`'s news came again. */
+    async function takeBack(texts: string[], act: (b: Awaited<ReturnType<typeof tab>>, id: string) => unknown) {
+      const base = shared();
+      const [a, b, c] = [await tab(base), await tab(base), await tab(base)];
+      const told = vi.spyOn(BroadcastChannel.prototype, "postMessage");
+      const ids = a.room.sendAll(texts);
+      await pass();
+      const at = told.mock.calls.findIndex(([news]) => news.groups?.length > 0);
+      await act(b, ids.at(-1)!);
+      await pass();
+      (told.mock.contexts[at] as BroadcastChannel).postMessage(told.mock.calls[at]![0]);
+      await pass();
+      b.disk.refuses = () => false;
+      await retries();
+      const shown = [a, b, c].flatMap(({ client }) => pending(client).map(({ data }) => data));
+      return [...new Set([...shown, ...(await saved())])];
+    }
+
+    it("a discarded message whose deletion the disk has refused", async () => {
+      const left = await takeBack(["regret"], (b, id) => {
+        b.disk.refuses = ([, value]) => value === undefined;
+        return settled(b.client.outbox.discard(id));
+      });
+      expect(left).toEqual([]);
+    });
+
+    it("a message that was discarded in a tab that has closed", async () => {
+      const left = await takeBack(["regret"], async (b, id) => {
+        await settled(b.client.outbox.discard(id));
+        await close(b.client);
+      });
+      expect(left).toEqual([]);
+    });
+
+    it.each([[["regret"]], [["keep", "regret"]]])("the redacted last message of %j", async (texts) => {
+      expect(await takeBack(texts, (b, id) => b.room.redact(id))).toEqual(texts.slice(0, -1));
+    });
   });
 });
