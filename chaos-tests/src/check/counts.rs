@@ -274,6 +274,10 @@ fn tenures(history: &History, fault: &Fault) -> (usize, BTreeMap<ShardId, Durati
         let tenure = (own.epoch, own.node);
         if own.change == Change::Gain {
             changes += usize::from(own.at >= begun);
+            // A throttled node may report its election after the next owner has reported its own.
+            if owners.get(&own.shard).is_some_and(|(epoch, _)| *epoch > own.epoch) {
+                continue;
+            }
             owners.insert(own.shard, tenure);
             if let Some(since) = without.remove(&own.shard) {
                 add(own.shard, since, own.at);
@@ -407,8 +411,11 @@ mod tests {
         wait(&mut story, 700);
         story.own(1, 1, 0, Change::Gain);
         // The next owner is there before the last one has noticed.
-        story.own(2, 2, 1, Change::Gain);
+        story.own(2, 3, 1, Change::Gain);
         story.own(2, 1, 0, Change::Lose);
+        // It had also won the epoch in between.
+        story.own(2, 2, 0, Change::Gain);
+        story.own(2, 2, 0, Change::Lose);
         wait(&mut story, 300);
         story.own(3, 1, 0, Change::Lose);
         wait(&mut story, 2_000);
@@ -417,7 +424,7 @@ mod tests {
         story.own(3, 2, 1, Change::Gain);
         let counts = counts(&story.load());
         let about = |name: &str, ms: u64| (ms..ms + 50).contains(&counts[name]);
-        assert_eq!(counts[OWNER_CHANGES], 2);
+        assert_eq!(counts[OWNER_CHANGES], 3);
         assert!(about(UNOWNED_MS, 2_700) && about(UNOWNED_MS_MAX, 2_000), "{counts:?}");
     }
 }
