@@ -5,13 +5,14 @@ mod habit;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -30,6 +31,11 @@ const POLL: Duration = Duration::from_millis(100);
 const CONNECTS_AT_ONCE: usize = 16;
 /// Among this many names, one belongs to any given shard or node.
 const NAMES_MAX: usize = 1_000;
+
+/// Runs the noisy connections. In the probe's runtime, they would delay its task by seconds while they build their frames.
+static NOISE_RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+    Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread can be started")
+});
 
 /// Tries each habit alone, because they would throttle each other through the user's limits. Returns the worst figures.
 pub(crate) async fn measure(
@@ -115,7 +121,7 @@ async fn measure_habit(
     let clients: Vec<_> = connecting.buffered(CONNECTS_AT_ONCE).try_collect().await?;
     let mut noise = JoinSet::new();
     for (client, room) in clients.into_iter().zip(rooms.iter().cycle()) {
-        noise.spawn(habit.repeat(client, room.clone()));
+        noise.spawn_on(habit.repeat(client, room.clone()), NOISE_RUNTIME.handle());
     }
     let mut figures = tokio::select! {
         probed = probe.measure() => probed?,
