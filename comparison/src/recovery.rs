@@ -37,7 +37,9 @@ pub(crate) async fn rebuild(
     servers: &mut Servers,
     settings: &Settings,
 ) -> Result<Figures> {
-    let cluster = Roomkeeper::start_with(program, servers, "[cluster]\nshards = 1\n").await?;
+    // The load's clients do not reconnect, so they must not be sent to the new node.
+    let config = "[cluster]\nshards = 1\n[gateway]\nrebalance_clients = false\n";
+    let cluster = Roomkeeper::start_with(program, servers, config).await?;
     let mut run = Run { cluster, pids: servers.pids(), settings };
     let mut single =
         run.begin("single", Load { pace: Pace::Window(1), access: Access::Direct, ..PROBE }).await?;
