@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChatRoom, Company } from "./company.js";
 import { describeFrames, framesByKind } from "./counts.js";
+import { startTimedPhase } from "./driver.js";
 import { note, report } from "./report.js";
 import { everybodyWrites, write } from "./traffic.js";
 import { GENERAL, type User } from "./user.js";
@@ -11,7 +12,8 @@ import { inParallel, percentile, range, sum, waitFor } from "./util.js";
 const PROBED_ROOMS_MAX = 20;
 
 export async function measureKill(company: Company): Promise<void> {
-  const { cluster, backend, users } = company;
+  const { cluster, backend, users, options } = company;
+  await company.resize(options.users);
   const victim = cluster.nodes.at(-1)!;
   const owned = await backend.roomsOwnedBy(victim);
   const general: ChatRoom = { name: GENERAL, kind: "large", members: range(users.length) };
@@ -25,9 +27,11 @@ export async function measureKill(company: Company): Promise<void> {
   const staying = users.filter((user) => user.url !== victim.url);
   const requestsBefore = countRequests(staying);
   const framesBefore = framesByKind(staying);
+  const readDriverPercent = startTimedPhase();
   const killedAt = performance.now();
   await victim.stop("SIGKILL");
   const arrivals = await probe(company, probed);
+  const driverPercent = readDriverPercent();
   await company.rest();
   // An SDK may wait before it repeats a request. A message to every moved room shows that none is still waiting.
   await probe(company, moving);
@@ -43,6 +47,7 @@ export async function measureKill(company: Company): Promise<void> {
   report("A kill: seconds until users at other nodes get messages", secondsUntil(atOthers, killedAt));
   report("A kill: seconds until all users are back", secondsUntil([...arrivals.values(), ...answers], killedAt));
   report("A kill: seconds of the probe alone", secondsUntil([...control.values()], controlAt));
+  report("A kill: busy time of the users' process, %", driverPercent);
 
   victim.launch();
   await cluster.settle();
@@ -70,9 +75,13 @@ async function probe(company: Company, rooms: readonly ChatRoom[]): Promise<Map<
   return arrivals;
 }
 
-/** Restarts each node in turn, as soon as all are ready, while the users write. */
+/**
+ * Restarts each node in turn, as soon as all are ready, while one team writes.
+ * With more users, this process would fall behind their reconnects, and the delays would be its own.
+ */
 export async function measureRollout(company: Company): Promise<void> {
   const { cluster, users, options } = company;
+  await company.resize(options.team);
   const countConnections = (): number => sum(users.map((user) => user.wire.connections));
   const before = { requests: countRequests(users), connections: countConnections(), frames: framesByKind(users) };
   let seconds: number | undefined;
@@ -88,14 +97,18 @@ export async function measureRollout(company: Company): Promise<void> {
     seconds = (performance.now() - began) / 1_000;
   };
   const schedule = everybodyWrites(company, () => seconds !== undefined);
+  const readDriverPercent = startTimedPhase();
   const [{ windowMs, inboxMs }] = await Promise.all([write(company, schedule), restart()]);
+  const driverPercent = readDriverPercent();
   // The users may spread out again meanwhile.
   await sleep(options.durationMs);
   await company.rest();
 
   const atNodes = cluster.nodes.map((node) => users.filter((user) => user.url === node.url).length);
   note(`A rolling restart left ${atNodes.join(", ")} users; frames of each: ${describeFrames(users, before.frames, users.length)}`);
+  report("A rolling restart: users", users.length);
   report("A rolling restart: seconds", seconds!);
+  report("A rolling restart: busy time of the users' process, %", driverPercent);
   report("A rolling restart: requests that a user repeats", (countRequests(users) - before.requests) / users.length);
   report("A rolling restart: connection attempts of a user", (countConnections() - before.connections) / users.length);
   report("A rolling restart: p99 in open rooms, ms", percentile(windowMs, 99));

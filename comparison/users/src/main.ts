@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { found } from "./cluster.js";
+import { HEAP_FLAGS } from "./driver.js";
 import { BOUND } from "./node.js";
 import { HELP, parseOptions } from "./options.js";
 import { fail } from "./report.js";
@@ -23,7 +24,7 @@ async function main(args: string[]): Promise<number> {
   try {
     const { authority, founding } = await found(options, folder);
     const script = join(import.meta.dirname, "run.js");
-    const run = spawn("setpriv", [...BOUND, process.execPath, script, JSON.stringify({ options, founding })], {
+    const run = spawn("setpriv", [...BOUND, process.execPath, ...HEAP_FLAGS, script, JSON.stringify({ options, founding })], {
       stdio: "inherit",
       env: { ...process.env, NODE_EXTRA_CA_CERTS: authority },
     });

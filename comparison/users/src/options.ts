@@ -4,7 +4,7 @@ import { parseArgs } from "node:util";
 
 export const SMALL_ROOM = 10;
 
-const PHASES = ["messages", "reopen", "kill", "rollout", "capacity"] as const;
+const PHASES = ["messages", "reopen", "capacity", "kill", "rollout"] as const;
 export type Phase = (typeof PHASES)[number];
 
 export const HELP = `Puts the users of a team chat on a new cluster, and prints each figure as a line of JSON.

@@ -20,9 +20,10 @@ try {
   const idle = await measureOpening(company);
   if (options.phases.includes("messages")) await measureMessages(company, idle);
   if (options.phases.includes("reopen")) await measureReopening(company, idle);
+  // It precedes the faults, because the nodes move users for ten minutes after a restart.
+  if (options.phases.includes("capacity")) await findCapacity(company);
   if (options.phases.includes("kill")) await measureKill(company);
   if (options.phases.includes("rollout")) await measureRollout(company);
-  if (options.phases.includes("capacity")) await findCapacity(company);
   cluster.checkRunning();
 } catch (error) {
   process.exitCode = fail(error);
