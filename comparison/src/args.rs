@@ -63,7 +63,7 @@ pub(crate) struct Args {
     /// Chat logs with one message per line [default: generated text]
     #[arg(long, value_name = "FILE", num_args = 1..)]
     pub(crate) text: Vec<PathBuf>,
-    /// The result file [default: docs/benchmarks.jsonl; with --shrink, --against, or a debug or unknown build: results.jsonl in --data]
+    /// The result file [default: docs/benchmarks.jsonl; with --shrink, --against, flags after --, or a debug or unknown build: results.jsonl in --data]
     #[arg(long, value_name = "FILE")]
     pub(crate) results: Option<PathBuf>,
     /// Skip the rows and trials that the result file has with the same commit, build, machine, load and text
