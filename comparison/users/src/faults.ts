@@ -1,5 +1,4 @@
 /** What users notice of a killed node, and of a rolling restart. */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ChatRoom, Company } from "./company.js";
 import { describeFrames, framesByKind } from "./counts.js";
 import { startTimedPhase } from "./driver.js";
@@ -100,8 +99,6 @@ export async function measureRollout(company: Company): Promise<void> {
   const readDriverPercent = startTimedPhase();
   const [{ windowMs, inboxMs }] = await Promise.all([write(company, schedule), restart()]);
   const driverPercent = readDriverPercent();
-  // The users may spread out again meanwhile.
-  await sleep(options.durationMs);
   await company.rest();
 
   const atNodes = cluster.nodes.map((node) => users.filter((user) => user.url === node.url).length);
@@ -113,10 +110,6 @@ export async function measureRollout(company: Company): Promise<void> {
   report("A rolling restart: connection attempts of a user", (countConnections() - before.connections) / users.length);
   report("A rolling restart: p99 in open rooms, ms", percentile(windowMs, 99));
   report("A rolling restart: p99 in inboxes, ms", percentile(inboxMs, 99));
-  report(
-    "A rolling restart: users of the fullest node afterwards, against the mean",
-    (Math.max(...atNodes) * atNodes.length) / users.length,
-  );
 }
 
 function countRequests(users: readonly User[]): number {
