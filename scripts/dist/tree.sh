@@ -24,7 +24,7 @@ put $doc/roomkeeper.cdx.json <"$sbom"
 scripts/dist/notices.py "$sbom" | put $doc/THIRD-PARTY-NOTICES
 # The unit, the settings and the alerts refer to the manual.
 put $doc/README.md <README.md
-find docs -type f | while read -r file; do
+git ls-files -z docs | while IFS= read -r -d '' file; do
     put "$doc/$file" <"$file"
 done
 "$binary" config default | put $doc/examples/roomkeeper.toml
