@@ -69,14 +69,7 @@ impl Process {
         let mut words = words.iter().map(OsStr::new).chain([program.as_os_str()]);
         let mut command = Command::new(words.next().context("no program")?);
         command.args(words).args(&launch.args).stdin(Stdio::piped()).stdout(out.try_clone()?).stderr(out);
-        // The tester's own settings must not influence the nodes, except for a sabotage switch.
-        let is_setting =
-            |name: &str| name.starts_with("ROOMKEEPER_") && name != roomkeeper_sabotage::VARIABLE;
-        for (name, _) in std::env::vars_os() {
-            if name.to_str().is_some_and(is_setting) {
-                command.env_remove(name);
-            }
-        }
+        binary::remove_inherited_settings(&mut command);
         command.envs(launch.env.iter().map(|(name, value)| (name, value))).env(MARKER, marker()?);
         let mut child = command.spawn().context("cannot start roomkeeper")?;
         let pid = Pid::from_raw(i32::try_from(child.id())?);

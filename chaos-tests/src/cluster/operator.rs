@@ -114,6 +114,7 @@ impl Cluster {
     pub async fn roomkeeper(&self, args: &[&str]) -> Result<(i32, String)> {
         let running = (0..self.size()).filter(|k| self.runs(*k)).map(|k| self.url(k));
         let mut command = Command::new(binary::roomkeeper()?);
+        binary::remove_inherited_settings(command.as_std_mut());
         command.args(args).env("ROOMKEEPER_URL", running.collect::<Vec<_>>().join(","));
         command
             .env("ROOMKEEPER_TOKEN", crate::admission::token()?)
