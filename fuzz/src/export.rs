@@ -1,6 +1,7 @@
 //! Exports: read, imported into a shard, and exported again.
 
 use bytes::Bytes;
+use roomkeeper_export::Writer;
 
 use crate::Target;
 use crate::shard::{self, Shard};
@@ -21,9 +22,14 @@ fn parse(input: &Bytes) -> bool {
     let mut shard = Shard::new();
     let is_imported = shard.import(ROOM, text, false).is_ok();
     if is_imported {
-        shard::parse(shard.export(ROOM)).expect("the export of an imported room is readable");
+        shard::parse(export(&shard)).expect("the export of an imported room is readable");
     }
     is_imported
+}
+
+/// With a lineage, as every node from format 4 on writes it. Without one, the reader would apply the rules for generated files.
+fn export(shard: &Shard) -> String {
+    shard.write(Writer::open(&shard.rows, &ROOM.parse().unwrap(), true).unwrap().unwrap())
 }
 
 /// Shards that have imported the samples.
@@ -37,5 +43,18 @@ pub(crate) fn imported() -> [Shard; 4] {
 
 /// The samples as they were released, and in the current version.
 fn seeds() -> Vec<Bytes> {
-    [SAMPLES.map(Bytes::from), imported().map(|shard| shard.export(ROOM).into())].concat()
+    [SAMPLES.map(Bytes::from), imported().map(|shard| export(&shard).into())].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn room_with_files_and_unsorted_times_is_readable_after_its_import() {
+        let unsorted = SAMPLES[3].replace(r#""time":600"#, r#""time":602"#);
+        let released = unsorted.replace(r#""version":3"#, r#""version":1"#);
+        assert!(shard::parse(&unsorted).is_err_and(|error| error.contains("is before")));
+        assert!(parse(&Bytes::from(released)));
+    }
 }

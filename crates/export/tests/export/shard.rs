@@ -94,9 +94,13 @@ impl Shard {
         })
     }
 
-    /// In pages of one row.
+    /// Without a lineage, so that equal rooms give equal text.
     pub(crate) fn export(&self, room: &str) -> String {
-        let mut writer = Writer::open(&self.rows, &room.parse().unwrap(), false).unwrap().unwrap();
+        self.write(Writer::open(&self.rows, &room.parse().unwrap(), false).unwrap().unwrap())
+    }
+
+    /// In pages of one row.
+    pub(crate) fn write(&self, mut writer: Writer) -> String {
         let lines = |segment| match segment {
             Segment::Lines(lines) => lines,
             Segment::Object(piece) => panic!("{piece:?}"),
