@@ -1,7 +1,7 @@
 /** The tarball's binary backs up to SeaweedFS, a real S3 server that checks signatures, and restores from it. */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
 import { artifact, DIST, Program, quote, run, scratchFolder } from "./support/dist.js";
@@ -110,8 +110,8 @@ test("twenty scheduled backups outlast flipped bits, outages and killed nodes, w
   };
   // A problem makes it exit with 1.
   const doctor = () => roomkeeper("doctor").catch((error: Error) => error.message);
-  const endsAfter = async (trouble: RegExp, repair: () => unknown) => {
-    await expect.poll(doctor).toMatch(trouble);
+  const endsAfter = async (trouble: RegExp, repair: () => unknown, diagnose = doctor) => {
+    await expect.poll(diagnose).toMatch(trouble);
     await repair();
     await nextBackups(3);
     await expect.poll(doctor).not.toMatch(trouble);
@@ -122,9 +122,17 @@ test("twenty scheduled backups outlast flipped bits, outages and killed nodes, w
     [1, /packs\/.*\.pack$/],
     [2, /backups\//],
   ] as const) {
-    const newest = (await manifests()).at(-1)?.split("/").at(-1) ?? "";
-    for (const key of await keys()) if (key.includes(newest) && victim.test(key)) await flipBit(key);
-    await endsAfter(/check of backups has been failing.* is damaged/, () => {});
+    // A backup checks only the packs of the previous one, so a flip can come too late. It is repeated once its backup is pruned.
+    let damaged = "";
+    const damageAndDiagnose = async () => {
+      const kept = await manifests();
+      if (!kept.includes(damaged)) {
+        damaged = kept.at(-1) ?? "";
+        for (const key of await keys()) if (key.includes(basename(damaged)) && victim.test(key)) await flipBit(key);
+      }
+      return doctor();
+    };
+    await endsAfter(/check of backups has been failing.* is damaged/, () => {}, damageAndDiagnose);
 
     await run(
       ...network.enter,
