@@ -1,7 +1,7 @@
 /** Each client package, installed outside the checkout, sends a message to the tarball's node and finds it, with a file if it can attach one. */
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { bundleClient } from "../../console/test/bundle.js";
@@ -12,6 +12,7 @@ const project = scratchFolder();
 const inProject = (...command: string[]) => run("env", "-C", project, ...command);
 const packaged = (pattern: RegExp) => join(DIST, artifact(pattern));
 let url: string;
+let node: Program | undefined;
 
 beforeAll(async () => {
   cpSync(join(import.meta.dirname, "programs"), project, { recursive: true });
@@ -21,10 +22,12 @@ beforeAll(async () => {
   await inProject("tar", "-xf", packaged(/\.tar\.gz$/), "--strip-components=1", "--one-top-level=server");
   const port = await freePorts();
   url = `http://127.0.0.1:${port}`;
-  const node = new Program(`exec server/bin/roomkeeper dev --nodes 1 --port ${port}`, project);
+  node = new Program(`exec server/bin/roomkeeper dev --nodes 1 --port ${port}`, project);
   await node.says(/Ready: /);
-  return () => node.stop();
 });
+
+// Runs before the folder is deleted. A function that `beforeAll` returns would run after that.
+afterAll(() => node?.stop());
 
 test("@roomkeeper/client in Node.js", async () => {
   expect(await inProject("node", "file.mjs", url)).toBe("minutes.txt: sent by Node.js\n");
