@@ -57,7 +57,14 @@ async fn shard_without_owner_leaves_nodes_routable_unless_they_are_cut_off() {
     // The owner stops last. A successor without a quorum would still pass for the owner at other nodes.
     let follower = shard.replicas.iter().find(|replica| Some(replica.node) != shard.owner).unwrap().node;
     stop(&mut sites, |node| node == follower).await;
-    stop(&mut sites, |node| Some(node) == shard.owner).await;
+    // The owner may have changed meanwhile, even to that follower.
+    let mut owner = None;
+    until(|| {
+        owner = sites[0].node().map().shards[0].owner.filter(|owner| *owner != follower);
+        owner.map(drop).ok_or_else(|| "no running node owns the shard".to_owned())
+    })
+    .await;
+    stop(&mut sites, |node| Some(node) == owner).await;
     until_only_routable(&sites, "no owner").await;
 
     sites[0].stop().await;
