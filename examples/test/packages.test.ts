@@ -67,7 +67,7 @@ test.each(["rolldown", "esbuild"])("common packages run, bundled by %s, and erro
   ]);
 
   project.write("apps/lib/parse.ts", PARSE.replace("return schema.parse(event)", "return schema.safeParse(event).data.link"));
-  await node.app(["deploy", project.apps]);
+  expect(await node.app(["deploy", project.apps])).toEqual({ code: 0, said: `${bundler} v2 is deployed\n` });
   expect(await node.publish(`${bundler}:a`, { type: "use", link: "no link" })).toMatchObject({ error: { code: "invalid" } });
   expect((await node.app(["logs", bundler])).said).toMatch(new RegExp(`lib/parse.ts:5: TypeError[^]* ${bundler}.ts:11`));
 });

@@ -23,7 +23,7 @@ use crate::protocol::{
 };
 use crate::rows::{KnownRows, Rooms};
 use crate::sandbox::{self, FIRST_LOAD_MAX, Failure, LOAD_MAX, Sandbox};
-use crate::time::{PublishLimit, Stopwatch};
+use crate::time::{PublishLimit, Stopwatch, with_retries};
 use crate::turn::{Halt, Phase, Turn};
 use crate::typescript::TypeScript;
 
@@ -124,7 +124,7 @@ impl Worker {
             files.check_syntax()?;
         }
         first?;
-        let (sandbox, about) = Sandbox::load(&files, &self.turn, LOAD_MAX)?;
+        let (sandbox, about) = with_retries(|| Sandbox::load(&files, &self.turn, LOAD_MAX))?;
         self.sandboxes.put(app.clone(), sandbox);
         self.apps.insert(app, App { version, files, about: about.clone(), limits, is_fresh });
         Ok(about)
