@@ -46,6 +46,7 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         // An owner that wakes hears of its successor before it answers a new read.
         Bug::StaleRead => "partitions",
         Bug::ReplicaIdReused => "lost-log",
+        Bug::ChannelOutOfOrder => "relays",
         Bug::RelayIgnoresRevocation
         | Bug::SignalAfterRevocation
         | Bug::EditNotRedacted
@@ -56,7 +57,6 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         Bug::DedupeInMemory
         | Bug::PartialBulk
         | Bug::BatchOutOfOrder
-        | Bug::ChannelOutOfOrder
         | Bug::ResumeResets
         | Bug::OffsetReused
         | Bug::CommitNotStored

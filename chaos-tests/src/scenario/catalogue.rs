@@ -103,6 +103,20 @@ fn with_readers(seed: u64) -> Plan {
     Plan { seed, chat: Some(ChatFocus::Readers), pause: ms(200), ..Plan::new("r", 1).with_relaxed_clients() }
 }
 
+/// One room with a writer at each of three nodes. The writers do not pause, so their publishes queue for the links to the owner.
+fn relayed(seed: u64) -> Plan {
+    through_restarts(Plan {
+        seed,
+        writers: 3,
+        pinned_writers: true,
+        window: 8,
+        pause: Duration::ZERO,
+        retry_every: 60,
+        members: false,
+        ..Plan::new("r", 1).with_relaxed_clients()
+    })
+}
+
 /// Large messages: a database sets tens of MiB aside for its log, and lives on that while a disk is full.
 fn large(seed: u64) -> Plan {
     Plan { filling: 16_000..=24_000, pause: ms(24), ..memberless(seed) }
@@ -250,6 +264,24 @@ pub const SUITE: &[Scenario] = &[
             (REVOKED_AFTER_RESUMING, 1),
         ],
         at_most: &[(MALFORMED, 0)],
+    },
+    Scenario {
+        name: "relays",
+        about: "writers that pipeline through other nodes than the owner, under kills and a planned move",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: relayed,
+        steps: |_, _| {
+            vec![
+                Step::new(Kill(Target::Owner), ms(1_000)),
+                Step::new(Drain(Target::Owner), ms(500)),
+                Step::new(Kill(Target::Follower), ms(500)),
+            ]
+        },
+        at_least: &[("kills", 2), ("faults.drain", 1), ("faults_under_load", 2)],
+        at_most: &[],
     },
     Scenario {
         name: "power-cuts",

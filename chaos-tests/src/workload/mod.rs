@@ -153,8 +153,14 @@ impl Workload {
             load.others.spawn(retrier.run(to_retry, rng, stopped.clone()));
             for _ in 0..plan.writers {
                 let number = u32::try_from(load.writers.len())?;
-                // The others go on at the next owner, so that what a former one says can be wrong.
-                let client = if number % 2 == 0 { &client } else { &staying };
+                let client = if plan.pinned_writers {
+                    &through[number as usize % through.len()]
+                } else if number % 2 == 0 {
+                    &client
+                } else {
+                    // The others go on at the next owner, so that what a former one says can be wrong.
+                    &staying
+                };
                 let writer =
                     Writer::new(number, plan, recorder.clone(), client.room(room.clone()), retries.clone());
                 load.writers.spawn(writer.run(load.tally.clone(), stopped.clone()));

@@ -19,6 +19,8 @@ pub struct Plan {
     pub rooms: Vec<RoomName>,
     /// Writers of each room.
     pub writers: u32,
+    /// Whether each writer stays at one node, which relays unless it is the owner.
+    pub pinned_writers: bool,
     /// Subscribers of each room, from the beginning on; every other one through a node that relays.
     pub watchers: u32,
     /// Readers of each room, who ask its owner where it stands.
@@ -85,6 +87,7 @@ impl Plan {
         Self {
             rooms: (0..rooms).map(name).collect(),
             writers: 2,
+            pinned_writers: false,
             watchers: 2,
             readers: 1,
             window: 16,
