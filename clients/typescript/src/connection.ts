@@ -11,6 +11,7 @@ import { FallbackSocket } from "./transport/fallback.js";
 import { TransportSelector } from "./transport/selector.js";
 import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
 import type { ClientOptions, ConnectionSnapshot, LogEntry } from "./types.js";
+import { PROBE_MS, SilenceLimit, Watchdog } from "./watchdog.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
@@ -22,15 +23,10 @@ const OPEN_MS = 10_000;
 const TOKEN_MS = 10_000;
 /** Pauses after refusals of the token. The first token may just have expired. One more refusal signs the user out. */
 const REFUSED_MS = [0, 1_000, 4_000];
-/** Heartbeat timeout after the device woke up or its network changed. */
-const PROBE_MS = 2_000;
-/** Heartbeat timeout otherwise. It grows while nodes are slow, because a reconnect costs them a join for every room. */
-const SILENCE_MS_MIN = 8_000;
-const SILENCE_MS_MAX = 32_000;
-/** Bytes that the slowest link sends in a millisecond: a heartbeat waits until what was sent before it has arrived. */
-const SLOWEST = 8;
-/** Bytes that the system takes from a socket before they are sent. */
-const SYSTEM_BYTES = 256 * 1024;
+/** The node sends its client to another one. It paces these closes itself. */
+const DISMISSED = 4301;
+/** After this many dismissals without a stable connection between them, further ones count as failures. */
+const DISMISSALS_MAX = 5;
 /** This close code ends by itself, when other connections of the user close or time out. */
 const TOO_MANY_SOCKETS = 4504;
 const RETRY_MS_MIN = 300;
@@ -84,10 +80,9 @@ interface Link {
   greetedAt?: number;
   /** The last error that concerns the connection itself; it explains the close code. */
   lastError?: RoomkeeperError;
-  /** Until then something has to arrive, in answer to a heartbeat. */
-  answerDue?: number;
-  /** Bytes that the socket had still to send when that began. */
-  unsent: number;
+  readonly watchdog: Watchdog;
+  /** Aborted when the socket is given up as silent. */
+  readonly silence: AbortController;
 }
 
 export class Connection {
@@ -103,10 +98,9 @@ export class Connection {
   /** The configured addresses, and those of other nodes that the cluster has named. */
   readonly #addresses: Addresses;
   readonly transports: TransportSelector;
-  #hasLearned = false;
   #isInBackground = false;
   readonly #budget = new RetryBudget();
-  #silenceMs = SILENCE_MS_MIN;
+  readonly #silenceLimit = new SilenceLimit();
   #link: Link | undefined;
   /** Changes when the answers of the token callback that are still due become outdated. */
   #attempt = 0;
@@ -115,12 +109,12 @@ export class Connection {
   /** Resolves when the last call of the token callback has been handled. */
   identified: Promise<void> | undefined;
   #failures = 0;
+  #dismissals = 0;
   #tokensRefused = 0;
   #nextId = 1;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #beatTimer: ReturnType<typeof setTimeout> | undefined;
   #tokenTimer: ReturnType<typeof setTimeout> | undefined;
-  #answerTimer: ReturnType<typeof setTimeout> | undefined;
   /** How far this device's clock is ahead of the server's. */
   #aheadMs = 0;
 
@@ -151,11 +145,12 @@ export class Connection {
   }
 
   /** What an HTTP request needs to act as this connection's user on its node. `undefined` unless it is online. */
-  get credentials(): { url: string; token: string | undefined; user: string | undefined } | undefined {
+  get credentials(): { url: string; token: string | undefined; user: string | undefined; silence: AbortSignal } | undefined {
     const link = this.#link;
     if (!link || !this.isOnline) return undefined;
     const token = link.renewed ?? (typeof link.token === "string" ? link.token : undefined);
-    return { url: link.endpoint.url, token, user: token === undefined || this.options.user ? this.#snapshot.user : undefined };
+    const user = token === undefined || this.options.user ? this.#snapshot.user : undefined;
+    return { url: link.endpoint.url, token, user, silence: link.silence.signal };
   }
 
   /** Shows the connection's failure in a snapshot that would wait for it. */
@@ -283,6 +278,7 @@ export class Connection {
       link.waiting.set(id, { size: text.length, resolve: settle, reject: fail });
       try {
         link.socket.send(text);
+        link.watchdog.sent(text.length);
       } catch (error) {
         if (!(error instanceof RoomkeeperError)) return this.#lose(link, BROKEN, `the socket cannot send: ${describe(error)}`);
         link.waiting.delete(id);
@@ -343,7 +339,7 @@ export class Connection {
     const listener: Listener = {
       opened: () => {
         clearTimeout(this.#retryTimer);
-        this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceMs));
+        this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceLimit.ms));
       },
       frame: (data) => this.#receive(link, data),
       closed: (code, reason) => {
@@ -361,13 +357,18 @@ export class Connection {
       this.#addresses.failed();
       return isLasting ? this.#stop("failed", error) : this.#retry(error);
     }
-    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, unsent: 0 };
+    const watchdog = new Watchdog(this.#silenceLimit, {
+      unsent: () => socket.bufferedAmount,
+      unanswered: () => [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0),
+      silent: () => this.#timeOut(link, "the node does not answer"),
+    });
+    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, watchdog, silence: new AbortController() };
     this.#link = link;
-    this.#retryTimer = setTimeout(() => this.#lose(link, BROKEN, `${url} does not answer`), OPEN_MS);
+    this.#retryTimer = setTimeout(() => this.#abandon(link, `${url} does not answer`), OPEN_MS);
     new Promise<HelloOk>((resolve, reject) => link.waiting.set(id, { size: hello.length, resolve, reject })).then(
       (ok) => {
         this.#greeted(link, url, ok, token);
-        void this.#learn(url, token);
+        void this.#addresses.learn(url, token);
       },
       (error: RoomkeeperError) => {
         link.lastError = error;
@@ -395,35 +396,21 @@ export class Connection {
     this.host.online();
   }
 
-  /** Fetches the addresses of the other nodes, to fail over to them. */
-  async #learn(url: string, token: string | undefined): Promise<void> {
-    if (this.#hasLearned) return;
-    try {
-      const answer = await fetch(`${url}/v1/cluster`, token === undefined ? {} : { headers: { Authorization: `Bearer ${token}` } });
-      const { nodes } = (await answer.json()) as { nodes: { url: string }[] };
-      const others = nodes.map((node) => node.url.replace(/\/$/, ""));
-      // If this address is a load balancer's, clients may not reach the nodes' own addresses.
-      if (!others.includes(url)) return;
-      const { protocol } = new URL(url);
-      for (const other of others) if (other.startsWith(protocol)) this.#addresses.add(other);
-      this.#hasLearned = true;
-    } catch {
-      // Optional: without the list only the configured addresses are tried.
-    }
-  }
-
   #receive(link: Link, data: unknown): void {
     if (link !== this.#link) return;
-    clearTimeout(this.#answerTimer);
-    delete link.answerDue;
+    const text = String(data);
     let frame: Frame;
     try {
-      frame = { ...JSON.parse(String(data)) } as Frame;
+      frame = { ...JSON.parse(text) } as Frame;
     } catch {
       link.lastError = new RoomkeeperError("client_protocol", "the server sent a frame that is not JSON: check the address", true);
       return this.#lose(link, BROKEN, link.lastError.message);
     }
-    if (frame.id === undefined) return this.host.push(frame);
+    if (frame.id === undefined) {
+      link.watchdog.pushed(text.length);
+      return this.host.push(frame);
+    }
+    if (frame.id !== 0) link.watchdog.stop();
     const error = frame.error && new ServerError(frame.error);
     if (frame.id === 0 && error) link.lastError = error;
     const waiting = link.waiting.get(frame.id);
@@ -432,14 +419,17 @@ export class Connection {
     else waiting?.resolve(frame.ok as never);
   }
 
-  /** Gives up a silent node. It may only have been slow, so the next one gets twice the time. */
+  /** The node has accepted the socket, but does not reply. */
   #timeOut(link: Link, reason: string): void {
-    this.#allowSilence(2 * this.#silenceMs);
-    this.#lose(link, BROKEN, reason);
+    this.#silenceLimit.exceeded();
+    this.#abandon(link, reason);
   }
 
-  #allowSilence(ms: number): void {
-    this.#silenceMs = Math.min(Math.max(ms, SILENCE_MS_MIN), SILENCE_MS_MAX);
+  /** Gives up a silent socket. */
+  #abandon(link: Link, reason: string): void {
+    this.#addresses.avoid(link.endpoint.url);
+    link.silence.abort();
+    this.#lose(link, BROKEN, reason);
   }
 
   /** The socket was closed, or is given up. */
@@ -455,11 +445,18 @@ export class Connection {
       const says = code === 4502 && !link.lastError ? new RoomkeeperError("client_protocol", reason, false) : error;
       this.#stop("failed", says);
     } else {
-      if (wasStable) this.#failures = 0;
-      if (link.greetedAt !== undefined) this.transports.lost(code, Date.now() - link.greetedAt);
+      if (wasStable) {
+        this.#failures = 0;
+        this.#dismissals = 0;
+      }
+      // If requests hang too, the event stream is not to blame.
+      const isFrozen = link.silence.signal.aborted && link.socket.bufferedAmount > 0;
+      if (link.greetedAt !== undefined) this.transports.lost(code === BROKEN && !isFrozen, Date.now() - link.greetedAt);
       else if (!link.socket.transport) this.transports.failed(link.endpoint);
       this.#addresses.failed();
-      this.#retry(error);
+      const isPlanned = code === DISMISSED && link.greetedAt !== undefined;
+      if (isPlanned && ++this.#dismissals <= DISMISSALS_MAX) this.#retry(error, 0);
+      else this.#retry(error);
     }
     this.#drop(error.message);
   }
@@ -508,7 +505,9 @@ export class Connection {
     this.#link = undefined;
     this.#budget.reset();
     if (!link) return;
-    link.socket.close();
+    link.watchdog.stop();
+    if (link.silence.signal.aborted) link.socket.abort();
+    else link.socket.close();
     for (const { reject } of link.waiting.values()) reject(offline(why));
     if (link.greetedAt !== undefined) this.host.offline();
   }
@@ -521,33 +520,22 @@ export class Connection {
       // A reconnect would reject the pending commands.
       if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
       if (link && link.socket.transport !== this.main?.state.getSnapshot().transport) this.transports.probeIfDue(link.endpoint);
-      this.#beat(this.#silenceMs);
+      if (link && this.#addresses.shouldLearnAgain) void this.#addresses.learn(link.endpoint.url, this.credentials?.token);
+      this.#beat(this.#silenceLimit.ms);
       this.#scheduleBeat([min, max]);
     }, wait);
   }
 
-  /** Sends a heartbeat. The connection is lost unless anything arrives in time. */
+  /** Sends a heartbeat. The connection is lost unless a reply arrives in time. */
   #beat(withinMs: number): void {
     const link = this.#link;
     if (!link) return;
-    const sentAt = Date.now();
-    const adapt = () => this.#allowSilence(Math.max(4 * (Date.now() - sentAt), 0.9 * this.#silenceMs));
+    const sentAt = performance.now();
+    const adapt = () => this.#silenceLimit.measured(performance.now() - sentAt);
+    link.watchdog.expectReply(withinMs);
     this.#send(link, "heartbeat", { rooms: this.host.beat() }, adapt).catch(() => {
       // Fails if a room was deleted, which the push `deleted` reports. Any reply shows that the node is alive.
     });
-    const unanswered = [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0);
-    const sending = Math.min(unanswered, SYSTEM_BYTES) / SLOWEST;
-    const due = Math.min(link.answerDue ?? Number.POSITIVE_INFINITY, Date.now() + Math.max(withinMs, sending));
-    if (link.answerDue === undefined) link.unsent = link.socket.bufferedAmount;
-    link.answerDue = due;
-    clearTimeout(this.#answerTimer);
-    this.#answerTimer = setTimeout(() => {
-      delete link.answerDue;
-      // A late timer means that the page was suspended: the reply may be waiting to be read.
-      if (Date.now() - due > PROBE_MS) this.#beat(PROBE_MS);
-      else if (link.socket.bufferedAmount < link.unsent) this.#beat(this.#silenceMs);
-      else this.#timeOut(link, "the node does not answer");
-    }, due - Date.now());
   }
 
   #renewBefore(expires: number | undefined): void {
@@ -597,7 +585,6 @@ export class Connection {
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#beatTimer);
     clearTimeout(this.#tokenTimer);
-    clearTimeout(this.#answerTimer);
   }
 }
 

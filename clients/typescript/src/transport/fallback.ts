@@ -40,6 +40,13 @@ export class FallbackSocket implements Socket {
     this.#keepOnly(undefined);
   }
 
+  abort(): void {
+    clearTimeout(this.#timer);
+    const sockets = [...this.#sockets.values()];
+    this.#sockets.clear();
+    for (const socket of sockets) socket.abort();
+  }
+
   #tryNext(): void {
     clearTimeout(this.#timer);
     const transport = this.#untried.shift();

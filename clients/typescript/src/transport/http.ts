@@ -24,6 +24,8 @@ export class HttpSocket implements Socket {
   #key: string | undefined;
   #framesReceived = 0;
   #requestsSent = 0;
+  /** Size of the `send` request that the node has not answered. */
+  #bytesInFlight = 0;
   #sending: Promise<void> | undefined;
   #deleting: Promise<unknown> | undefined;
   #pauseMs = PAUSE_MS_MIN;
@@ -40,7 +42,7 @@ export class HttpSocket implements Socket {
   }
 
   get bufferedAmount(): number {
-    return this.#queue.bytes;
+    return this.#queue.bytes + this.#bytesInFlight;
   }
 
   send(frame: string): void {
@@ -54,6 +56,11 @@ export class HttpSocket implements Socket {
     void within(this.#sending, CLOSE_MS)
       .then(() => this.#delete())
       .then(() => this.#end(1000, ""));
+  }
+
+  abort(): void {
+    this.#listener = undefined;
+    this.#end(BROKEN, "");
   }
 
   async #stream(): Promise<void> {
@@ -132,7 +139,11 @@ export class HttpSocket implements Socket {
     // Commands of the same tick share a request.
     await Promise.resolve();
     do {
-      const response = await this.#post(`/send?seq=${++this.#requestsSent}`, this.#queue.take(this.#endpoint.maxFrame()));
+      const queued = this.#queue.bytes;
+      const body = this.#queue.take(this.#endpoint.maxFrame());
+      this.#bytesInFlight = queued - this.#queue.bytes;
+      const response = await this.#post(`/send?seq=${++this.#requestsSent}`, body);
+      this.#bytesInFlight = 0;
       if (response.status !== 204) throw unexpected(response);
       this.#pauseMs = PAUSE_MS_MIN;
       this.#endPause();

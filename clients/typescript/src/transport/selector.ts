@@ -6,7 +6,7 @@ import { atLeast } from "../time.js";
 import type { ClientOptions, Transport } from "../types.js";
 import { FallbackSocket, HEAD_START_MS } from "./fallback.js";
 import { PollLimit } from "./poll-limit.js";
-import { BROKEN, type Endpoint } from "./socket.js";
+import type { Endpoint } from "./socket.js";
 
 /** Best first. */
 const TRANSPORTS: readonly Transport[] = ["websocket", "sse", "poll"];
@@ -67,8 +67,8 @@ export class TransportSelector {
   }
 
   /** A connection has ended. */
-  lost(code: number, lastedMs: number): void {
-    this.#cuts = this.#current === "sse" && code === BROKEN && lastedMs < CUT_MS ? this.#cuts + 1 : 0;
+  lost(wasCut: boolean, lastedMs: number): void {
+    this.#cuts = this.#current === "sse" && wasCut && lastedMs < CUT_MS ? this.#cuts + 1 : 0;
     if (this.#cuts < CUTS_MAX || !this.#allowed.includes("poll")) return;
     this.#cuts = 0;
     this.succeeded("poll");

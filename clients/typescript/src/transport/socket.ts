@@ -23,6 +23,8 @@ export interface Socket {
   send(frame: string): void;
   /** Sends what is queued, then closes. */
   close(): void;
+  /** Closes without waiting for the node. */
+  abort(): void;
 }
 
 export interface Listener {
@@ -35,7 +37,7 @@ export interface Listener {
 
 /** Throws what the class's constructor throws. */
 export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Listener): Socket {
-  const socket = new WebSocket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket;
+  const socket = new WebSocket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket & { terminate?: () => void };
   let isClosed = false;
   socket.onopen = () => {
     if (isClosed) return;
@@ -50,18 +52,21 @@ export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Lis
   // Only Node.js tells the cause, and some of its versions send no `close` after it.
   socket.onerror = (event) => listener.closed(BROKEN, (event as ErrorEvent | undefined)?.message ?? "");
   socket.onclose = ({ code, reason }) => listener.closed(code, reason);
+  const end = (close: () => void) => {
+    isClosed = true;
+    try {
+      close();
+    } catch {
+      // `ws` throws if the socket is not open yet, but still closes it.
+    }
+  };
   return {
     get bufferedAmount() {
       return socket.bufferedAmount;
     },
     send: (frame) => socket.send(frame),
-    close() {
-      isClosed = true;
-      try {
-        socket.close(1000);
-      } catch {
-        // `ws` throws if the socket is not open yet, but still closes it.
-      }
-    },
+    close: () => end(() => socket.close(1000)),
+    // Only `ws` can skip the closing handshake, which would keep the process running for 30 s.
+    abort: () => end(() => (socket.terminate ? socket.terminate() : socket.close(1000))),
   };
 }
