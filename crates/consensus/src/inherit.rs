@@ -11,7 +11,7 @@ use std::io;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
-use roomkeeper_room::Write;
+use roomkeeper_rows::Write;
 use roomkeeper_storage::{DataStore, GroupLog, LogEngine};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, ReplicaId};
 use tokio::sync::oneshot;
@@ -163,7 +163,7 @@ mod tests {
     use std::time::Duration;
 
     use futures::future::BoxFuture;
-    use roomkeeper_room::RowsError;
+    use roomkeeper_rows::RowsError;
     use roomkeeper_storage::ReplicaStore;
     use roomkeeper_types::{ClusterId, Epoch, NodeId};
 

@@ -1,5 +1,6 @@
 //! The state machine trait, and its adapter to openraft over a replica's store.
 
+use std::any::Any;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
-use roomkeeper_room::{Outcome, Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::{Error as StorageError, ReplicaStore, Throttle, from_memory};
 use roomkeeper_types::{Epoch, LogPosition};
 use tokio::sync::watch;
@@ -48,10 +49,26 @@ pub struct Committed {
 pub enum Reply {
     /// Raft's own entries.
     None,
-    /// One per command of a shard's batch.
-    Outcomes(Vec<Outcome>),
+    /// Of a type that only the machine and its proposers know (shards).
+    Value(Box<dyn Any + Send + Sync>),
     /// Encoded by the machine (meta).
     Bytes(Bytes),
+}
+
+impl Reply {
+    /// Wraps a machine's own type.
+    pub fn value(value: impl Any + Send + Sync) -> Self {
+        Self::Value(Box::new(value))
+    }
+
+    /// The inverse of [`Reply::value`]; `None` for a reply of another type.
+    #[must_use]
+    pub fn into_value<T: Any>(self) -> Option<T> {
+        match self {
+            Self::Value(value) => value.downcast().ok().map(|value| *value),
+            Self::None | Self::Bytes(_) => None,
+        }
+    }
 }
 
 /// What a run of entries did.

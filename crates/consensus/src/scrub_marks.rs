@@ -14,9 +14,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use roomkeeper_room::garbage::KeyRange;
-use roomkeeper_room::keys::successor;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::keys::{KeyRange, successor};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::Extent;
 use roomkeeper_types::LogIndex;
 use serde::de::DeserializeOwned;
@@ -112,8 +111,8 @@ fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, RowsError>
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::MemRows;
-    use roomkeeper_room::garbage::single;
+    use roomkeeper_rows::MemRows;
+    use roomkeeper_rows::keys::single;
 
     use super::*;
 

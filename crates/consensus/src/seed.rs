@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use roomkeeper_room::{Rows, Write};
+use roomkeeper_rows::{Rows, Write};
 use roomkeeper_storage::{LogEngine, ReplicaStore};
 use roomkeeper_types::LogPosition;
 

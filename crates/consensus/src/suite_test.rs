@@ -2,7 +2,7 @@
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
-use roomkeeper_room::RowsError;
+use roomkeeper_rows::RowsError;
 use roomkeeper_storage::{DataStore, LogEngine, ReplicaStore};
 use roomkeeper_types::{Epoch, ReplicaId};
 use tempfile::TempDir;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use roomkeeper_consensus::versioned::{self, DecodeError};
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_types::{AppCode, AppName, AppRelease, AppVersion, Apps, RemovedApps, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -311,7 +311,7 @@ fn code_key((app, version): &(AppName, AppVersion)) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::MemRows;
+    use roomkeeper_rows::MemRows;
 
     use super::*;
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use roomkeeper_consensus::versioned;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -165,7 +165,7 @@ impl Certificates {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::MemRows;
+    use roomkeeper_rows::MemRows;
     use roomkeeper_types::ShardCount;
 
     use super::*;

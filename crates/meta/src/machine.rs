@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roomkeeper_auth::Revocations;
 use roomkeeper_consensus::versioned::DecodeError;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run};
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{AppVersion, Apps, LogPosition, RemovedApps};
 use tokio::sync::watch;

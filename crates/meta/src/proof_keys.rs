@@ -11,7 +11,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use roomkeeper_consensus::versioned;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use serde::{Deserialize, Serialize};
 
 const KEY: &[u8] = &[0x08];

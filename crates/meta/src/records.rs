@@ -11,7 +11,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{MetaReply, Refusal};
@@ -212,7 +212,7 @@ fn decode(key: &[u8], row: &[u8]) -> Option<((RecordTable, String), Bytes)> {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::MemRows;
+    use roomkeeper_rows::MemRows;
 
     use super::*;
 

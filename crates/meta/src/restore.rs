@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use roomkeeper_auth::{Keeping, KeyRing, Revocation, RevocationError, Revocations};
 use roomkeeper_consensus::versioned;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_types::{ClusterId, Timestamp};
 
 use crate::certificates::Certificates;

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use roomkeeper_auth::{Keeping, Revocation, Revocations, Subject};
 use roomkeeper_consensus::versioned;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{MetaReply, Refusal};
@@ -52,7 +52,7 @@ pub(crate) fn change(revocations: &mut Revocations, order: RevocationOrder, form
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::MemRows;
+    use roomkeeper_rows::MemRows;
     use roomkeeper_types::Timestamp;
 
     use super::*;

@@ -10,7 +10,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use roomkeeper_consensus::versioned;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,9 @@
 //! Tells the store which key ranges may hold old values, so that it need not rewrite a whole shard to remove them.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
+use roomkeeper_rows::Garbage;
+pub use roomkeeper_rows::keys::{KeyRange, single};
 use roomkeeper_types::{ItemKind, LifeId, Offset};
 
 use crate::edits::change_of;
@@ -14,11 +15,8 @@ use crate::scan::{Order, scan_while};
 use crate::table::{Deletion, Table};
 use crate::{Effect, Item, Rows, RowsError, Write};
 
-/// The keys from `start` (inclusive) to `end` (exclusive).
-pub type KeyRange = Range<Vec<u8>>;
-
 /// The tables in which a room can take much space. Their keys begin with a life, and their rows are deleted with the room.
-pub const BULK_TABLES: [Table; 9] = [
+const BULK_TABLES: [Table; 9] = [
     Table::Message,
     Table::Id,
     Table::Cursor,
@@ -84,12 +82,24 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
     Ok(ranges)
 }
 
-/// Visits the ranges of deleted rooms, trimmed messages and removed files, while `visit` returns true. They are disjoint and have no
-/// rows. `tables` is a selection of [`BULK_TABLES`]. Reads one row per room, and for [`Table::Piece`] one per file.
-///
-/// # Errors
-/// The rows are unreadable, or not those of a shard.
-pub fn visit_dead_ranges<R: Rows>(
+/// The garbage of a shard: deleted rooms, trimmed messages and removed files.
+#[derive(Debug, Clone, Copy)]
+pub struct ShardGarbage;
+
+impl Garbage for ShardGarbage {
+    fn visit_dead_ranges(
+        &self,
+        rows: &impl Rows,
+        is_large: impl Fn(&KeyRange) -> bool,
+        visit: impl FnMut(KeyRange) -> bool,
+    ) -> Result<(), RowsError> {
+        let large: Vec<Table> = BULK_TABLES.into_iter().filter(|table| is_large(&table.range())).collect();
+        visit_dead_ranges(rows, &large, visit)
+    }
+}
+
+/// `tables` is a selection of [`BULK_TABLES`]. Reads one row per room, and for [`Table::Piece`] one per file.
+fn visit_dead_ranges<R: Rows>(
     rows: &R,
     tables: &[Table],
     mut visit: impl FnMut(KeyRange) -> bool,
@@ -163,10 +173,4 @@ fn visit_dead_pieces<R: Rows>(rows: &R, mut visit: impl FnMut(KeyRange) -> bool)
 /// The life in a key that consists of `table` and a life.
 fn life_in(table: Table, key: &[u8]) -> Option<LifeId> {
     Some(LifeId::from_bytes(key.strip_prefix(&[table.byte()])?.try_into().ok()?))
-}
-
-/// The range with only this key.
-#[must_use]
-pub fn single(key: &[u8]) -> KeyRange {
-    key.to_vec()..[key, &[0]].concat()
 }

@@ -56,6 +56,8 @@
 
 use std::ops::RangeInclusive;
 
+pub(crate) use roomkeeper_rows::keys::LIFE_END;
+pub use roomkeeper_rows::keys::successor;
 use roomkeeper_types::{FileId, LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId};
 use smallvec::SmallVec;
 
@@ -64,8 +66,6 @@ use crate::due::TombstoneId;
 use crate::row::{level_code, read_level};
 use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
-
-pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
 /// Key of the sum of the shard's embedded files.
 pub(crate) const FILE_BYTES: &[u8] = &[Table::FileBytes.byte()];
@@ -320,18 +320,6 @@ pub fn life_range(table: Table, life: LifeId) -> (Vec<u8>, Vec<u8>) {
     (from.to_vec(), successor(from.to_vec()))
 }
 
-/// The least key above all keys that begin with `prefix`, which has a byte below 255.
-#[must_use]
-pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
-    while let Some(last) = prefix.pop() {
-        if last < u8::MAX {
-            prefix.push(last + 1);
-            break;
-        }
-    }
-    prefix
-}
-
 pub(crate) fn named(table: Table, life: LifeId, name: &str) -> Vec<u8> {
     under(table, life, name.as_bytes())
 }
@@ -341,10 +329,7 @@ fn under(table: Table, life: LifeId, rest: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn of_life<const N: usize>(table: Table, life: LifeId) -> [u8; N] {
-    let mut key = [0; N];
-    key[0] = table.byte();
-    key[1..LIFE_END].copy_from_slice(&life.to_bytes());
-    key
+    roomkeeper_rows::keys::of_life(table.byte(), life)
 }
 
 #[cfg(test)]
@@ -436,11 +421,5 @@ pub(crate) mod tests {
             let key = cursor(b, &by);
             prop_assert_eq!(from <= key && key < to, a == b);
         }
-    }
-
-    #[test]
-    fn successor_of_bytes_that_end_in_255_carries() {
-        assert_eq!(successor(vec![1]), [2]);
-        assert_eq!(successor(vec![1, 7, 255, 255]), [1, 8]);
     }
 }

@@ -21,13 +21,12 @@ mod wire;
 pub mod hash;
 mod item;
 pub mod keys;
-pub mod mem;
 pub mod message_log;
 mod reaction_keys;
 pub mod row;
-pub mod rows;
 mod scan;
 mod table;
+mod write_buffer;
 
 // Applying entries to the rows, and reading rooms.
 mod app;
@@ -89,7 +88,6 @@ pub use file_commands::{
 pub use grants::{GRANTS_MAX, is_notice_room, notice_room};
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};
-pub use mem::MemRows;
 pub use message_log::{FilterBudget, IdFilter, Tree, TreeHash, leaf};
 pub use notify::SETTINGS_MAX;
 pub use outcome::{RefusedIds, TargetError};
@@ -98,8 +96,8 @@ pub use ran::Ran;
 pub use refusals::PublishId;
 pub use released::{ATTRIBUTES_NEED_FORMAT_3, CONVERSATIONS_NEED_FORMAT_5, StoredBatch};
 pub use restrictions::RESTRICTIONS_MAX;
+pub use roomkeeper_rows::{MemRows, Rows, RowsError, Visitor, Write};
 pub use row::RoomApp;
-pub use rows::{Rows, RowsError, Visitor, Write};
 pub use staging::count_staged;
 pub use streams::{PARTS_MAX, STREAM_BYTES_MAX};
 pub use table::Table;

@@ -16,9 +16,9 @@ use crate::keys;
 use crate::open::OpenRoom;
 use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
-use crate::rows::WriteBuffer;
 use crate::table::{Deletion, Table};
 use crate::work::Meter;
+use crate::write_buffer::WriteBuffer;
 use crate::{Due, DueKind, HoldId, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Rules, Write};
 
 /// Rooms that the run has met, over the rows as they were before it.

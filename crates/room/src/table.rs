@@ -3,6 +3,7 @@
 //! Deletion (here), export (`transfer/read.rs`), restore (`restore.rs`) and erasure (`walk.rs` in its crate) each match [`Table`]
 //! exhaustively, so a new table does not compile until all four handle it.
 
+use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE};
 use roomkeeper_types::{LifeId, Offset};
 
 use crate::garbage::KeyRange;
@@ -11,7 +12,7 @@ use crate::{RowsError, keys};
 
 /// Declares the enum together with the list of its variants, so that the list lacks none.
 macro_rules! tables {
-    ($($(#[$doc:meta])* $name:ident = $byte:literal,)*) => {
+    ($($(#[$doc:meta])* $name:ident = $byte:expr,)*) => {
         /// A table. Its number is the first byte of its keys: never change one.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
@@ -32,9 +33,9 @@ tables! {
     /// Life → the room's counters and hash.
     Room = 0x02,
     /// The message log's messages.
-    Message = 0x03,
+    Message = MESSAGE_TABLE,
     /// The message log's id index.
-    Id = 0x04,
+    Id = ID_TABLE,
     /// Life, user and consumer → committed offset.
     Cursor = 0x05,
     /// Life and hold → messages without offsets.

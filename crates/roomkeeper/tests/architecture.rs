@@ -20,7 +20,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("centrifuge", "types protocol"),
     ("auth", "types"),
     ("ring", "types"),
-    ("room", "types sabotage"),
+    ("rows", "types"),
+    ("room", "types sabotage rows"),
     ("export", "types text room"),
     ("search", "types"),
     ("tls", "text"),
@@ -29,9 +30,9 @@ const MAY_USE: &[(&str, &str)] = &[
     ("sandbox", "types platform"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("objects", "text ring"),
-    ("storage", "types sabotage telemetry room platform"),
-    ("consensus", "types sabotage telemetry tls net room storage"),
-    ("meta", "types auth room storage consensus"),
+    ("storage", "types sabotage telemetry rows platform"),
+    ("consensus", "types sabotage telemetry tls net rows storage"),
+    ("meta", "types auth rows storage consensus"),
     ("detector", "types tls net consensus"),
     ("datadir", "types telemetry net storage consensus meta"),
     ("planner", "types protocol ring consensus meta"),
@@ -97,7 +98,8 @@ const ONLY: &[(&str, &[&str])] = &[
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
 const IMPURE: &[&str] = &["tokio", "futures", "rand", "rocksdb", "openraft", "tonic", "hyper", "tracing"];
-const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export", "search"];
+const PURE: &[&str] =
+    &["types", "protocol", "centrifuge", "auth", "ring", "rows", "room", "export", "search"];
 
 /// Text that ties code to one system. macOS has no loopback address but 127.0.0.1.
 const SYSTEM_SPECIFIC: &[&str] =

@@ -149,7 +149,7 @@ impl From<Error> for std::io::Error {
     }
 }
 
-impl From<Error> for roomkeeper_room::RowsError {
+impl From<Error> for roomkeeper_rows::RowsError {
     fn from(error: Error) -> Self {
         match error {
             Error::NotInMemory => Self::NotInMemory,

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use rocksdb::{AsColumnFamilyRef, BottommostLevelCompaction, CompactOptions, DB};
-use roomkeeper_room::garbage::KeyRange;
+use roomkeeper_rows::keys::KeyRange;
 
 use crate::Error;
 use crate::tables::{self, Table, last_level, place_of};

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_room::garbage::ShardGarbage;
 use roomkeeper_storage::{Reclaimed, ReplicaStore, Urgency};
 use roomkeeper_types::ReplicaId;
 use tokio::time::{Instant, sleep};
@@ -101,6 +102,6 @@ impl Reclaimer {
                 Urgency::DiskFull => free - free / MARGIN_PART,
             })
         };
-        Ok(tokio::task::spawn_blocking(move || store.reclaim(urgency, free_bytes)).await??)
+        Ok(tokio::task::spawn_blocking(move || store.reclaim(&ShardGarbage, urgency, free_bytes)).await??)
     }
 }

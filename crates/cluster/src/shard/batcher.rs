@@ -376,8 +376,8 @@ impl Batcher {
         };
         self.path.commit.observe(proposed.elapsed());
         waiting.iter().for_each(|done| done.end_stage("commit"));
-        let error = match answer {
-            Ok(Reply::Outcomes(outcomes)) if outcomes.len() == waiting.len() => {
+        let error = match answer.map(Reply::into_value::<Vec<Outcome>>) {
+            Ok(Some(outcomes)) if outcomes.len() == waiting.len() => {
                 let mut deferred = Vec::new();
                 for ((command, done), outcome) in batch.commands.into_iter().zip(waiting).zip(outcomes) {
                     match outcome {

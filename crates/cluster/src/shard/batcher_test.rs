@@ -108,8 +108,8 @@ impl Bench {
 
     async fn commit(&self) -> Vec<String> {
         let (rooms, _, answer) = self.take();
-        let outcomes = rooms.iter().map(|_| Outcome::Refused(Refusal::NotFound)).collect();
-        answer.send(Ok(Reply::Outcomes(outcomes))).unwrap();
+        let outcomes: Vec<_> = rooms.iter().map(|_| Outcome::Refused(Refusal::NotFound)).collect();
+        answer.send(Ok(Reply::value(outcomes))).unwrap();
         settle().await;
         rooms
     }
@@ -323,7 +323,7 @@ async fn reply_that_does_not_fit_is_unknown() {
     let bench = Bench::new(|_| {});
     bench.submit("a").await;
     let (_, _, answer) = bench.take();
-    answer.send(Ok(Reply::Outcomes(vec![]))).unwrap();
+    answer.send(Ok(Reply::value(Vec::<Outcome>::new()))).unwrap();
     settle().await;
     assert_eq!(bench.said(), "a:unknown");
 }
@@ -486,7 +486,7 @@ async fn deferred_commands_are_overtaken_only_by_those_of_other_rooms() {
     bench.submit("a c").await;
     let done = || Outcome::Refused(Refusal::NotFound);
     let outcomes = vec![done(), Outcome::Deferred, Outcome::Deferred, Outcome::Deferred, done()];
-    bench.take().2.send(Ok(Reply::Outcomes(outcomes))).unwrap();
+    bench.take().2.send(Ok(Reply::value(outcomes))).unwrap();
     settle().await;
     assert_eq!(bench.said(), "a:ok b:ok");
     assert_eq!(bench.commit().await, ["a", "c"]);
@@ -503,7 +503,7 @@ async fn deferred_commands_end_like_a_later_failure_or_with_the_ownership() {
         bench.submit("a b c").await;
         bench.commit().await;
         let outcomes = vec![Outcome::Swept, Outcome::Deferred, Outcome::Deferred];
-        bench.take().2.send(Ok(Reply::Outcomes(outcomes))).unwrap();
+        bench.take().2.send(Ok(Reply::value(outcomes))).unwrap();
         settle().await;
         bench.said();
         if ends {

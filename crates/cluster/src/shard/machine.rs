@@ -90,7 +90,7 @@ impl ShardMachine {
                 last_removal = Some(at.index);
             }
             ranges.extend(discarded);
-            replies.push(Reply::Outcomes(outcomes));
+            replies.push(Reply::value(outcomes));
         }
         let mut writes = applier.into_writes();
         if let Some(time) = time {
@@ -230,11 +230,10 @@ mod tests {
         let mut rows = MemRows::default();
         let entries = [entry(1, None), entry(2, create(70, "a")), entry(3, create(70, "a"))];
         let applied = machine().run(&rows, &entries).unwrap();
-        assert!(matches!(applied.replies[0], Reply::None));
-        assert!(
-            matches!(&applied.replies[1], Reply::Outcomes(o) if matches!(o[..], [Outcome::Created { .. }]))
-        );
-        assert!(matches!(&applied.replies[2], Reply::Outcomes(o) if matches!(o[..], [Outcome::Refused(_)])));
+        let replies: Vec<Option<Vec<Outcome>>> = applied.replies.into_iter().map(Reply::into_value).collect();
+        assert!(replies[0].is_none());
+        assert!(matches!(replies[1].as_deref(), Some([Outcome::Created { .. }])));
+        assert!(matches!(replies[2].as_deref(), Some([Outcome::Refused(_)])));
         rows.apply_writes(&applied.writes);
         assert_eq!(read_stamp(&rows).unwrap(), Some(Timestamp(70)));
     }

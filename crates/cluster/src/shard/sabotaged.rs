@@ -53,11 +53,11 @@ impl ShardGroup for Guessing {
                 let proposed = tokio::spawn(async move { group.propose(epoch, payload).await });
                 return match tokio::time::timeout(TIMEOUT, proposed).await {
                     Ok(Ok(Ok(committed))) => Ok(committed),
-                    _ => Ok(Reply::Outcomes(outcomes)),
+                    _ => Ok(Reply::value(outcomes)),
                 };
             }
             match self.group.propose(epoch, payload).await {
-                Err(_) if sabotage::is(Bug::ZombieKeepsAcking) => Ok(Reply::Outcomes(outcomes)),
+                Err(_) if sabotage::is(Bug::ZombieKeepsAcking) => Ok(Reply::value(outcomes)),
                 result => result,
             }
         })

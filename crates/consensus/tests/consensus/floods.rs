@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Committed, GroupId, Machine, Member, Role, Run};
-use roomkeeper_room::RowsError;
+use roomkeeper_rows::RowsError;
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{NodeId, ReplicaId, ShardId};
 use tokio::time::Instant;

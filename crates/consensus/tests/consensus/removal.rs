@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use bytes::Bytes;
 use roomkeeper_consensus::GroupId;
-use roomkeeper_room::Write;
+use roomkeeper_rows::Write;
 use roomkeeper_storage::{DataStore, Error, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId, ShardId};
 

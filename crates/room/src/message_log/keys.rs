@@ -6,35 +6,17 @@
 //! tree      0d │ life (16) │ offset u64         → TreeRow, which stays when the message is trimmed
 //! ```
 
+pub use roomkeeper_rows::keys::{message, read_message_key};
+use roomkeeper_rows::keys::{of_offset, split};
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
 use crate::Table;
-use crate::keys::{LIFE_END, life_range, of_life};
-
-/// Key of a message.
-#[must_use]
-pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(Table::Message, life, offset)
-}
-
-/// The inverse of [`message`]; `None` for other keys.
-#[must_use]
-pub fn read_message_key(key: &[u8]) -> Option<(LifeId, Offset)> {
-    let (life, offset) = split(Table::Message, key)?;
-    Some((life, Offset(u64::from_be_bytes(offset.try_into().ok()?))))
-}
-
-/// If `key` lies among the messages of a life, the least key beyond them all.
-#[must_use]
-pub fn end_of_messages(key: &[u8]) -> Option<Vec<u8>> {
-    let (life, _) = split(Table::Message, key).filter(|(_, rest)| !rest.is_empty())?;
-    Some(life_range(Table::Message, life).1)
-}
+use crate::keys::{LIFE_END, of_life};
 
 /// Key of the hashes that a message adds to the room's tree.
 #[must_use]
 pub fn tree(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(Table::Tree, life, offset)
+    of_offset(Table::Tree.byte(), life, offset)
 }
 
 /// Key of an entry of the id index.
@@ -47,20 +29,8 @@ pub fn id(life: LifeId, id: MessageId) -> [u8; LIFE_END + 16] {
 
 /// The inverse of [`id`]; `None` for keys of other tables.
 pub(super) fn read_id_key(key: &[u8]) -> Option<(LifeId, MessageId)> {
-    let (life, id) = split(Table::Id, key)?;
+    let (life, id) = split(Table::Id.byte(), key)?;
     Some((life, MessageId(id.try_into().ok()?)))
-}
-
-/// The life in a key of `table`, and the bytes after it.
-fn split(table: Table, key: &[u8]) -> Option<(LifeId, &[u8])> {
-    let (life, rest) = key.strip_prefix(&[table.byte()])?.split_first_chunk()?;
-    Some((LifeId::from_bytes(*life), rest))
-}
-
-fn of_offset(table: Table, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    let mut key = of_life(table, life);
-    key[LIFE_END..].copy_from_slice(&offset.get().to_be_bytes());
-    key
 }
 
 #[cfg(test)]
@@ -68,6 +38,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::keys::life_range;
     use crate::keys::tests::any_life;
 
     proptest! {

@@ -29,8 +29,8 @@ pub use values::{IdState, KnownId, TreeRow};
 
 use crate::hash::Digest;
 use crate::row::RoomRow;
-use crate::rows::WriteBuffer;
 use crate::scan::{Budget, Order, scan_while};
+use crate::write_buffer::WriteBuffer;
 use crate::{Item, Rows, RowsError, Table};
 
 /// The messages of one life during a run: the rows from before the run, plus the run's own changes.
@@ -230,10 +230,4 @@ impl MessageLog {
         writes.delete(keys::id(self.life, id));
         self.ids.insert(id, None);
     }
-}
-
-/// Whether a row belongs to the id index.
-#[must_use]
-pub fn is_id_index(key: &[u8]) -> bool {
-    key.first() == Some(&Table::Id.byte())
 }

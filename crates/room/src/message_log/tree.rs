@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
 use crate::lineage::original_life;
-use crate::rows::WriteBuffer;
+use crate::write_buffer::WriteBuffer;
 use crate::{Item, PayloadKind, Rows, RowsError};
 
 /// SHA-256 of a leaf or of two subtrees.

@@ -252,11 +252,11 @@ impl Rows for Watched<'_> {
         }
     }
 
-    fn scan(&self, _: &[u8], _: &[u8], _: roomkeeper_room::rows::Visitor<'_>) -> Result<(), RowsError> {
+    fn scan(&self, _: &[u8], _: &[u8], _: roomkeeper_room::Visitor<'_>) -> Result<(), RowsError> {
         panic!("apply never scans");
     }
 
-    fn scan_back(&self, _: &[u8], _: &[u8], _: roomkeeper_room::rows::Visitor<'_>) -> Result<(), RowsError> {
+    fn scan_back(&self, _: &[u8], _: &[u8], _: roomkeeper_room::Visitor<'_>) -> Result<(), RowsError> {
         panic!("apply never scans");
     }
 }

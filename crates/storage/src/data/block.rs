@@ -9,7 +9,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use roomkeeper_room::message_log::keys::{self, read_message_key};
+use roomkeeper_rows::keys::{self, read_message_key};
 use roomkeeper_types::{LifeId, Offset};
 
 use crate::Error;

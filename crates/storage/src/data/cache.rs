@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use roomkeeper_room::Write;
+use roomkeeper_rows::Write;
 use smallvec::SmallVec;
 
 use super::block::Block;

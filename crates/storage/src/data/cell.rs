@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rocksdb::{BoundColumnFamily, WriteBatch};
-use roomkeeper_room::Write;
-use roomkeeper_room::message_log::keys::end_of_messages;
+use roomkeeper_rows::Write;
+use roomkeeper_rows::keys::end_of_messages;
 use roomkeeper_types::ReplicaId;
 use tokio::sync::watch;
 

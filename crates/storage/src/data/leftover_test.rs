@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rocksdb::DB;
-use roomkeeper_room::{Rows, Write};
+use roomkeeper_rows::{Rows, Write};
 use roomkeeper_types::ReplicaId;
 
 use super::store::Database;

@@ -10,7 +10,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use rocksdb::{BottommostLevelCompaction, BoundColumnFamily};
-use roomkeeper_room::garbage::{BULK_TABLES, KeyRange, visit_dead_ranges};
+use roomkeeper_rows::Garbage;
+use roomkeeper_rows::keys::KeyRange;
 
 use super::View;
 use super::options::DataOptions;
@@ -109,6 +110,7 @@ impl<'db> Survey<'db> {
         family: Arc<BoundColumnFamily<'db>>,
         name: &'db str,
         rows: View,
+        garbage: &impl Garbage,
         urgency: Urgency,
     ) -> Result<Self, Error> {
         let Database { db, options, .. } = database;
@@ -128,15 +130,15 @@ impl<'db> Survey<'db> {
         for table in tables.iter().filter(|table| table.level < LAST_LEVEL) {
             survey.count_tombstones(table);
         }
-        let mut large = BULK_TABLES.to_vec();
-        large.retain(|&table| {
-            survey.measure(&table.range().start, &table.range().end) >= urgency.garbage_bytes_min()
-        });
-        visit_dead_ranges(&rows, &large, |range| {
-            survey.count_dead(&range);
-            !db.scrubber.is_cancelled()
-        })
-        .map_err(|error| Error::Io { action: "looking for deleted rows", reason: error.to_string() })?;
+        let family = survey.family.clone();
+        let is_large =
+            |keys: &KeyRange| measure(db, &family, &keys.start, &keys.end) >= urgency.garbage_bytes_min();
+        garbage
+            .visit_dead_ranges(&rows, is_large, |range| {
+                survey.count_dead(&range);
+                !db.scrubber.is_cancelled()
+            })
+            .map_err(|error| Error::Io { action: "looking for deleted rows", reason: error.to_string() })?;
         Ok(survey)
     }
 
@@ -238,12 +240,16 @@ impl<'db> Survey<'db> {
         place(first)..=place(last)
     }
 
-    /// The bytes that the tables have in a range, according to their indexes.
     fn measure(&self, start: &[u8], end: &[u8]) -> u64 {
-        self.db.get_approximate_sizes_cf(&self.family, &[rocksdb::Range::new(start, end)]).iter().sum()
+        measure(self.db, &self.family, start, end)
     }
 
     fn tables(&self) -> Result<Vec<Table>, Error> {
         tables::list(self.db, Some(self.name))
     }
+}
+
+/// The bytes that the tables have in a range, according to their indexes.
+fn measure(db: &Db, family: &Arc<BoundColumnFamily<'_>>, start: &[u8], end: &[u8]) -> u64 {
+    db.get_approximate_sizes_cf(family, &[rocksdb::Range::new(start, end)]).iter().sum()
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rocksdb::{BoundColumnFamily, FlushOptions, IngestExternalFileOptions, ReadOptions};
-use roomkeeper_room::{Rows, RowsError, Visitor, Write};
+use roomkeeper_rows::{Garbage, Rows, RowsError, Visitor, Write};
 use tokio::sync::watch;
 
 use super::SnapshotFiles;
@@ -114,13 +114,15 @@ impl ReplicaStore {
     /// The disk failed, or these are not the rows of a shard. The rows are unharmed.
     pub fn reclaim(
         &self,
+        garbage: &impl Garbage,
         urgency: Urgency,
         free_bytes: impl Fn() -> std::io::Result<u64>,
     ) -> Result<Reclaimed, Error> {
         let db = &self.database.db;
         let name = self.cell.family_name()?;
         let family = self.family()?;
-        let survey = Survey::take(&self.database, family.clone(), &name, self.view().uncached(), urgency)?;
+        let survey =
+            Survey::take(&self.database, family.clone(), &name, self.view().uncached(), garbage, urgency)?;
         if !survey.is_worthwhile()? {
             return Ok(Reclaimed::Done);
         }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rocksdb::{BoundColumnFamily, ReadOptions, Snapshot};
-use roomkeeper_room::keys::successor;
-use roomkeeper_room::message_log::keys::{self, end_of_messages};
+use roomkeeper_rows::keys::{self, end_of_messages, successor};
 
 use super::block::{self, Block};
 use crate::Error;

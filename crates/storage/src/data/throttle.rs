@@ -40,7 +40,7 @@ impl Throttle {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_room::Write;
+    use roomkeeper_rows::Write;
     use roomkeeper_types::ReplicaId;
     use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::{BoundColumnFamily, Snapshot};
-use roomkeeper_room::message_log::is_id_index;
-use roomkeeper_room::{Rows, RowsError, Visitor};
+use roomkeeper_rows::keys::is_id_index;
+use roomkeeper_rows::{Rows, RowsError, Visitor};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use self_cell::self_cell;
 

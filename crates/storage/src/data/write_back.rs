@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use rocksdb::WriteBatch;
-use roomkeeper_room::message_log::keys::{self, read_message_key};
+use roomkeeper_rows::keys::{self, read_message_key};
 
 use super::block::{self, Block, Message};
 use super::cache::{Change, Changes};

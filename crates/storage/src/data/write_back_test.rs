@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use rocksdb::ReadOptions;
-use roomkeeper_room::message_log::keys;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::keys;
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_types::{LifeId, Offset, ReplicaId, ShardId};
 
 use super::{DataOptions, DataStore};

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
-use roomkeeper_room::{Rows, Write};
+use roomkeeper_rows::{Rows, Write};
 use roomkeeper_storage::{DataOptions, DataStore, LogEngine, ReplicaStore};
 use roomkeeper_types::{LogIndex, ReplicaId};
 
@@ -154,7 +154,7 @@ fn write_data(dir: &Path) {
 #[test]
 fn rows_after_a_kill_without_a_flush_are_those_after_some_earlier_write() {
     let dir = tempfile::tempdir().unwrap();
-    let mut model = roomkeeper_room::MemRows::default();
+    let mut model = roomkeeper_rows::MemRows::default();
     let (mut at, mut went_back) = (0, false);
     for lines in [10, 500, 1500, 700, 1100] {
         let said = killed_after(lines, "data", dir.path());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rocksdb::{PerfContext, PerfMetric, PerfStatsLevel, perf};
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, Extent, ReplicaStore, SnapshotFiles, from_memory};
 use roomkeeper_types::ReplicaId;
 use tokio::time::Instant;

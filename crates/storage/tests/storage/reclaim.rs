@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
+use roomkeeper_room::garbage::ShardGarbage;
 use roomkeeper_room::keys;
 use roomkeeper_room::row::RoomRow;
 use roomkeeper_room::{RoomOptions, Rows, Table, Write};
@@ -53,7 +54,7 @@ fn count_messages(store: &ReplicaStore) -> u64 {
 /// Reclaims on a disk that has `free` bytes at first.
 fn reclaim(store: &ReplicaStore, urgency: Urgency, free: u64) -> Reclaimed {
     let capacity = store.table_bytes().unwrap() + free;
-    store.reclaim(urgency, || Ok(capacity.saturating_sub(store.table_bytes()?))).unwrap()
+    store.reclaim(&ShardGarbage, urgency, || Ok(capacity.saturating_sub(store.table_bytes()?))).unwrap()
 }
 
 fn settled(dir: &Path, rooms: u64, messages: u64, bytes: u64) -> ReplicaStore {

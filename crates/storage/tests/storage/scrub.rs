@@ -5,8 +5,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use roomkeeper_room::garbage::single;
-use roomkeeper_room::{Rows, Write};
+use roomkeeper_rows::keys::single;
+use roomkeeper_rows::{Rows, Write};
 use roomkeeper_storage::{DataStore, Extent, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId};
 

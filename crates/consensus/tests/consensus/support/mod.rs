@@ -18,7 +18,7 @@ use roomkeeper_consensus::{
     ProposeError, Reply, Role, Run, Settings, Timing, mark_for_scrub,
 };
 use roomkeeper_net::Credentials;
-use roomkeeper_room::{RowsError, Write};
+use roomkeeper_rows::{RowsError, Write};
 use roomkeeper_storage::{DataStore, Extent, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;
 use roomkeeper_types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
@@ -95,7 +95,7 @@ fn key(name: &[u8]) -> Bytes {
 }
 
 pub(crate) fn count(store: &ReplicaStore, name: &[u8]) -> Result<u64, RowsError> {
-    use roomkeeper_room::Rows;
+    use roomkeeper_rows::Rows;
     let row = store.get(&key(name))?;
     Ok(row.map_or(0, |row| u64::from_be_bytes(row.as_ref().try_into().unwrap())))
 }

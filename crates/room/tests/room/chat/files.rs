@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use roomkeeper_room::garbage::visit_dead_ranges;
+use roomkeeper_room::garbage::ShardGarbage;
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::row::{FileRow, FileState, RoomRow};
 use roomkeeper_room::transfer::{FileRecord, FileRecords, Record, Records, Step};
@@ -15,6 +15,7 @@ use roomkeeper_room::{
     Ran, Restrict, Rows, RowsError, Table, UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep,
     Visitor, keys, orphans,
 };
+use roomkeeper_rows::Garbage;
 use roomkeeper_types::{
     Action, AppLimits, AppVersion, Attachment, ClusterId, FileId, Handled, THUMBNAIL_BYTES_MAX,
 };
@@ -482,11 +483,13 @@ fn pieces_of_removed_files_are_dead_ranges_and_no_others() {
     let before = shard.rows.clone();
     shard.run(&[1, 3, 5].map(|number| step("ann", number, UploadStep::Drop)));
     let mut dead = Vec::new();
-    visit_dead_ranges(&shard.rows, &[Table::Piece], |range| {
-        dead.push(range);
-        true
-    })
-    .unwrap();
+    let is_large = |table: &_| *table == Table::Piece.range();
+    ShardGarbage
+        .visit_dead_ranges(&shard.rows, is_large, |range| {
+            dead.push(range);
+            true
+        })
+        .unwrap();
     assert_eq!(dead.len(), 3);
     for (key, _) in before.iter().filter(|(key, _)| key[0] == Table::Piece.byte()) {
         let covering = dead.iter().filter(|range| range.contains(&key.to_vec())).count();

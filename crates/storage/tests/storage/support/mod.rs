@@ -4,8 +4,8 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use roomkeeper_room::message_log::keys;
-use roomkeeper_room::{Rows, RowsError, Write};
+use roomkeeper_rows::keys;
+use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, GroupLog, ReplicaStore};
 use roomkeeper_types::{LifeId, LogIndex, Offset, ReplicaId, ShardId};
 use xxhash_rust::xxh3::xxh3_64;

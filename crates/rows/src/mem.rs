@@ -5,8 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::rows::Visitor;
-use crate::{Rows, RowsError, Write};
+use crate::{Rows, RowsError, Visitor, Write};
 
 /// One shard's rows in memory. Two are equal when their rows are, byte for byte.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
