@@ -10,7 +10,7 @@ use http::{HeaderMap, Method, StatusCode};
 use roomkeeper_admin::Method::{Delete, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Behalf, Identity, Role};
-use roomkeeper_protocol::{Command, Error, RoomRef, decode_error_json, decode_options_json};
+use roomkeeper_protocol::{Error, decode_error_json, decode_options_json};
 use roomkeeper_relay::{Forwarded, RelayError};
 use roomkeeper_rooms::{Call, Deadline, Failure, LocalRoom, Rooms};
 use roomkeeper_types::{OptionsChange, RoomName, UserId};
@@ -80,7 +80,7 @@ async fn run(
                 json!({ "options": OptionsBody::from(options) })
             }
             None => {
-                room.execute((identity, None), Command::Delete(RoomRef::default()), deadline.reply).await?;
+                room.delete_for(identity, None, None).await?;
                 Value::Null
             }
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{StreamExt, stream};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, StatusCode};
 use roomkeeper_auth::{Identity, api_sender};
@@ -193,7 +193,7 @@ pub(super) fn connect(
             }
         }
     };
-    (commands, async { tokio::join!(connection.serve(requests).boxed(), answering).1 })
+    (commands, async { tokio::join!(connection.serve(requests), answering).1 })
 }
 
 pub(super) async fn unless_closed<T>(

@@ -83,7 +83,7 @@ fn serve(
     async move {
         let written = {
             let mut exchange = pin!(exchange(session, deliveries, &conn, &mut writer, &mut stream));
-            let commands = pin!(connection.serve(requests).boxed());
+            let commands = pin!(connection.serve(requests));
             tokio::select! {
                 biased;
                 written = &mut exchange => written,

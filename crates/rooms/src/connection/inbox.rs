@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
@@ -10,19 +11,19 @@ use super::{Ended, Received, Refusal, summaries};
 use crate::client::{Claim, Client, Responder, units};
 use crate::limits::REPLY_BYTES;
 
+/// The requests that a transport has decoded.
+pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
+
 /// The requests of one client.
-pub(super) struct Inbox<'c, S> {
-    requests: S,
+pub(super) struct Inbox<'c> {
+    requests: Requests<'c>,
     client: &'c Arc<Client>,
     /// Read, but not admitted yet.
     parked: Option<Received>,
 }
 
-impl<'c, S> Inbox<'c, S>
-where
-    S: Stream<Item = Result<Received, Refusal>> + Unpin,
-{
-    pub(super) fn new(requests: S, client: &'c Arc<Client>) -> Self {
+impl<'c> Inbox<'c> {
+    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>) -> Self {
         Self { requests, client, parked: None }
     }
 

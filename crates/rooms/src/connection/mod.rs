@@ -31,7 +31,7 @@ use crate::draining::{Dismissal, Mobility};
 use crate::limits::Peer;
 use crate::pipeline::{Flow, Multiplexer, Pipeline};
 use crate::rooms::Rooms;
-use inbox::Inbox;
+use inbox::{Inbox, Requests};
 use target::Target;
 
 pub use own_waker::with_own_waker;
@@ -115,10 +115,19 @@ impl Connection {
 
     /// Runs commands until the client is gone, its token ends, or the node sends it away. `requests` is not polled while the client has
     /// too much in flight, and ends when the client is gone.
-    pub async fn serve<S>(self, requests: S) -> Ended
-    where
-        S: Stream<Item = Result<Received, Refusal>> + Unpin,
-    {
+    pub fn serve<'r>(
+        self,
+        requests: impl Stream<Item = Result<Received, Refusal>> + Send + 'r,
+    ) -> BoxFuture<'r, Ended> {
+        self.serve_boxed(Box::pin(requests))
+    }
+
+    /// Neither generic nor `async`, so that the pipeline is compiled once and in this crate, not in each transport.
+    fn serve_boxed(self, requests: Requests<'_>) -> BoxFuture<'_, Ended> {
+        Box::pin(self.run(requests))
+    }
+
+    async fn run(self, requests: Requests<'_>) -> Ended {
         let Self { client, scope } = self;
         let mobility = match *scope {
             Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
@@ -166,10 +175,7 @@ impl Connection {
     }
 }
 
-async fn serve_bound<S>(client: &Arc<Client>, inbox: &mut Inbox<'_, S>, pipeline: &mut Pipeline) -> Ended
-where
-    S: Stream<Item = Result<Received, Refusal>> + Unpin,
-{
+async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut Pipeline) -> Ended {
     while !client.stop.is_cancelled() {
         // Unbiased: a client that keeps the connection busy must not hold up the timeout of an earlier publish.
         let step: BoxFuture<'_, Flow> = tokio::select! {
@@ -207,10 +213,7 @@ async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, r
     Flow::On
 }
 
-async fn serve_multiplexed<S>(client: &Arc<Client>, inbox: &mut Inbox<'_, S>) -> Ended
-where
-    S: Stream<Item = Result<Received, Refusal>> + Unpin,
-{
+async fn serve_multiplexed(client: &Arc<Client>, inbox: &mut Inbox<'_>) -> Ended {
     let mut pipelines = Multiplexer::new(client.clone());
     loop {
         let next = tokio::select! {

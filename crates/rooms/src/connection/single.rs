@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
 use roomkeeper_relay::Failure;
@@ -53,7 +54,18 @@ impl SingleCommand {
     ///
     /// # Errors
     /// As the command.
-    pub async fn run(
+    pub fn run(
+        &self,
+        room: LocalRoom,
+        attempt: Attempt,
+        address: Option<IpAddr>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Reply, Failure>> {
+        // Boxed, so that transports do not compile every command again.
+        Box::pin(self.execute(room, attempt, address, deadline))
+    }
+
+    async fn execute(
         &self,
         room: LocalRoom,
         attempt: Attempt,

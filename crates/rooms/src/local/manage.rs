@@ -26,13 +26,14 @@ impl LocalRoom {
     /// Deletes the room for a client, and records that in the audit log unless the deletion is known not to have happened.
     ///
     /// # Errors
-    /// As [`LocalRoom::delete`].
-    pub(super) async fn delete_for(
+    /// `forbidden`, or as [`LocalRoom::delete`].
+    pub async fn delete_for(
         &self,
         identity: &Identity,
         from: Option<IpAddr>,
         life: Option<LifeId>,
     ) -> Result<(), Error> {
+        let life = self.check_grant((identity, Action::Delete), life).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("DELETE", &self.name, identity, from));
         self.audited(act, async move { room.delete(life).await }).await
     }

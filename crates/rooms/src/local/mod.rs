@@ -207,7 +207,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// As the command.
-    pub async fn execute(
+    pub(crate) async fn execute(
         &self,
         (identity, from): (&Identity, Option<IpAddr>),
         command: Command,
@@ -287,8 +287,7 @@ impl LocalRoom {
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => Reply::Create(self.create(identity, create).await?),
             Command::Delete(room) => {
-                let life = self.check_grant((identity, Action::Delete), room.life).await?;
-                self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?
+                self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
             }
             Command::Hello(_)
             | Command::Heartbeat(_)
