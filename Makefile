@@ -1,16 +1,13 @@
-# The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests. All targets share a build cache
-# below ~/.cache/roomkeeper (scripts/cargo.sh); plain cargo works too and compiles RocksDB itself.
+# The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests.
 CARGO := scripts/cargo.sh
-TARGET := $(or $(ROOMKEEPER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/roomkeeper)/target
-# Keeps other clones out of the cache until the command behind it has ended.
-LOCK := scripts/lock.sh
-# Tests are always selected from the whole workspace: a smaller selection has other features, and cargo would compile every
+TARGET := target/build
+# Tests are selected from the whole workspace: a smaller selection has other features, and cargo would compile every
 # dependency again for it.
-TEST := $(CARGO) test --locked --workspace
+CARGO_TEST := $(CARGO) test --locked --workspace
 # The ignored tests are those that need root. They run where root may mount and make networks, and count as skipped elsewhere.
 AS_ROOT = $(shell [ "$$(id -u)" = 0 ] && unshare --mount --net true 2>/dev/null && echo --run-ignored all)
 NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
-# Programs run from copies in this clone, which no other clone's build replaces. They are where plain cargo would put them.
+# Programs run from copies, which a build beside a test does not replace. They are where plain cargo would put them.
 BIN := target/debug
 # BINARY=FILE gives the chaos tests another binary, such as target/pgo/roomkeeper.
 CHAOS := $(if $(BINARY),ROOMKEEPER_BIN="$(abspath $(BINARY))" )$(BIN)/chaos-tests
@@ -23,28 +20,64 @@ DURATION ?= 60m
 # The parts of vitest.config.ts, the longest first. TIER=all adds their slow files.
 SDK_PARTS := sdk-others sdk-model sdk-client sdk-console sdk-examples
 TIER ?= quick
+# Arguments of the short commands. They are not read from the environment, where NAME may be the machine's.
+CRATE :=
+TEST :=
+NAME :=
 
-.PHONY: demo build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test test-all prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short dependencies \
+.PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test test-all prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short dependencies \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
 demo:
 	@exec scripts/demo.sh $(DEV)
 
+# Clippy for one crate and its tests: make check CRATE=rooms
+check:
+	@scripts/crate.sh check "$(CRATE)"
+
+# The unit tests of one crate: make unit CRATE=room NAME=successor
+unit:
+	@PROPTEST_RNG_SEED=$(SEED) scripts/crate.sh unit "$(CRATE)" $(NAME)
+
+# The tests of one program in a folder `tests`: make one TEST=gateway NAME=presence::
+one: $(if $(filter e2e alerts,$(TEST)),server)
+	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all --test $(or $(TEST),$(error name a test program, such as TEST=room)) $(NAME)
+
+# One file of TypeScript tests: make ts TEST=rooms.test NAME="part of a title"
+ts: server
+	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) scripts/ts-test.sh "$(TEST)" "$(NAME)"
+
+# One chaos scenario: make scenario NAME=kills SEED=2
+scenario: server harness
+	$(CHAOS) $(if $(NAME),run $(NAME) --seed $(SEED) $(ARGS),list)
+
+# The debug binary. Naming one small test of its package gives the dependencies the features that they have in all tests.
+server:
+	$(CARGO_TEST) --test architecture --no-run
+	install -CD -t $(BIN) $(TARGET)/debug/roomkeeper
+
+# The program `chaos-tests`, likewise.
+harness:
+	$(CARGO_TEST) --test alerts --no-run
+	install -CD -t $(BIN) $(TARGET)/debug/chaos-tests
+
 # The optimised binary, to install and to measure; beside it what it is made of, as CycloneDX.
 build:
-	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && install -CD -t target/release $(TARGET)/release/roomkeeper'
+	$(CARGO) build --locked --release --bin roomkeeper
+	install -CD -t target/release $(TARGET)/release/roomkeeper
 	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
 
 # The binary of the packages. Profile-guided optimisation makes it faster, and its build twice as long.
 build-pgo:
-	$(LOCK) scripts/pgo.sh target/pgo/roomkeeper
+	scripts/pgo.sh target/pgo/roomkeeper
 	@echo "built target/pgo/roomkeeper"
 
 # A binary for work on speed, which is built sooner and counts its allocations.
 build-profiling:
-	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin roomkeeper --features count-allocations && install -CD -t target/profiling $(TARGET)/profiling/roomkeeper'
+	$(CARGO) build --locked --profile profiling --bin roomkeeper --features count-allocations
+	install -CD -t target/profiling $(TARGET)/profiling/roomkeeper
 	@echo "built target/profiling/roomkeeper"
 
 # Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image. BINARY=FILE packs that binary.
@@ -71,13 +104,13 @@ dist-test-tools:
 # What every commit has to pass; scripts/phases.sh explains `+` and `,`.
 # The dependencies are last, as they may have to say that something was not checked.
 test:
-	@$(LOCK) scripts/phases.sh prepare programs clippy rust+lint,web \
+	@scripts/phases.sh prepare programs clippy rust+lint,web \
 		sdk-client+sdk-console,sdk-model,python,sdk-examples+sdk-others,chaos-short,doctests dependencies
 
 # Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		$(LOCK) scripts/phases.sh prepare programs lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
+		scripts/phases.sh prepare programs lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
@@ -100,7 +133,8 @@ lint: format clippy programs
 # Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
 	@echo "Compiling the tests; the first time, this takes several minutes …"
-	$(LOCK) sh -c '$(TEST) --no-run && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests'
+	$(CARGO_TEST) --no-run
+	install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests
 
 # Unit and integration tests, and a few tests of real processes: .config/nextest.toml selects them.
 rust:
@@ -110,7 +144,7 @@ rust-all:
 	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all
 
 doctests:
-	RUSTDOC=$(CURDIR)/scripts/rustdoc.sh $(TEST) --doc --quiet
+	RUSTDOC=$(CURDIR)/scripts/rustdoc.sh $(CARGO_TEST) --doc --quiet
 
 # Builds what the binary contains after a change in console/ or clients/: console/dist and clients/typescript/bundle. The
 # result is committed.
@@ -178,13 +212,15 @@ soak-clients: programs
 
 # How long clients wait, in a release build: about fifteen minutes.
 timing:
-	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && $(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing'
+	$(CARGO) build --locked --release --bin roomkeeper
+	$(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing
 
 # Roomkeeper, NATS JetStream and Redis in turns, and the trials: several hours. Saves the results in docs/benchmarks.jsonl, and fills
 # the manual's tables. ARGS=--help lists the flags; BINARY names a Roomkeeper binary to measure instead of a new release build.
 # ARGS=--real-users measures a chat's users instead, without the peers.
 compare: $(if $(BINARY),,build)
-	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin comparison --bin chaos-tests && install -CD -t target/profiling $(TARGET)/profiling/comparison $(TARGET)/profiling/chaos-tests'
+	$(CARGO) build --locked --profile profiling --bin comparison --bin chaos-tests
+	install -CD -t target/profiling $(TARGET)/profiling/comparison $(TARGET)/profiling/chaos-tests
 ifeq ($(filter --real-users,$(ARGS)),)
 	@NATS_SERVER=$$(scripts/peer.sh nats-server) && REDIS_SERVER=$$(scripts/peer.sh redis-server) && export NATS_SERVER REDIS_SERVER && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
@@ -198,14 +234,15 @@ endif
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.
 sabotage:
-	$(LOCK) sh -c '$(TEST) --test architecture --features roomkeeper/sabotage --no-run && install -D $(TARGET)/debug/roomkeeper $(BIN)/roomkeeper-with-bugs'
+	$(CARGO_TEST) --test architecture --features roomkeeper/sabotage --no-run
+	install -D $(TARGET)/debug/roomkeeper $(BIN)/roomkeeper-with-bugs
 	$(MAKE) programs
 	rm -rf chaos-runs/sabotage
 	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs $(BUGS)
 
 # Each fuzz target for five minutes, or some of them: make fuzz FUZZ_TARGETS="frame row" FUZZ_SECONDS=60
 fuzz:
-	$(LOCK) scripts/fuzz.sh $(FUZZ_TARGETS)
+	scripts/fuzz.sh $(FUZZ_TARGETS)
 
 fix:
 	$(CARGO) fmt --all

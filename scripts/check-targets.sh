@@ -6,9 +6,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 # Apart from real builds, which must not find the libraries without code that build scripts leave here.
-export CARGO_TARGET_DIR=$cache/check-targets
+export CARGO_TARGET_DIR=$PWD/target/check-targets
 export CARGO_INCREMENTAL=0
 # Build scripts get a compiler and an archiver that do nothing, and an SDK and a RocksDB that are never read.
 export TARGET_CC=true TARGET_CXX=true TARGET_AR=true SDKROOT=$CARGO_TARGET_DIR ROCKSDB_LIB_DIR=$CARGO_TARGET_DIR

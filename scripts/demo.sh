@@ -2,7 +2,6 @@
 # `make demo`: builds the server and the team chat, and starts them. The arguments go to `roomkeeper dev`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 chat_log=target/team-chat-build.log
 
 echo "[1/3] Checking the build tools …"
@@ -14,9 +13,7 @@ echo "[2/3] Building the server and the team chat. The first build compiles abou
 mkdir -p target
 nice scripts/npm.sh run build -w clients/typescript -w clients/react -w examples/team-chat >"$chat_log" 2>&1 &
 chat_build=$!
-# Naming one small test gives the dependencies the features of `make test`, which then reuses them. It adds no crate to the build.
-scripts/lock.sh sh -c 'scripts/cargo.sh test --locked --workspace --test architecture --no-run && install -CD -t target/debug "$@"' \
-    sh "$cache/target/debug/roomkeeper"
+make --silent --no-print-directory server
 chat=(node examples/team-chat/dist/server/demo.js)
 if ! wait "$chat_build"; then
     echo "Starting without the team chat, whose build failed: see $chat_log." >&2

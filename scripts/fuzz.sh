@@ -14,7 +14,7 @@ fi
 fuzz=$dir/bin/cargo-fuzz
 
 ROCKSDB_LIB_DIR=$(scripts/rocksdb.sh)
-export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR=$cache/fuzz
+export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR=$PWD/target/fuzz
 # Optimising the node's dependencies pays only for long runs. libFuzzer itself is always optimised.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=${FUZZ_OPT_LEVEL:-0} CARGO_PROFILE_RELEASE_LTO=false RUSTFLAGS=-Cdebuginfo=0 CXXFLAGS="-O2 -g0"
 # Our parsers have no unsafe code, and a sanitizer would need a nightly compiler.

@@ -13,7 +13,7 @@ scripts/setup.sh
 cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 host=$(rustc --print host-tuple)
 compiler=$(rustc -vV)
-steps=$(realpath -m "$cache/pgo-steps")
+steps=$(realpath -m target/pgo-steps)
 source scripts/steps.sh
 
 # Raw profiles can be read only by the compiler's own version of LLVM, so a system's llvm-profdata is never used.
@@ -41,7 +41,7 @@ unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
 build() {
     # With a named target, build scripts and macros do not get the flags.
     scripts/cargo.sh build --locked --release --target "$host" --bin roomkeeper --config "target.$host.rustflags=$1"
-    install "$cache/target/$host/release/roomkeeper" "$out"
+    install "target/build/$host/release/roomkeeper" "$out"
 }
 
 # train COMMAND…: runs a load, and merges the raw profiles of its processes.

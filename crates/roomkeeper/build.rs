@@ -1,4 +1,4 @@
-//! Tells the compiler the commit, as `BUILD_COMMIT`.
+//! Tells the compiler the commit, as `BUILD_COMMIT`. A debug build in a clone says `debug` instead, so that a commit rebuilds nothing.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,13 @@ const ARCHIVED: &str = "$Format:%H$";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let commit = if ARCHIVED.starts_with('$') { checked_out() } else { Some(ARCHIVED.to_owned()) };
+    let commit = if !ARCHIVED.starts_with('$') {
+        Some(ARCHIVED.to_owned())
+    } else if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+        Some("debug".to_owned())
+    } else {
+        checked_out()
+    };
     println!("cargo::rustc-env=BUILD_COMMIT={:.7}", commit.as_deref().unwrap_or("unknown"));
 }
 

@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# `make check` and `make unit`: lints one crate, or runs its unit tests, and compiles only the crates below it.
+#
+#     scripts/crate.sh check|unit CRATE [NAME…]
+set -euo pipefail
+shopt -s nullglob
+cd "$(dirname "$0")/.."
+action=$1
+crate=$2
+folder=crates/$crate
+[ -f "$folder/Cargo.toml" ] || folder=$crate
+if [ ! -f "$folder/Cargo.toml" ]; then
+    echo "CRATE: \"$crate\" is not a crate; name its folder, such as CRATE=rooms or CRATE=chaos-tests" >&2
+    exit 2
+fi
+package=$(sed -n '0,/^name = /s/^name = "\(.*\)"/\1/p' "$folder/Cargo.toml")
+
+# The package `roomkeeper` has no library, so it only adds the workspace's features. With others, cargo would compile the dependencies again.
+selection=(--locked --package roomkeeper --package "$package")
+if [ -f "$folder/src/lib.rs" ]; then
+    selection+=(--lib)
+fi
+if [ -f "$folder/src/main.rs" ]; then
+    selection+=(--bin "$package")
+fi
+
+if [ "$action" = unit ]; then
+    exec scripts/cargo.sh nextest run "${selection[@]}" "${@:3}"
+fi
+for program in "$folder"/tests/*.rs "$folder"/tests/*/main.rs; do
+    selection+=(--test "$(basename "${program%/main.rs}" .rs)")
+done
+exec scripts/cargo.sh clippy "${selection[@]}" --profile test -- -D warnings

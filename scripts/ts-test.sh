@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# `make ts`: runs the TypeScript test files whose paths contain FILE, of either tier. Builds only the packages that they can import, and
+# only after a change.
+#
+#     scripts/ts-test.sh FILE [TITLE]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+list() {
+    git ls-files --cached --others --exclude-standard "$@"
+}
+if [ -z "$1" ] || ! files=$(list '*.test.*' | grep --fixed-strings -- "$1"); then
+    echo "TEST: \"$1\" is not part of a test file's path; for example, TEST=rooms.test" >&2
+    exit 2
+fi
+
+packages=(clients/typescript)
+if grep --quiet --invert-match -e ^clients/typescript/ -e ^model-tests/ <<<"$files" || [[ $files == *release* ]]; then
+    packages+=(clients/react clients/ai)
+fi
+[[ $files != *comparison/* ]] || packages+=(comparison/users)
+[[ $files != *examples/* ]] || packages+=(examples/chat-react examples/team-chat)
+
+mkdir -p target/npm
+# A package may contain the ones before it, so their sources count too.
+sources=(package-lock.json ':!*/test/*')
+for package in "${packages[@]}"; do
+    sources+=("$package")
+    stamp=target/npm/${package//\//-}
+    is_current=$([ -d "$package/dist" ] && echo yes || echo no)
+    while read -r source; do
+        [ "$stamp" -nt "$source" ] || is_current=no
+    done < <(list "${sources[@]}")
+    if [ "$is_current" = no ]; then
+        touch "$stamp.new"
+        scripts/npm.sh run build --silent --workspace "$package"
+        mv "$stamp.new" "$stamp"
+    fi
+done
+
+scripts/setup.sh "$([[ $files == *qt.test* ]] && echo sdk || echo browser)"
+exec scripts/npm.sh exec --no -- vitest run --mode all "$1" ${2:+--testNamePattern "$2"}
