@@ -31,7 +31,7 @@ use crate::hash::Digest;
 use crate::row::RoomRow;
 use crate::scan::{Budget, Order, scan_while};
 use crate::write_buffer::WriteBuffer;
-use crate::{Item, Rows, RowsError, Table};
+use crate::{Item, Rows, RowsError};
 
 /// The messages of one life during a run: the rows from before the run, plus the run's own changes.
 ///
