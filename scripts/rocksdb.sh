@@ -21,6 +21,11 @@ version=$(awk '/^name = "librocksdb-sys"$/ { getline; gsub(/version = |"/, ""); 
 [ -n "$version" ] || { echo "Cargo.lock names no librocksdb-sys; run 'cargo generate-lockfile' first" >&2; exit 1; }
 dir=$cache/librocksdb-$version-$(uname -m)
 
+# Before the lock, which an optimised build holds for minutes.
+if [ "${1:-}" = --debug ] && [ "${PREBUILT_ROCKSDB:-}" != no ] && [ -d "$dir-prebuilt" ]; then
+    echo "$dir-prebuilt"
+    exit
+fi
 mkdir -p "$dir"
 exec 9>"$dir/.lock"
 flock 9
