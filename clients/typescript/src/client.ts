@@ -224,7 +224,7 @@ class ClientState {
       room: ((name: string, options?: RoomOptions<unknown>) => this.#rooms.open(name, options).api) as Client["room"],
       rooms: async (query = {}) => {
         await settleMarks();
-        const page = await listRooms(this.#connection, query);
+        const page = await this.#connection.afterStart(() => listRooms(this.#connection, query));
         void this.#addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
       },
@@ -238,7 +238,7 @@ class ClientState {
       deleteRoom: async (name) => {
         const subscription = this.#rooms.get(name)?.subscription;
         const life = subscription?.life?.life;
-        await this.#connection.request("delete", { room: name });
+        await this.#connection.call("delete", { room: name });
         this.#searches.remove(name);
         this.#downloads.remove(name);
         // The caller may `rejoin` before the push arrives, and a room that is not joined gets none.

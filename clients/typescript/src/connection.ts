@@ -19,6 +19,8 @@ import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js"
 const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
+/** How long a call waits for the first connection. That leaves time for a second node if the first is silent. */
+const FIRST_CONNECTION_MS = 15_000;
 /** The token callback is called again if it has not answered within this time. A late answer still counts. */
 const TOKEN_MS = 10_000;
 /** Pauses after refusals of the token. The first token may just have expired. One more refusal signs the user out. */
@@ -81,8 +83,10 @@ interface Link {
   /** The last error that concerns the connection itself; it explains the close code. */
   lastError?: RoomkeeperError;
   readonly watchdog: Watchdog;
-  /** Aborted when the socket is given up as silent. */
-  readonly silence: AbortController;
+  /** Whether the socket was given up as silent. */
+  isSilent: boolean;
+  /** Called then, for the HTTP requests to its node. */
+  readonly onSilence: Set<() => void>;
 }
 
 export class Connection {
@@ -108,6 +112,9 @@ export class Connection {
   #isWanted = false;
   /** Resolves when the last call of the token callback has been handled. */
   identified: Promise<void> | undefined;
+  #wasOnline = false;
+  /** Resumes the calls that wait for the first connection, oldest first. */
+  readonly #earlyCalls = new Set<() => void>();
   #failures = 0;
   #dismissals = 0;
   #tokensRefused = 0;
@@ -145,12 +152,12 @@ export class Connection {
   }
 
   /** What an HTTP request needs to act as this connection's user on its node. `undefined` unless it is online. */
-  get credentials(): { url: string; token: string | undefined; user: string | undefined; silence: AbortSignal } | undefined {
+  get credentials(): { url: string; token: string | undefined; user: string | undefined; onSilence: Set<() => void> } | undefined {
     const link = this.#link;
     if (!link || !this.isOnline) return undefined;
     const token = link.renewed ?? (typeof link.token === "string" ? link.token : undefined);
     const user = token === undefined || this.options.user ? this.#snapshot.user : undefined;
-    return { url: link.endpoint.url, token, user, silence: link.silence.signal };
+    return { url: link.endpoint.url, token, user, onSilence: link.onSilence };
   }
 
   /** Shows the connection's failure in a snapshot that would wait for it. */
@@ -249,9 +256,40 @@ export class Connection {
   /** Sends a command. Rejects with a {@link RoomkeeperError}. `taken` gets the result before anything else is received. */
   request<C extends keyof Commands>(command: C, fields: Commands[C][0], taken?: (ok: Commands[C][1]) => void): Promise<Commands[C][1]> {
     if (this.isClosed) return Promise.reject(closed());
-    if (!this.#link || !this.isOnline) return Promise.reject(offline("there is no connection"));
+    if (!this.#link || !this.isOnline) {
+      const { error } = this.#snapshot;
+      return Promise.reject(offline(error ? `there is no connection: ${error.message}` : "there is no connection"));
+    }
     const reply = this.#send(this.#link, command, fields, taken);
     return "life" in fields ? reply.catch((error) => explain(this, fields as Target, error)) : reply;
+  }
+
+  /** Sends a command of the application, which needs these features. Unlike `request`, it waits for the first connection. */
+  call<C extends keyof Commands>(command: C, fields: Commands[C][0], ...features: Feature[]): Promise<Commands[C][1]> {
+    return this.afterStart(() => {
+      for (const feature of features) this.require(feature);
+      return this.request(command, fields);
+    });
+  }
+
+  /** Runs a task at once, unless the first connection is being made: then when that succeeds, fails for good or takes too long. */
+  async afterStart<T>(task: () => Promise<T>): Promise<T> {
+    if (this.#isStarting) {
+      await new Promise<void>((resolve) => {
+        const resume = () => {
+          clearTimeout(timer);
+          this.#earlyCalls.delete(resume);
+          resolve();
+        };
+        const timer = setTimeout(resume, FIRST_CONNECTION_MS);
+        this.#earlyCalls.add(resume);
+      });
+    }
+    return task();
+  }
+
+  get #isStarting(): boolean {
+    return !this.#wasOnline && ["connecting", "waiting"].includes(this.#snapshot.status);
   }
 
   /** Paces the retries of a request together with all others on this connection. */
@@ -362,7 +400,7 @@ export class Connection {
       unanswered: () => [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0),
       silent: () => this.#timeOut(link, "the node does not answer"),
     });
-    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, watchdog, silence: new AbortController() };
+    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, watchdog, isSilent: false, onSilence: new Set() };
     this.#link = link;
     this.#retryTimer = setTimeout(() => this.#abandon(link, `${url} does not answer`), OPEN_MS);
     new Promise<HelloOk>((resolve, reject) => link.waiting.set(id, { size: hello.length, resolve, reject })).then(
@@ -428,7 +466,8 @@ export class Connection {
   /** Gives up a silent socket. */
   #abandon(link: Link, reason: string): void {
     this.#addresses.avoid(link.endpoint.url);
-    link.silence.abort();
+    link.isSilent = true;
+    for (const listener of link.onSilence) listener();
     this.#lose(link, BROKEN, reason);
   }
 
@@ -450,7 +489,7 @@ export class Connection {
         this.#dismissals = 0;
       }
       // If requests hang too, the event stream is not to blame.
-      const isFrozen = link.silence.signal.aborted && link.socket.bufferedAmount > 0;
+      const isFrozen = link.isSilent && link.socket.bufferedAmount > 0;
       if (link.greetedAt !== undefined) this.transports.lost(code === BROKEN && !isFrozen, Date.now() - link.greetedAt);
       else if (!link.socket.transport) this.transports.failed(link.endpoint);
       this.#addresses.failed();
@@ -506,7 +545,7 @@ export class Connection {
     this.#budget.reset();
     if (!link) return;
     link.watchdog.stop();
-    if (link.silence.signal.aborted) link.socket.abort();
+    if (link.isSilent) link.socket.abort();
     else link.socket.close();
     for (const { reject } of link.waiting.values()) reject(offline(why));
     if (link.greetedAt !== undefined) this.host.offline();
@@ -575,6 +614,8 @@ export class Connection {
     const { user, node, status } = this.#snapshot;
     const { failure } = this;
     this.#snapshot = { ...(user !== undefined && { user }), ...(node !== undefined && { node }), ...next };
+    this.#wasOnline ||= this.isOnline;
+    if (!this.#isStarting) for (const resume of this.#earlyCalls) resume();
     this.state.changed();
     const { error, url } = next;
     if (next.status !== status || error) this.log({ level: this.failure ? "error" : error ? "warn" : "info", message: `the connection is ${next.status}`, url, error });

@@ -1,12 +1,14 @@
 /** Watches the summaries of rooms: one watch per room, shared by the inbox and the joined room. */
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { atLeast, background } from "./time.js";
-import { type Commands, isGone, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
+import { atLeast, background, recheckDelay } from "./time.js";
+import { type Commands, isGone, isNoGrant, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
 
 export const SUMMARY_VIEW = "~cluster:summary";
 /** Pauses before looking again for a missing room, which a restore may be replacing. After the last, only a notice or a reconnect does. */
 const MISSING_MS = [1_000, 4_000, 15_000, 60_000];
+/** However many lines lack a grant, the inbox asks for about one of them in this time. */
+const RECHECK_SPACING_MS = 1_000;
 /** Most rooms of one `summaries` command. */
 const BATCH_MAX = 100;
 
@@ -51,6 +53,8 @@ export class Summaries {
   /** The last whole summary of each room of the inbox. It may be outdated, so it is used only after the server has confirmed its tag. */
   readonly known = new Map<string, Summary>();
   readonly #watches = new Map<string, Watch>();
+  /** The watches that wait to ask whether their grant has regained `subscribe`. */
+  readonly #refused = new Set<Watch>();
   /** The newest batch that has not been sent. */
   #batch: Batch | undefined;
 
@@ -138,12 +142,13 @@ export class Summaries {
   /**
    * Watches, and repeats that until it is answered.
    * @param options.misses how often the room was missing
+   * @param options.refusals how often the grant did not allow it
    * @param options.cause an error to back off from first
    * @param options.mayBatch whether the first attempt may share a command with other rooms
    */
   async #start(
     watch: Watch,
-    { misses = 0, cause, mayBatch }: { misses?: number; cause?: RoomkeeperError; mayBatch?: boolean } = {},
+    { misses = 0, refusals = 0, cause, mayBatch }: { misses?: number; refusals?: number; cause?: RoomkeeperError; mayBatch?: boolean } = {},
   ): Promise<void> {
     const { connection } = this;
     const { room } = watch;
@@ -177,11 +182,19 @@ export class Summaries {
           this.known.delete(room);
           const ms = isGone(error) ? MISSING_MS[misses] : undefined;
           if (ms !== undefined) watch.timer = background(() => void this.#start(watch, { misses: misses + 1 }), atLeast(ms));
+          else if (isNoGrant(error) && watch.watchers.has("inbox")) this.#recheckLater(watch, refusals);
         }
-        this.host.failed(room, error);
+        // The inbox already shows the refusal.
+        if (refusals === 0 || isGone(error)) this.host.failed(room, error);
         if (error.retry) await retry.wait(error);
       }
     }
+  }
+
+  #recheckLater(watch: Watch, refusals: number): void {
+    this.#refused.add(watch);
+    const ms = Math.max(recheckDelay(refusals), atLeast(this.#refused.size * RECHECK_SPACING_MS));
+    watch.timer = background(() => void this.#start(watch, { refusals: refusals + 1 }), ms);
   }
 
   async #ask(watch: Watch, ref: ViewRef): Promise<void> {
@@ -239,6 +252,7 @@ export class Summaries {
   #end(watch: Watch): void {
     this.#stopAwaiting(watch);
     clearTimeout(watch.timer);
+    this.#refused.delete(watch);
     watch.ref = watch.named = watch.value = undefined;
   }
 

@@ -33,5 +33,10 @@ export function atLeast(ms: number): number {
   return ms * (1 + Math.random() / 2);
 }
 
+/** Delay before asking again for a room that was refused: no push announces that it was restored, or that a grant allows more. */
+export function recheckDelay(rechecks: number): number {
+  return atLeast(Math.min(1_000 * 2 ** rechecks, 30_000));
+}
+
 /** Delay before leaving what nothing subscribes to: React mounts components twice in development, and users navigate back. */
 export const LEAVE_MS = 2_500;

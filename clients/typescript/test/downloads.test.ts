@@ -92,6 +92,18 @@ it("a download whose body falls silent is repeated, and a slow one is not", asyn
   expect([await blob.text(), blob.type]).toEqual(["ababab", "image/png"]);
 });
 
+it("a download leaves a frozen node together with the connection", async () => {
+  const id = post();
+  const { client, room } = await page();
+  server.isFrozen = true;
+  server.files.intercept = () => (server.isFrozen ? new Promise(() => {}) : undefined);
+  client.connection.subscribe(() => (server.isFrozen = false));
+  const download = room.download(id);
+  await vi.advanceTimersByTimeAsync(16_000);
+  expect(server.files.calls.length).toBe(2);
+  expect(await (await settled(download)).text()).toBe("secret");
+});
+
 it.each([0, 5])("a message that a release has stored without its files is read again, %i messages back", async (later) => {
   const released: { createClient: typeof createClient } = await import(`../../../chaos-tests/tests/releases/${"c704809"}/npm/client.js`);
   const before = released.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage });

@@ -109,6 +109,24 @@ it("neither the inbox nor a room is live while it waits to watch or join again",
   expect(statuses()).toEqual(["live", "live"]);
 });
 
+it.each([
+  { rooms: 1, watchesMax: 25, withinMs: 46_000 },
+  { rooms: 200, watchesMax: 1_200, withinMs: 301_000 },
+])("$rooms lines return without a notice when their grants regain `subscribe`", async ({ rooms, watchesMax, withinMs }) => {
+  granted = Array.from({ length: rooms }, (_, n) => `room${n}`);
+  const client = await open();
+  server.intercept = (command) => {
+    if (command === "watch") throw new Refusal("forbidden", "no grant");
+  };
+  for (const room of granted) server.broadcast({ moved: { room } });
+  await vi.advanceTimersByTimeAsync(600_000);
+  expect(names(client)).toEqual([]);
+  expect(count("watch")).toBeLessThan(watchesMax);
+  server.intercept = () => {};
+  await vi.advanceTimersByTimeAsync(withinMs);
+  expect(names(client)).toHaveLength(rooms);
+});
+
 it("a joined room shares the inbox's watch", async () => {
   (await open()).room("a").subscribe(() => {});
   await pass();
@@ -345,7 +363,6 @@ describe("with a node that watches many summaries at once", () => {
       ],
     };
     await reconnect();
-    await pass();
     expect([status(client), names(client), count("watch")]).toEqual(["live", ["b", "c"], 1]);
   });
 

@@ -3,7 +3,7 @@ import type { Connection } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
 import { toJson } from "../json.js";
 import type { Room } from "../types.js";
-import type { Commands, Setting, Target } from "../wire.js";
+import type { Commands, Feature, Setting, Target } from "../wire.js";
 import type { Badges, CreateOptions, Description, NotifySetting } from "./types.js";
 
 /** Creates a room. `created` learns of a new one, and `found` of an existing one that was meant to have grants. */
@@ -16,15 +16,16 @@ export async function createRoom(
   // A typo must not make a private room an open one.
   refuseUnknown("createRoom", others, "access, meta, receipts, members, ifMissing");
   const isOpen = access === "token";
-  if (!isOpen) connection.require("grants");
-  if (meta || receipts || members || ifMissing) connection.require("conversations");
-  const { life, existed = false } = await connection.request("create", {
+  const features: Feature[] = isOpen ? [] : ["grants"];
+  if (meta || receipts || members || ifMissing) features.push("conversations");
+  const fields = {
     room,
     options: isOpen && !members ? {} : { access },
     ...toDescription({ meta, receipts }),
     members: members?.map((member) => (typeof member === "string" ? { user: member } : member)),
     if_missing: ifMissing,
-  });
+  };
+  const { life, existed = false } = await connection.call("create", fields, ...features);
   if (!existed) await created(life, isOpen);
   else if (!isOpen) await found();
   return ifMissing ? { existed } : undefined;
@@ -55,8 +56,7 @@ export function toSetting({ level = "default", muted_until: mutedUntil }: Settin
 }
 
 function request<C extends keyof Commands>(connection: Connection, command: C, fields: Commands[C][0]): Promise<Commands[C][1]> {
-  connection.require("conversations");
-  return connection.request(command, fields);
+  return connection.call(command, fields, "conversations");
 }
 
 function toDescription({ meta, receipts }: Description): Omit<Commands["describe"][0], keyof Target> {

@@ -5,6 +5,8 @@ import { type Frame, ServerError, type Target } from "../wire.js";
 
 /** Time limit until the response begins, and between its chunks. */
 const ANSWER_MS = 60_000;
+/** The same once the connection has found the node silent. A transfer that still advances continues. */
+const SILENT_NODE_MS = 1_000;
 
 export interface FileRequest extends Omit<RequestInit, "headers" | "signal"> {
   readonly headers?: Record<string, string>;
@@ -22,28 +24,32 @@ export interface Answer {
 export async function request(connection: Connection, { room, life }: Target, path: string, init: FileRequest): Promise<Answer> {
   const { credentials } = connection;
   if (!credentials) throw interrupted();
-  const { url, token, user } = credentials;
+  const { url, token, user, onSilence } = credentials;
   const query = String(new URLSearchParams({ ...(life !== undefined && { life }), ...(user !== undefined && { user }) }));
   const { signal, ...rest } = init;
   const headers = { ...init.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const attempt = new AbortController();
   const abort = () => attempt.abort();
   let timer = setTimeout(abort, ANSWER_MS);
+  const abortIn = (ms: number) => {
+    clearTimeout(timer);
+    timer = setTimeout(abort, ms);
+  };
+  const hurry = () => abortIn(SILENT_NODE_MS);
+  onSilence.add(hurry);
   signal?.addEventListener("abort", abort);
   if (signal?.aborted) abort();
   try {
     // A redirect would pass the token to another host, and the browser's cache would keep a file after its redaction.
     const options = { ...rest, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
     const response = await fetch(`${url}/v1/rooms/${encodeURIComponent(room)}/${path}${query && `?${query}`}`, options);
-    const body = await readBody(response, () => {
-      clearTimeout(timer);
-      timer = setTimeout(abort, ANSWER_MS);
-    });
+    const body = await readBody(response, () => abortIn(ANSWER_MS));
     return { ok: response.ok, status: response.status, headers: response.headers, body };
   } catch (cause) {
     throw interrupted(cause);
   } finally {
     clearTimeout(timer);
+    onSilence.delete(hurry);
     signal?.removeEventListener("abort", abort);
   }
 }

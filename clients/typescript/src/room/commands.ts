@@ -18,17 +18,14 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
   return {
     ...conversationCommands(connection, target),
     grant: async (user, options) => {
-      connection.require("grants");
-      await connection.request("grant", { ...options, ...target(), user });
+      await connection.call("grant", { ...options, ...target(), user }, "grants");
     },
     revoke: async (user) => {
-      connection.require("grants");
-      await connection.request("revoke", { ...target(), ...(user !== undefined && { user }) });
+      await connection.call("revoke", { ...target(), ...(user !== undefined && { user }) }, "grants");
       if (user === undefined || user === host.account.user) host.verify();
     },
     grants: async (query) => {
-      connection.require("grants");
-      const page = await connection.request("grants", { ...query, ...target() });
+      const page = await connection.call("grants", { ...query, ...target() }, "grants");
       const grants = page.grants.map(({ restricted_until, ...grant }) => ({
         ...grant,
         ...(restricted_until && { restrictedUntil: restricted_until }),
@@ -38,14 +35,16 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
     fileUrl: async (id) => host.downloads.url(target(), toId(id, "id", "file")),
     download: async (id, options) => host.downloads.download(target(), toId(id, "id", "file"), options?.signal),
     signal: async (data) => {
-      await connection.request("signal", { ...target(), data: toJson(data, "data") });
+      await connection.call("signal", { ...target(), data: toJson(data, "data") });
     },
     hold: async (data, ms) => {
       const messages = toMessages(data).map((message) => ({ ...message, id: uuid() }));
       const ids = messages.map((message) => message.id);
       const publish = (life = deletedLife()) => connection.request("publish", { room, life, messages, hold_ms: ms });
-      const needsRoom = known.mayBePrivate(room) && deletedLife() === undefined;
-      const { expires = 0 } = await (needsRoom ? known.ifExists(room, publish, known.privateLife(room)) : publish());
+      const { expires = 0 } = await connection.afterStart(() => {
+        const needsRoom = known.mayBePrivate(room) && deletedLife() === undefined;
+        return needsRoom ? known.ifExists(room, publish, known.privateLife(room)) : publish();
+      });
       return {
         ids,
         expires,

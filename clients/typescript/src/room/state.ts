@@ -80,10 +80,7 @@ export class RoomState<T> {
     this.#store = new Store(() => host.connection.withFailure(this.#snapshot()), use);
     const watch = (view: string, args: Json) => this.#view(view, args).store;
     this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed, markRead, watch });
-    this.#people = new People((used) => {
-      subscription.use(used);
-      this.#joinAgain();
-    });
+    this.#people = new People((used) => subscription.use(used));
     const claim = (id: string, message: Draft["messages"][number], options: SendOptions | undefined) => {
       if (options?.files?.length) throw new TypeError("files: a claim bypasses the outbox, so it cannot have files");
       return host.delivery.claim(name, { ...message, id: toId(id, "id") }, subscription.life?.life);
@@ -264,8 +261,10 @@ export class RoomState<T> {
     const { since = 1 } = copy.meta;
     // A restored grant has no item, so the next one may have the offset `since`.
     const known = Math.min(since + 1, copy.joinedAt);
-    if (since > 1 && fresh.some(({ kind, user, offset }) => kind === "grant" && user === host.account.user && offset >= known))
-      subscription.join();
+    const grants = fresh.filter(({ kind, user }) => kind === "grant" && user === host.account.user);
+    if (since > 1 && grants.some(({ offset }) => offset >= known)) subscription.join();
+    // It may allow pages that were refused.
+    if (grants.length > 0) for (const window of this.#windows.active) window.retry();
     subscription.catchUp();
   }
 
@@ -345,14 +344,14 @@ export class RoomState<T> {
 
   #enter(): Unsubscribe {
     this.#entered++;
-    if (this.#entered === 1) this.#joinAgain();
     this.subscription.use(true);
     let isIn = true;
     return () => {
       if (!isIn) return;
       isIn = false;
       this.#entered--;
-      if (this.#entered === 0) this.#joinAgain();
+      // While the room is still used: an unused one stays joined for a moment.
+      this.subscription.reviewPresence();
       this.subscription.use(false);
     };
   }
@@ -364,11 +363,6 @@ export class RoomState<T> {
     return () => {
       if (this.#signalListeners.delete(entry)) this.subscription.use(false);
     };
-  }
-
-  /** Joins again if the required presence changed. */
-  #joinAgain(): void {
-    if (this.subscription.isJoined) this.subscription.join();
   }
 
   #snapshot(): RoomSnapshot<T> {

@@ -2,7 +2,7 @@
 import { RoomkeeperError } from "../errors.js";
 import { continuationOf, currentOf } from "../lineage.js";
 import { noticesOf } from "../notices.js";
-import { atLeast, background, LEAVE_MS, pause } from "../time.js";
+import { background, LEAVE_MS, pause, recheckDelay } from "../time.js";
 import type { RoomSnapshot } from "../types.js";
 import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, READER, roomDeleted } from "../wire.js";
 import type { RoomCopy } from "./copy.js";
@@ -11,13 +11,16 @@ import { ReadMarks } from "./marks.js";
 
 /** If more messages are missing after an absence, start with the newest page. */
 const CATCH_UP_MAX = 1_000;
-/** No push announces that a missing room was restored. The pause between joins doubles from the first to the second. */
-const MISSING_MS = [1_000, 30_000] as const;
+
+/** Whether the application shows the members, and whether the user is one. */
+interface PresenceUse {
+  readonly isShown: boolean;
+  readonly isMember: boolean;
+}
 
 /** The rest of the room. */
 export interface Subscriber {
-  /** Whether the application shows the members, and whether the user is one. */
-  presence: () => { readonly isShown: boolean; readonly isMember: boolean };
+  presence: () => PresenceUse;
   /** Whether the application reads the room's messages, or only needs presence and signals. */
   isRead: () => boolean;
   changed: () => void;
@@ -41,7 +44,7 @@ export class Subscription<T> {
   skipsItems = false;
   /** The newest offset that such a join has passed. An older server sends the items anyway, and repeats those that no heartbeat confirms. */
   skippedUpTo = 0;
-  /** Whether the user has no grant. The room then waits for a notice. */
+  /** Whether the user has no grant. The room then joins after each notice, and now and then. */
   isRevoked = false;
   /** Until `rejoin`, commands name the deleted life, so that they reach a restored room but no other successor. */
   deletedLife: Life | undefined;
@@ -56,8 +59,10 @@ export class Subscription<T> {
   /** Number of reasons to stay joined. */
   #uses = 0;
   #leaveTimer: ReturnType<typeof setTimeout> | undefined;
-  #missingTimer: ReturnType<typeof setTimeout> | undefined;
-  #missingMs: number = MISSING_MS[0];
+  #recheckTimer: ReturnType<typeof setTimeout> | undefined;
+  #rechecks = 0;
+  /** What the last join has asked for. */
+  #asked: PresenceUse | undefined;
   #joining: Promise<void> | undefined;
   /** Number of the current join; the results of earlier ones are ignored. */
   #joins = 0;
@@ -98,12 +103,19 @@ export class Subscription<T> {
     clearTimeout(this.#leaveTimer);
     if (this.#uses === 0) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
     else if (this.#uses === 1 && used && !this.isJoined) this.join();
+    else this.reviewPresence();
   }
 
-  /** Joins, or joins again, if something uses the room. */
-  join(): void {
+  /** Joins again if the application wants another presence than the last join has asked for. Each reply to a join checks that too. */
+  reviewPresence(): void {
+    const { isShown, isMember } = this.subscriber.presence();
+    if (this.isJoined && (isShown !== this.#asked?.isShown || isMember !== this.#asked.isMember)) this.join();
+  }
+
+  /** Joins, or joins again, if something uses the room. A recheck shows the last refusal until it succeeds. */
+  join({ isRecheck } = { isRecheck: false }): void {
     if (!this.isUsed) return;
-    const joining = this.#tryJoin().finally(() => {
+    const joining = this.#tryJoin(isRecheck).finally(() => {
       if (this.#joining === joining) this.#joining = undefined;
     });
     this.#joining = joining;
@@ -192,7 +204,7 @@ export class Subscription<T> {
     const error = roomDeleted();
     this.hasRejoined = false;
     this.deletedLife = this.life;
-    this.#missingMs = MISSING_MS[0];
+    this.#rechecks = 0;
     this.copy.end({ isOpen: !this.host.known.mayBePrivate(this.room) });
     this.subscriber.ended(error);
     this.subscriber.watchAgain();
@@ -210,6 +222,7 @@ export class Subscription<T> {
     this.subscriber.ended(error);
     if (this.isUsed) this.#show("failed", error);
     else this.#show("idle");
+    this.#recheckLater();
   }
 
   /** The user's grants have changed. */
@@ -225,15 +238,16 @@ export class Subscription<T> {
   }
 
   /** Shows the stored messages, then joins; repeats that until it succeeds or is refused. */
-  async #tryJoin(): Promise<void> {
+  async #tryJoin(isRecheck: boolean): Promise<void> {
     const { copy, host } = this;
     if (this.skipsItems && this.subscriber.isRead()) {
       this.skipsItems = false;
       this.offline();
     }
+    clearTimeout(this.#recheckTimer);
     const join = ++this.#joins;
     const isOver = () => join !== this.#joins;
-    if (this.status !== "live" && this.status !== "deleted" && !this.isRevoked)
+    if (this.status !== "live" && this.status !== "deleted" && !this.isRevoked && !isRecheck)
       this.#show(copy.log.last === undefined ? "loading" : "stale");
     await copy.loaded();
     if (!isOver() && this.status === "loading" && copy.log.last !== undefined) this.#show("stale");
@@ -250,7 +264,8 @@ export class Subscription<T> {
         if (isOver() || !(error instanceof RoomkeeperError)) return;
         if (isNoGrant(error) && notices !== this.#notices) continue;
         if (!isUnknown(error) && !error.retry) return this.#refused(error);
-        if (this.status !== "deleted") this.#show(this.status, error);
+        // The failed join may have ended the subscription that it was to replace.
+        if (this.status !== "deleted" && !isRecheck) this.#show(this.status === "live" ? "stale" : this.status, error);
         await retry.wait(error);
       }
     }
@@ -258,18 +273,23 @@ export class Subscription<T> {
 
   #refused(error: RoomkeeperError): void {
     if (this.continueIn(currentOf(error))) return;
-    if (isNoGrant(error)) this.host.revoked(error);
+    const isRepeated = this.status === "failed" && this.error?.message === error.message;
+    if (isRepeated) this.#recheckLater();
+    else if (isNoGrant(error)) this.host.revoked(error);
     else if (!isGone(error) || (this.life === undefined && this.#mayCreate)) {
       this.#isRejoining = false;
       this.#show("failed", error);
+      // A bad request stays bad, and a renewed token joins by itself.
+      if (error.code !== "bad_request" && error.code !== "forbidden") this.#recheckLater();
     } else {
       this.deleted();
       if (this.#mayCreate) this.rejoin();
-      else if (error.code === "not_found") {
-        this.#missingTimer = background(() => this.join(), atLeast(this.#missingMs));
-        this.#missingMs = Math.min(2 * this.#missingMs, MISSING_MS[1]);
-      }
+      else if (error.code === "not_found") this.#recheckLater();
     }
+  }
+
+  #recheckLater(): void {
+    if (this.isUsed) this.#recheckTimer = background(() => this.join({ isRecheck: true }), recheckDelay(this.#rechecks++));
   }
 
   /** Of the joins that the client repeats by itself, only that of the user's notices creates its room: nobody else can read it. */
@@ -283,7 +303,8 @@ export class Subscription<T> {
     const { copy, room } = this;
     const life = this.life?.life;
     const { connection, known } = this.host;
-    const { isShown, isMember } = this.subscriber.presence();
+    this.#asked = this.subscriber.presence();
+    const { isShown, isMember } = this.#asked;
     const presence = isShown ? { presence: true } : isMember ? {} : { presence: false };
     let ok: JoinOk;
     try {
@@ -314,10 +335,12 @@ export class Subscription<T> {
     else if (copy.meta.isReadUnsent) copy.save({ isReadUnsent: undefined });
     this.subscriber.changed();
     this.catchUp();
+    this.reviewPresence();
   }
 
   #begin(ok: JoinOk, from: Start): void {
-    if (this.isRevoked || this.status === "deleted") this.#show("loading");
+    if (this.isRevoked || this.status === "deleted" || this.status === "failed") this.#show("loading");
+    this.#rechecks = 0;
     this.#setRevoked(false);
     this.deletedLife = undefined;
     this.#isRejoining = false;
@@ -349,7 +372,7 @@ export class Subscription<T> {
   #interrupt(): void {
     this.#joins++;
     this.isJoined = false;
-    clearTimeout(this.#missingTimer);
+    clearTimeout(this.#recheckTimer);
   }
 
   /** Also ignores what that join still delivers. */

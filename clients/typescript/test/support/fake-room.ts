@@ -11,6 +11,7 @@ interface Fields {
   readonly from?: From | "latest";
   readonly args?: { readonly known?: string; readonly joined?: boolean; readonly seen?: boolean };
   readonly background?: boolean;
+  readonly presence?: boolean;
   readonly lazy?: boolean;
   readonly last?: boolean;
   readonly offset?: number;
@@ -68,6 +69,8 @@ export class FakeRoom {
   respond: (command: string, fields: Fields) => object | undefined = () => undefined;
   /** Delays the replies to `history`, which are computed at once. */
   historyMs = 0;
+  /** Whether it ignores all commands. */
+  isFrozen = false;
   readonly WebSocket: WebSocketConstructor;
   readonly #sessions = new Set<Session>();
   #cursor = 0;
@@ -89,6 +92,7 @@ export class FakeRoom {
         setTimeout(() => this.onopen());
       }
       send(text: string): void {
+        if (room.isFrozen) return;
         const { id, ...rest } = JSON.parse(text);
         const [command, fields] = Object.entries(rest)[0] as [string, Fields];
         try {
