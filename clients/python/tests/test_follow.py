@@ -1,7 +1,7 @@
 import asyncio
 import json
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from fake_node import CUT, SILENT, Answer, FakeNodes, error, ok
@@ -68,6 +68,19 @@ def test_silence_longer_than_the_timeout_is_survived(fake: FakeNodes) -> None:
     fake.answers = [SILENT, stream(ready(1), stays_open=True), CUT, SILENT, stream(ready(1), item(1))]
     with Client(fake.urls, timeout=1) as client, client.follow("room", life="a", silence=3) as items:
         assert next(items)["offset"] == 1
+
+
+@pytest.mark.parametrize(("stable_seconds", "expected"), [(0, [1, 1, 1]), (3600, [1, 2, 3])])
+def test_pause_in_a_quiet_room_grows_only_after_short_streams(
+    fake: FakeNodes, client: Client, monkeypatch: pytest.MonkeyPatch, stable_seconds: int, expected: list[int]
+) -> None:
+    backoff = Mock(return_value=0)
+    monkeypatch.setattr("roomkeeper._follower.backoff_seconds", backoff)
+    monkeypatch.setattr("roomkeeper._follower.STABLE_SECONDS", stable_seconds)
+    fake.answers = [stream(ready(1)), stream(ready(1)), stream(ready(1)), stream(ready(1), item(1))]
+    with client.follow("room") as items:
+        next(items)
+    assert [call.args[0] for call in backoff.call_args_list] == expected
 
 
 def test_expired_token_is_renewed(fake: FakeNodes, client: Client) -> None:

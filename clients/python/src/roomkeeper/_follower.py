@@ -1,6 +1,7 @@
 """Follows a room across streams, nodes and lives."""
 
 import logging
+import time
 from collections.abc import Callable
 from typing import Any, Literal, Self, cast
 
@@ -17,6 +18,8 @@ from ._wire import AttemptError, Request, classify_error, encode_fields
 from .types import Item
 
 Start = int | Literal["beginning", "latest", "committed"]
+# The backoff starts over after a stream that lasted this long, even if the room had no item.
+STABLE_SECONDS = 5.0
 
 
 class AsyncFollower:
@@ -49,6 +52,7 @@ class AsyncFollower:
         self._scope: Scope | None = None
         self._url = nodes.current
         self._failures = 0
+        self._ready_at: float | None = None
         self._has_started = False
         self._is_restore_pending = False
         self._is_closed = False
@@ -192,6 +196,7 @@ class AsyncFollower:
             await self._disconnect()
             return
         self._life, self._position, self._last = current, ready["from"], None
+        self._ready_at = time.monotonic()
         self._has_started = True
         if self._is_restore_pending:
             log.warning("room %s was restored; continuing at offset %s", self._room, ready["from"])
@@ -222,6 +227,9 @@ class AsyncFollower:
             self._stream = None
 
     async def _disconnect(self) -> None:
+        if self._ready_at is not None and time.monotonic() - self._ready_at >= STABLE_SECONDS:
+            self._failures = 0
+        self._ready_at = None
         self._drop_foreign_stream()
         stream, self._stream = self._stream, None
         if stream is not None:
