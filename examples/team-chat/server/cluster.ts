@@ -17,6 +17,8 @@ export const MEMBER = ["publish", "subscribe", "history", "presence"];
 
 export class Cluster {
   nodes: string[];
+  /** Requests start at the node that answered last, so that a frozen one does not delay them all. */
+  #first = 0;
   readonly #key: KeyObject | undefined;
 
   /** @param key the private key named `main` in the nodes' `auth.keys`; none if the cluster asks for no tokens */
@@ -49,10 +51,11 @@ export class Cluster {
     const identity = token ? { Authorization: `Bearer ${token}` } : { "Roomkeeper-User": BACKEND };
     const request = { method, headers: { ...identity, "Content-Type": "application/json" }, body: body ? JSON.stringify(body) : null };
     let failure = "";
-    for (const node of this.nodes) {
+    for (const node of [...this.nodes.slice(this.#first), ...this.nodes.slice(0, this.#first)]) {
       try {
         const response = await fetch(node + path, { ...request, signal: AbortSignal.timeout(10_000) });
         const reply = await response.json();
+        if (response.status < 500) this.#first = this.nodes.indexOf(node);
         if (response.ok) return reply;
         throw new HttpError(response.status, reply.error.message);
       } catch (error) {
