@@ -13,8 +13,13 @@ BIN := target/debug
 CHAOS := $(if $(BINARY),ROOMKEEPER_BIN="$(abspath $(BINARY))" )$(BIN)/chaos-tests
 NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper scripts/npm.sh
 PYTHON := tools=$$(scripts/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
+# ONLY=failed repeats the phases that have not passed in the last run.
+PHASES := scripts/phases.sh $(if $(filter failed,$(ONLY)),--only-failed)
 DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
+# Without a SEED, the long runs draw their own.
+SEED_IF_GIVEN := $(if $(SEED),--seed $(SEED))
+TEST_SEED_IF_GIVEN := $(if $(SEED),TEST_SEED=$(SEED))
 SEED ?= 1
 DURATION ?= 60m
 # The parts of vitest.config.ts, the longest first. TIER=all adds their slow files.
@@ -104,13 +109,13 @@ dist-test-tools:
 # What every commit has to pass; scripts/phases.sh explains `+` and `,`.
 # The dependencies are last, as they may have to say that something was not checked.
 test:
-	@scripts/phases.sh prepare programs clippy rust+lint,web \
-		sdk-client+sdk-console,sdk-model,python,sdk-examples+sdk-others,chaos-short,doctests dependencies
+	@SEED=$(SEED) $(PHASES) test prepare programs web -- \
+		rust,doctests,clippy,lint+sdk-client,chaos-short+sdk-model,sdk-console,python+sdk-others,sdk-examples dependencies
 
-# Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
+# Every test, with new seeds, also after a failure. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
-	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		scripts/phases.sh prepare programs lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
+	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
+		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
@@ -125,7 +130,7 @@ clippy:
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 
 # Needs the binary, from which docs/reference is generated.
-lint: format clippy programs
+lint: format programs
 	scripts/lint.sh
 	scripts/reference.py --check
 	scripts/figures.py --check
@@ -161,7 +166,7 @@ sdk: $(SDK_PARTS)
 
 $(SDK_PARTS): sdk-%: programs web
 	scripts/setup.sh browser
-	TEST_PART=$* $(NPM) exec --no -- vitest run --mode $(TIER)
+	$(TEST_SEED_IF_GIVEN) TEST_PART=$* $(NPM) exec --no -- vitest run --mode $(TIER)
 
 sdk-all:
 	scripts/setup.sh sdk
@@ -182,7 +187,7 @@ centrifuge: programs
 # The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
 model: programs
 	scripts/npm.sh run build -w clients/typescript
-	MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model model.test
+	$(TEST_SEED_IF_GIVEN) MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model model.test
 
 # One chaos scenario, which needs no root.
 chaos-short: programs
@@ -199,16 +204,16 @@ chaos: programs
 	rm -rf chaos-runs/suite
 	format2=$$(scripts/release-binary.sh 89fa779) && format3=$$(scripts/release-binary.sh 62b355e) && \
 		format4=$$(scripts/release-binary.sh c704809) && \
-		$(CHAOS) suite --release "$$format2" --release "$$format3" --release "$$format4" --out chaos-runs/suite
+		$(CHAOS) suite --release "$$format2" --release "$$format3" --release "$$format4" $(SEED_IF_GIVEN) --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs
-	$(CHAOS) soak --duration $(DURATION)
+	$(CHAOS) soak --duration $(DURATION) $(SEED_IF_GIVEN)
 
 # Twenty clients with outboxes, in Rust and TypeScript, under faults at random: make soak-clients DURATION=30m
 soak-clients: programs
 	scripts/npm.sh run build
-	$(CHAOS) run mix --duration $(DURATION) --clients 20
+	$(CHAOS) run mix --duration $(DURATION) --clients 20 $(SEED_IF_GIVEN)
 
 # How long clients wait, in a release build: about fifteen minutes.
 timing:
@@ -236,9 +241,9 @@ endif
 sabotage:
 	$(CARGO_TEST) --test architecture --features roomkeeper/sabotage --no-run
 	install -D $(TARGET)/debug/roomkeeper $(BIN)/roomkeeper-with-bugs
-	$(MAKE) programs
+	$(MAKE) server harness
 	rm -rf chaos-runs/sabotage
-	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs $(BUGS)
+	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs --seed $(SEED) $(BUGS)
 
 # Each fuzz target for five minutes, or some of them: make fuzz FUZZ_TARGETS="frame row" FUZZ_SECONDS=60
 fuzz:

@@ -35,6 +35,7 @@ const STANDALONE = [
   "examples/test/dev.test.ts",
   "examples/test/manual.test.ts",
   "examples/test/packages.test.ts",
+  "examples/test/phases.test.ts",
   "examples/test/runtime.test.ts",
   "examples/test/team-chat/*.test.ts",
   "examples/test/tutorial.test.ts",
