@@ -3,7 +3,7 @@
 # and the mold linker, Python for the tests of the documents, and `ss` for the load of real users;
 # for root also what chaos-tests cuts networks and disks with.
 # `setup.sh web` installs only Node.js, for the packages in clients/, which need no Rust. `setup.sh browser` installs all of these and
-# Chromium for their tests, and `setup.sh sdk` Qt with cmake too, for those of examples/. `setup.sh dist` adds what builds the packages,
+# Chromium for their tests, and `setup.sh sdk` Firefox, Qt and cmake too, for the slow ones. `setup.sh dist` adds what builds the packages,
 # and `setup.sh dist-test` what tests them. `setup.sh rocksdb-package` installs only the libraries that the prebuilt RocksDB needs.
 # Does nothing where they are there.
 set -euo pipefail
@@ -59,6 +59,7 @@ missing() {
         command -v chromium >/dev/null || need+=(chromium)
     fi
     if [ "${1:-}" = sdk ]; then
+        command -v firefox-esr >/dev/null || need+=(firefox-esr)
         command -v cmake >/dev/null || need+=(cmake)
         compgen -G '/usr/lib/*/cmake/Qt6WebSockets' >/dev/null || need+=(qt6-websockets-dev)
     fi

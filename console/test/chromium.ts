@@ -1,17 +1,4 @@
-import { existsSync } from "node:fs";
-
-import { chromium, type Browser, type Page } from "playwright-core";
-
-const PATH = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
-
-/** Debian's Chromium, or the one that CHROMIUM names. */
-export function launch(...args: string[]): Promise<Browser> {
-  if (!existsSync(PATH)) {
-    throw new Error(`${PATH}: no browser there; \`apt-get install chromium\`, or name another one in CHROMIUM`);
-  }
-  // Its own sandbox does not work for root.
-  return chromium.launch({ executablePath: PATH, args: process.getuid?.() === 0 ? ["--no-sandbox", ...args] : args });
-}
+import type { Page } from "playwright-core";
 
 /** Whether the browser has saved the text, which it does a moment after the page shows it. */
 export function isOnDisk(page: Page, text: string): Promise<boolean> {

@@ -1,9 +1,8 @@
 /** Pages of the console in Chromium. Importing this module adds the hooks that start the browser and check the pages for errors. */
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
-
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { allReady, url } from "../../clients/typescript/test/support/nodes.js";
-import { launch } from "./chromium.js";
 
 /** Waits for real nodes on a busy machine. */
 export const PATIENCE_MS = 45_000;
@@ -14,7 +13,7 @@ let contexts: BrowserContext[] = [];
 let complaints: string[] = [];
 
 beforeAll(async () => {
-  browser = await launch();
+  browser = await launchChromium();
 });
 
 afterAll(() => browser.close());

@@ -8,7 +8,7 @@ import { build, type Rolldown } from "vite";
 import { expect, test } from "vitest";
 
 import { logOf, url } from "../../clients/typescript/test/support/nodes.js";
-import { launch } from "./chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 
 const ENTRY = "readme.tsx";
 const PAGE = '<!doctype html><meta charset="utf-8"><div id="root"></div><script type="module" src="/chat.js"></script>';
@@ -34,7 +34,7 @@ test("the chat in clients/react/README.md is one", async () => {
     answer.end(url === "/chat.js" ? output[0].code : PAGE);
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
-  const browser = await launch();
+  const browser = await launchChromium();
   try {
     const page = await browser.newPage();
     await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { bundleClient } from "../../console/test/bundle.js";
-import { launch } from "../../console/test/chromium.js";
 import { artifact, DIST, Program, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();
@@ -38,7 +38,7 @@ test("@roomkeeper/react in a browser", async () => {
   await inProject("npx", "vite", "build");
   const server = new Program("npx vite preview", project);
   onTestFinished(() => server.stop());
-  const browser = await launch();
+  const browser = await launchChromium();
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
   page.setDefaultTimeout(180_000);

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
-import { launch } from "../../console/test/chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { enter, saveFiles, take } from "../../examples/test/support/tutorial.js";
 import { artifact, DIST, Program, repository, run, scratchFolder } from "./support/dist.js";
 
@@ -64,7 +64,7 @@ test("in the tutorial's chat, a user on the development server writes to another
   await start(`env -u ROOMKEEPER_CACHE -C ${project} server/bin/roomkeeper dev --nodes 1 --port ${port}`).says(/Ready: /);
   await run("env", "-C", chat, "npx", "vite", "build");
 
-  const browser = await launch(`--host-resolver-rules=MAP 127.0.0.1:7700 127.0.0.1:${port}`);
+  const browser = await launchChromium({ "127.0.0.1:7700": `127.0.0.1:${port}` });
   onTestFinished(() => browser.close());
   const open = async (server: string, user: string) => {
     const page = await browser.newPage();

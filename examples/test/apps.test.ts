@@ -6,7 +6,8 @@ import { afterAll, afterEach, beforeAll, expect, inject, test, vi } from "vitest
 import { onDisk } from "../../clients/typescript/test/support/browser.js";
 import { Network } from "../../clients/typescript/test/support/network.js";
 import { allReady, itemsOf, killNode, killOwner, logOf, ownerOf, url } from "../../clients/typescript/test/support/nodes.js";
-import { launch, picture } from "../../console/test/chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
+import { picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS } from "./support/program.js";
 
 const MINUTE = 60_000;
@@ -15,7 +16,7 @@ const OFFLINE = /^No connection\. What you /;
 let browser: Browser;
 
 beforeAll(async () => {
-  browser = await launch();
+  browser = await launchChromium();
   await vi.waitFor(() => expect(readFileSync(inject("log"), "utf8")).toContain("user v1 is deployed"), PATIENCE_MS);
 });
 afterAll(() => browser.close());

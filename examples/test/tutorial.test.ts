@@ -7,7 +7,8 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
-import { isOnDisk, launch, picture } from "../../console/test/chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
+import { isOnDisk, picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
 import { code, commands, enter, outputOf, saveFiles, take } from "./support/tutorial.js";
@@ -50,7 +51,7 @@ beforeAll(async () => {
   }\n`;
   // Installs packages the first time, which takes a minute.
   python = join(execFileSync(join(repository, "scripts/python.sh"), { encoding: "utf8" }).trim(), "bin");
-  browser = await launch(`--host-resolver-rules=MAP 127.0.0.1:7700 127.0.0.1:${port}`);
+  browser = await launchChromium({ "127.0.0.1:7700": `127.0.0.1:${port}` });
 });
 
 afterAll(async () => {

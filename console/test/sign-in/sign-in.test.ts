@@ -12,7 +12,8 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { freePorts, startNodes } from "../../../clients/typescript/test/support/cluster.js";
-import { launch, picture } from "../chromium.js";
+import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
+import { picture } from "../chromium.js";
 import { startProxy, type Proxy } from "../proxy.js";
 
 const PROGRAM = fileURLToPath(new URL("../provider.mjs", import.meta.url));
@@ -49,7 +50,7 @@ beforeAll(async () => {
   const config = `name = "corp", url = "http://127.0.0.1:${port}", ${clients}, audience = ["console", "terminal", "urn:rooms"]`;
   // Nodes start although their provider is away.
   [browser, nodes] = await Promise.all([
-    launch(),
+    launchChromium(),
     startNodes(3, {
       ROOMKEEPER_AUTH_PROVIDERS: `[{ ${config}, rules = [${rule}] }]`,
       CONSOLE_SECRET: "secret of the console",

@@ -3,7 +3,8 @@ import axe from "axe-core";
 import type { BrowserContextOptions, Locator, Page, WebSocketRoute } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 
-import { launch, picture } from "../../../console/test/chromium.js";
+import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
+import { picture } from "../../../console/test/chromium.js";
 import { PATIENCE_MS } from "../support/program.js";
 
 export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
@@ -92,7 +93,7 @@ export async function say(page: Page, text: string): Promise<void> {
 
 /** Starts Chromium for one test. `errors` collects what its pages throw. */
 export async function openBrowser(origin: string) {
-  const browser = await launch();
+  const browser = await launchChromium();
   onTestFinished(() => browser.close());
   const errors: Error[] = [];
   async function signIn(user: string, node: number, hash = "", device: BrowserContextOptions = {}): Promise<Page> {

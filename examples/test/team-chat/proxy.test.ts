@@ -1,10 +1,10 @@
 /** The team chat behind a strict proxy. SCREENSHOTS=FOLDER keeps pictures. */
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
-
+import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
 import { startNginx } from "../../../clients/typescript/test/support/nginx.js";
 import { killNode } from "../../../clients/typescript/test/support/nodes.js";
-import { launch, picture } from "../../../console/test/chromium.js";
+import { picture } from "../../../console/test/chromium.js";
 import type { Team } from "../../team-chat/app/model.js";
 import { PATIENCE_MS } from "../support/program.js";
 import { say, texts } from "./pages.js";
@@ -23,7 +23,7 @@ test("eight tabs chat through an nginx that refuses upgrades and buffers, while 
     location = /api/team { return 200 '${JSON.stringify({ ...team, nodes: ["http://$http_host"] })}'; }
     location /v1/ { proxy_pass http://nodes; proxy_http_version 1.0; proxy_buffering on; proxy_ignore_headers X-Accel-Buffering; }`,
   );
-  const browser = await launch();
+  const browser = await launchChromium();
   onTestFinished(() => browser.close());
   // Tall enough to render all messages.
   const profile = await browser.newContext({ viewport: { width: 900, height: 1400 } });

@@ -2,10 +2,10 @@
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { chromium } from "playwright-core";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { expect } from "vitest";
 import type { Client, ClientOptions, Room } from "../../src/index.js";
+import { launchChromium } from "./launch.js";
 
 declare global {
   /** In the pages: a client, its room, and the module. */
@@ -61,8 +61,7 @@ export class Pages {
       );
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    const executablePath = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
-    return new Pages(await chromium.launch({ executablePath, args: ["--no-sandbox"] }), server);
+    return new Pages(await launchChromium(), server);
   }
 
   /** A person's browser: its tabs share what is stored. */

@@ -1,0 +1,46 @@
+/** Starts the browsers of all tests. They reach nothing but this machine. */
+import { existsSync } from "node:fs";
+import { type Browser, chromium } from "playwright-core";
+import { Firefox } from "./firefox.js";
+
+/** Firefox bypasses a proxy for loopback addresses. All other requests go to this one, whose socket cannot exist. */
+const FIREFOX_PREFERENCES = {
+  "network.proxy.type": 1,
+  "network.proxy.socks": "file:///dev/null/no-proxy",
+  "network.proxy.socks_port": 1,
+  "network.proxy.socks5_remote_dns": true,
+  "network.proxy.failover_direct": false,
+  "network.proxy.allow_bypass": false,
+  "network.dns.forceResolve": "127.0.0.1",
+  "network.trr.mode": 5,
+  "network.connectivity-service.enabled": false,
+  "network.captive-portal-service.enabled": false,
+  "network.manage-offline-status": false,
+  "datareporting.policy.dataSubmissionEnabled": false,
+  "dom.ipc.processPrelaunch.enabled": false,
+};
+
+function findProgram(variable: string, debianPackage: string): string {
+  const path = process.env[variable] ?? `/usr/bin/${debianPackage}`;
+  if (!existsSync(path))
+    throw new Error(`${path}: no browser there; \`apt-get install ${debianPackage}\`, or name another one in ${variable}`);
+  return path;
+}
+
+/**
+ * Debian's Chromium, or the one that CHROMIUM names. Playwright turns its background traffic and its sandbox off.
+ * @param hosts addresses to replace, as in `{ "127.0.0.1:7700": "127.0.0.1:12000" }`
+ */
+export function launchChromium(hosts: Record<string, string> = {}): Promise<Browser> {
+  // The first matching rule counts. An EXCLUDE would take precedence over `hosts`.
+  const rules = Object.entries({ ...hosts, "127.0.0.1": "127.0.0.1", localhost: "localhost", "*": "~NOTFOUND" });
+  return chromium.launch({
+    executablePath: findProgram("CHROMIUM", "chromium"),
+    args: ["--no-proxy-server", `--host-resolver-rules=${rules.map(([from, to]) => `MAP ${from} ${to}`).join(",")}`],
+  });
+}
+
+/** Debian's Firefox, or the one that FIREFOX names. */
+export function launchFirefox(): Promise<Firefox> {
+  return Firefox.start(findProgram("FIREFOX", "firefox-esr"), FIREFOX_PREFERENCES);
+}
