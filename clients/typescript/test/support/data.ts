@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import { expect } from "vitest";
-import type { Client, Room } from "../../src/index.js";
+import type { Room } from "../../src/index.js";
+
+export { until } from "./until.js";
 
 let rooms = 0;
 
@@ -17,17 +19,4 @@ export function stored(room: Room): unknown[] {
     .getSnapshot()
     .messages.filter((message) => message.state === "stored")
     .map((message) => message.data);
-}
-
-/** Resolves when the connection is in a state. */
-export function until(client: Client, status: string): Promise<void> {
-  return new Promise((resolve) => {
-    const look = () => {
-      if (client.connection.getSnapshot().status !== status) return;
-      stop();
-      resolve();
-    };
-    const stop = client.connection.subscribe(look);
-    look();
-  });
 }

@@ -1,7 +1,7 @@
 /** The private channel of a scenario, on which windows and the inbox are tested. */
 import type { Client } from "../../src/index.js";
-import { newRoom } from "./data.js";
-import { url } from "./nodes.js";
+import { newRoom } from "../support/data.js";
+import { url } from "../support/nodes.js";
 
 /** Sends a request about a room as the scenarios' other user, and returns the response's body. */
 export async function asOther(room: string, path: string, body?: string): Promise<string> {
@@ -53,23 +53,5 @@ export class Channel {
     const id = this.#ids.get(first);
     if (id === undefined) throw new Error(`${first} was not posted`);
     return id;
-  }
-
-  /** Opens a window, and returns a function that reads its messages. */
-  openWindow(reader: Client): () => unknown[] {
-    const window = reader.room(this.name).window();
-    window.subscribe(() => undefined);
-    return () => window.getSnapshot().messages.map(({ data }) => data);
-  }
-
-  /** Opens the inbox, and returns a function that reads the channel's line, or the status unless that is `live`. */
-  openInbox({ grantedRooms }: Client): () => unknown {
-    grantedRooms.subscribe(() => undefined);
-    return () => {
-      const { status, rooms } = grantedRooms.getSnapshot();
-      const own = rooms.filter(({ name }) => name === this.name);
-      const lines = own.map(({ unread, last }) => ({ unread, last: last?.kind === "message" ? last.data : last }));
-      return status === "live" ? lines : status;
-    };
   }
 }
