@@ -7,6 +7,7 @@ import { defaultExclude, defineConfig, type TestProjectInlineConfiguration } fro
 const SLOW = [
   "clients/typescript/test/browser.test.ts",
   "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/scenarios/browsers.test.ts",
   "clients/typescript/test/soak.test.ts",
   "comparison/users/test/run.test.ts",
   "console/test/browser.test.ts",
@@ -45,7 +46,7 @@ const STANDALONE = [
  * `make` runs these projects in separate processes, and the remaining ones as "others"; TEST_PART names one of those parts. In one
  * process, every shared cluster would run from the first test to the last.
  */
-const PARTS = ["client", "console", "examples", "model"];
+const PARTS = ["browsers", "client", "console", "examples", "model"];
 
 function isSelected({ test }: TestProjectInlineConfiguration): boolean {
   const part = PARTS.find((name) => name === test?.name) ?? "others";
@@ -53,6 +54,7 @@ function isSelected({ test }: TestProjectInlineConfiguration): boolean {
 }
 
 const CLUSTER = "clients/typescript/test/support/cluster.ts";
+const BROWSER_CHAOS = "clients/typescript/test/chaos";
 const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];
 
 export default defineConfig(({ mode }) => {
@@ -91,10 +93,15 @@ export default defineConfig(({ mode }) => {
         project("ai", { include: testsIn("clients/ai") }),
         project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
-        project("client", { include: testsIn("clients/typescript"), exclude: STANDALONE, globalSetup: CLUSTER }),
+        project("client", {
+          include: testsIn("clients/typescript"),
+          exclude: [...STANDALONE, ...testsIn(BROWSER_CHAOS)],
+          globalSetup: CLUSTER,
+        }),
         project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
         project("standalone", { include: STANDALONE }),
+        project("browsers", { include: testsIn(BROWSER_CHAOS) }),
         project("model", { include: testsIn("model-tests") }),
       ].filter(isSelected),
     },

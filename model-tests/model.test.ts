@@ -1,7 +1,7 @@
 /** Random sequences of operations, checked against the model. docs/testing.md describes the variables. */
-import assert from "node:assert/strict";
 import { test } from "vitest";
 import { freePorts } from "../clients/typescript/test/support/cluster.js";
+import { parseDuration } from "../clients/typescript/test/support/duration.js";
 import { drawConversation, drawFiles, drawSequence, type Sequence, shrink } from "./search.js";
 import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 
@@ -11,25 +11,19 @@ const port = await freePorts();
 /** `make model` names a duration, or a sequence. */
 const isThorough = Boolean(MODEL_DURATION || MODEL_REPLAY);
 
-function parseMs(duration: string): number {
-  const [, count, unit] = /^(\d+)([smh])$/.exec(duration) ?? [];
-  assert(count, `"${duration}" is not a duration, for example 90s, 30m or 2h`);
-  return Number(count) * { s: 1_000, m: 60_000, h: 3_600_000 }[unit as "s" | "m" | "h"];
-}
-
 function report({ executed, error }: Outcome, world: World): string {
   return `${error?.message}\n  make model REPLAY='${formatReplay(world, executed)}'`;
 }
 
 async function replay(sequence: string): Promise<void> {
   const { world, steps } = parseReplay(sequence);
-  const options = { ...world, isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+  const options = { ...world, isThorough, port, timeoutMs: parseDuration(MODEL_TIMEOUT) };
   const outcome = await runSequence(steps, options);
   if (outcome.error) throw new Error(report(outcome, options), { cause: outcome.error });
 }
 
 async function tryOut(seed: number, { world, steps }: Sequence): Promise<void> {
-  const options = { ...world, isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+  const options = { ...world, isThorough, port, timeoutMs: parseDuration(MODEL_TIMEOUT) };
   const wanted = steps.filter((step) => !MODEL_WITHOUT.split(",").includes(step.split(" ")[0]!));
   const outcome = await runSequence(wanted, options);
   if (outcome.error) {
@@ -41,7 +35,7 @@ async function tryOut(seed: number, { world, steps }: Sequence): Promise<void> {
 
 async function search(): Promise<void> {
   const first = Number(TEST_SEED);
-  const deadline = Date.now() + parseMs(MODEL_DURATION ?? "0s");
+  const deadline = Date.now() + parseDuration(MODEL_DURATION ?? "0s");
   for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
     await tryOut(seed, drawSequence(seed, isThorough));
     if (!isThorough) continue;
@@ -51,6 +45,8 @@ async function search(): Promise<void> {
 }
 
 // The limit only ends a test that hangs.
-test("the system agrees with the model", { timeout: parseMs(MODEL_DURATION ?? "0s") + parseMs(isThorough ? "30m" : "15m") }, () =>
-  MODEL_REPLAY ? replay(MODEL_REPLAY) : search(),
+test(
+  "the system agrees with the model",
+  { timeout: parseDuration(MODEL_DURATION ?? "0s") + parseDuration(isThorough ? "30m" : "15m") },
+  () => (MODEL_REPLAY ? replay(MODEL_REPLAY) : search()),
 );
