@@ -194,6 +194,13 @@ chaos-short: programs
 	rm -rf chaos-runs/short
 	$(CHAOS) suite --short --seed $(SEED) --out chaos-runs/short
 
+# Pages in Chromium under faults: five rounds, or as long as asked, as in make soak-browsers DURATION=20m SEED=7
+.PHONY: browsers-short soak-browsers
+browsers-short: override DURATION = 0s
+browsers-short soak-browsers: programs
+	scripts/setup.sh browser
+	TEST_PART=browsers TEST_SEED=$(SEED) BROWSERS_DURATION=$(DURATION) $(NPM) exec --no -- vitest run
+
 # Licences and known vulnerabilities of what Roomkeeper is built from.
 dependencies:
 	scripts/dependencies.sh
