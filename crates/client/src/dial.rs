@@ -14,7 +14,7 @@ use roomkeeper_protocol::decode_error_json;
 use roomkeeper_tls::Stream;
 use roomkeeper_types::RoomName;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_tungstenite::client_async_with_config;
 use tokio_tungstenite::tungstenite::Error as WsError;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -26,7 +26,7 @@ use tokio_tungstenite::tungstenite::http::{HeaderMap, Response, StatusCode};
 use crate::error::RETRY_AFTER_MAX;
 use crate::link::{Link, Socket, socket_config};
 use crate::rest::at;
-use crate::retry::PATIENCE;
+use crate::retry::{LONGEST, PATIENCE};
 use crate::{ClientConfig, Error, Metrics, Route};
 
 /// A node's answer to a handshake.
@@ -72,7 +72,10 @@ impl Dialer {
         self.metrics.redirected();
         if find_seed(&self.seeds, &owner).is_some() {
             // The application can reach it. If it is dead, the next attempt finds its successor.
-            return self.follow(owner, 1).await;
+            return tokio::select! {
+                result = self.follow(owner.clone(), 1) => result,
+                Ok(link) = self.follow_successor(&url, &owner) => Ok(link),
+            };
         }
         let mut direct = pin!(self.follow(owner, 1));
         match timeout(PATIENCE, &mut direct).await {
@@ -86,6 +89,21 @@ impl Dialer {
                 Either::Left((Err(_), relay)) => relay.await,
                 Either::Right((Err(error), direct)) => direct.await.map_err(|_| error),
             },
+        }
+    }
+
+    /// A frozen owner accepts the connection and never answers. This asks at `url` again until the room has another owner.
+    async fn follow_successor(&self, url: &Url, owner: &Url) -> Result<Link, Error> {
+        let mut pause = PATIENCE;
+        loop {
+            sleep(pause).await;
+            match handshake(&self.config, url).await? {
+                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec.current(), origin(url))),
+                Answer::Elsewhere(next) if origin(&next) != origin(owner) => {
+                    return self.follow(next, 1).await;
+                }
+                Answer::Elsewhere(_) => pause = LONGEST.min(2 * pause),
+            }
         }
     }
 

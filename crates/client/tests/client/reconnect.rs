@@ -128,6 +128,20 @@ async fn owner_that_is_stopped_is_left_for_the_next_one() {
 }
 
 #[tokio::test]
+async fn redirect_to_a_stopped_owner_is_left_after_a_late_failover() {
+    stepped_clock::start();
+    for successor in [1, 2] {
+        let cluster = FakeCluster::start(3).await;
+        let (_client, room) = open(&cluster, |_| {});
+        cluster.freeze_and_move_to(0);
+        let ticket = room.publish_pipelined(messages(1)).await.unwrap();
+        sleep(Duration::from_millis(1_200)).await;
+        cluster.kill_and_move_to(successor);
+        timeout(PATIENCE, ticket).await.expect("an answer").unwrap();
+    }
+}
+
+#[tokio::test]
 async fn moved_with_a_time_to_wait_waits() {
     let cluster = FakeCluster::start(2).await;
     let (_client, room) = open(&cluster, |_| {});
