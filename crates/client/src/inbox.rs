@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use crate::driver::Lives;
 use crate::handle::Handle;
 use crate::rest::{LIST_PATH, reply_to};
-use crate::retry::at_least;
+use crate::retry::{RECHECK, at_least};
 use crate::room::wrong_reply;
 use crate::session::{PAGES, unsupported};
 use crate::summary::Summaries;
@@ -76,7 +76,7 @@ impl Inbox {
 
 impl Client {
     /// Follows the user's granted rooms, up to 10,000, each with its last message and unread count. It starts empty and `Stale`, and
-    /// does not poll. Drop the channel to end it.
+    /// polls only rooms whose grant lacks `subscribe`. Drop the channel to end it.
     ///
     /// ```no_run
     /// # async fn example(client: roomkeeper_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -123,8 +123,8 @@ impl Client {
 enum Finding {
     /// A page of the list.
     Listed(Vec<RoomName>),
-    /// The user has gained or lost this room.
-    Changed(RoomName),
+    /// The user has gained or lost a room.
+    Changed(Notice),
     /// Whether all rooms are known, and notices arrive.
     IsComplete(bool),
 }
@@ -171,8 +171,7 @@ impl Discovery {
         };
         let following = async {
             while let Some(notice) = notices.next().await {
-                let (Notice::Granted(room) | Notice::Revoked(room)) = notice?;
-                self.report(Finding::Changed(room)).await;
+                self.report(Finding::Changed(notice?)).await;
             }
             Err(Error::disconnected("the notices", "the subscription has ended"))
         };
@@ -233,10 +232,12 @@ impl Watches {
 
     fn found(&mut self, finding: Finding) -> Result<(), Error> {
         match finding {
-            Finding::Listed(rooms) => rooms.into_iter().try_for_each(|room| self.watch(room))?,
-            Finding::Changed(room) => {
+            Finding::Listed(rooms) => rooms.into_iter().try_for_each(|room| self.watch(room, true))?,
+            Finding::Changed(notice) => {
+                let is_granted = matches!(notice, Notice::Granted(_));
+                let (Notice::Granted(room) | Notice::Revoked(room)) = notice;
                 self.unwatch(&room);
-                self.watch(room)?;
+                self.watch(room, is_granted)?;
             }
             Finding::IsComplete(is_complete) => {
                 self.is_listed = is_complete;
@@ -246,7 +247,7 @@ impl Watches {
         Ok(())
     }
 
-    fn watch(&mut self, room: RoomName) -> Result<(), Error> {
+    fn watch(&mut self, room: RoomName, is_granted: bool) -> Result<(), Error> {
         if self.by_room.contains_key(&room) {
             return Ok(());
         }
@@ -254,7 +255,7 @@ impl Watches {
             let text = format!("an inbox holds at most {ROOMS_MAX} rooms: list the granted rooms instead");
             return Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into());
         }
-        let snapshots = watch_patiently(self.socket.clone(), room.clone()).flatten_stream();
+        let snapshots = watch_patiently(self.socket.clone(), room.clone(), is_granted).flatten_stream();
         let (updates, abort) = stream::abortable(snapshots.map(Some).chain(stream::iter([None])));
         self.updates.push(stream::repeat(room.clone()).zip(updates).boxed());
         self.by_room.insert(room.clone(), abort);
@@ -307,13 +308,36 @@ impl Watches {
     }
 }
 
-/// Waits for the room's owner without a deadline. A refusal is the stream's only element.
-async fn watch_patiently(socket: Handle, room: RoomName) -> Summaries {
+/// Waits for the room's owner without a deadline. A refusal ends the stream, unless the user has a grant, which may gain `subscribe`.
+async fn watch_patiently(socket: Handle, room: RoomName, is_granted: bool) -> Summaries {
+    let error = match await_owner(&socket, &room).await {
+        Ok(summaries) => return summaries,
+        Err(error) => error,
+    };
+    let may_return = is_granted && error.is_missing_grant();
+    let later = stream::iter(may_return.then(|| await_grant(socket, room).flatten_stream())).flatten();
+    refusal(error).chain(later).boxed()
+}
+
+async fn await_grant(socket: Handle, room: RoomName) -> Summaries {
+    loop {
+        sleep(at_least(RECHECK)).await;
+        match await_owner(&socket, &room).await {
+            Err(error) if error.is_missing_grant() => {}
+            result => return result.unwrap_or_else(refusal),
+        }
+    }
+}
+
+fn refusal(error: Error) -> Summaries {
+    stream::iter([SummarySnapshot::failed(error)]).boxed()
+}
+
+async fn await_owner(socket: &Handle, room: &RoomName) -> Result<Summaries, Error> {
     loop {
         match socket.watch_summary(Some(room.clone()), None).await {
-            Ok(summaries) => return summaries,
             Err(error @ Error::Deadline { .. }) => tracing::debug!(%room, %error, "no summary yet"),
-            Err(error) => return stream::iter([SummarySnapshot::failed(error)]).boxed(),
+            result => return result,
         }
     }
 }
@@ -323,6 +347,33 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::ViewSnapshot;
+    use crate::handle::Op;
+
+    #[tokio::test(start_paused = true)]
+    async fn refused_line_returns_unless_its_grant_has_ended() {
+        for (is_granted, expected) in [(true, &[false, true][..]), (false, &[false])] {
+            let (socket, mut ops) = Handle::new(1, std::sync::Arc::default());
+            tokio::spawn(async move {
+                for is_allowed in [false, false, true] {
+                    let Some(Op::Watch { shown, waiter, .. }) = ops.recv().await else { return };
+                    if is_allowed {
+                        shown.send_replace(ViewSnapshot { value: "null".into(), status: ViewStatus::Live });
+                        waiter
+                            .answer(Ok(Reply::Watch(roomkeeper_protocol::WatchOk { value: "null".into() })));
+                    } else {
+                        waiter.answer(Err(
+                            roomkeeper_protocol::Error::new(ErrorCode::Forbidden, "no grant").into()
+                        ));
+                    }
+                }
+            });
+            let snapshots = watch_patiently(socket, "a".parse().unwrap(), is_granted).await;
+            let are_live: Vec<bool> =
+                snapshots.map(|it| matches!(it.status, ViewStatus::Live)).collect().await;
+            assert_eq!(are_live, expected);
+        }
+    }
 
     #[test]
     fn badge_follows_the_level_the_mute_and_the_grant() {

@@ -39,6 +39,9 @@ const FIRST: Duration = Duration::from_millis(50);
 /// No wait is longer.
 pub(crate) const LONGEST: Duration = Duration::from_secs(2);
 
+/// Between two checks whether a room or a grant is back, which no push announces.
+pub(crate) const RECHECK: Duration = Duration::from_secs(30);
+
 /// Adds up to half to a delay, so that clients that were told the same delay do not return together.
 pub(crate) fn at_least(delay: Duration) -> Duration {
     delay + rand::rng().random_range(Duration::ZERO..=delay / 2)

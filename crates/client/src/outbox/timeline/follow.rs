@@ -14,14 +14,12 @@ use super::log::Counted;
 use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
 use crate::outbox::{KnownLife, Mode, now};
 use crate::protocol::JoinOk;
-use crate::retry::Backoff;
+use crate::retry::{Backoff, RECHECK};
 use crate::session::{EDITS, PAGES};
 use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
 /// If more messages are missing after an absence, the newest page is loaded instead.
 pub(super) const CATCH_UP_MAX: u64 = 1_000;
-/// Between two checks whether a restore has brought the room or the grant back.
-const RECHECK: Duration = Duration::from_secs(30);
 /// Between two copies on disk.
 const SAVE: Duration = Duration::from_secs(5);
 
