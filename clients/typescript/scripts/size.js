@@ -2,7 +2,7 @@
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
-const LIMIT = 60_200;
+const LIMIT = 63_000;
 
 const bundle = await rolldown({ input: "dist/index.js" });
 const { output } = await bundle.generate({ format: "esm", minify: true });

@@ -2,7 +2,7 @@
  * Decides whose data this client shows and sends, since several users may share one storage. The evidence, weakest first: the storage's
  * last user, the client's options, the token's claims, and the reply to `hello`. docs/sdk.md has the rules.
  */
-import { type Group, isGroup, keyOf, OUTBOX } from "./group.js";
+import { type Group, isGroup, OUTBOX } from "./group.js";
 import { type Claim, claimOf } from "./token.js";
 import type { ClientOptions, Entry } from "./types.js";
 import type { Vault } from "./vault.js";
@@ -48,6 +48,7 @@ export class Account {
   readonly #names = new Map<string, string>();
   /** The user of each room that release 89fa779 has cached. */
   readonly #released = new Map<string, string>();
+  #releasedUsers: readonly string[] = [];
   #last: (Author & { readonly signedOut?: true }) | undefined;
   #reading: Promise<boolean> | undefined;
 
@@ -153,14 +154,26 @@ export class Account {
     this.changed();
   }
 
-  /** Adds the author to a new group. */
-  sign(group: Group): Group {
-    if (!this.#isSure) this.#unsure.set(group.id, this.#isAsking);
-    return { ...group, ...this.#signature() };
+  get isSure(): boolean {
+    return this.#isSure;
   }
 
-  /** Returns a group of the disk or of another tab as this client has to treat it; `undefined` if it is another user's. */
-  admit(group: Group): Group | undefined {
+  /** Returns the author of the new groups with these ids. */
+  sign(ids: readonly string[]): Pick<Group, "user" | "login" | "candidates"> {
+    if (!this.#isSure) for (const id of ids) this.#unsure.set(id, this.#isAsking);
+    return this.#signature();
+  }
+
+  /** Release 89fa779 wrote groups without a user before its first `hello`. They belong to one of the users that it has left traces of. */
+  signReleased(group: Group): Group {
+    const users = this.#releasedUsers;
+    if ((group.user ?? group.login ?? group.candidates) !== undefined || users.length === 0) return group;
+    return users.length === 1 ? { ...group, user: users[0] } : { ...group, candidates: users };
+  }
+
+  /** Returns a group of the disk as this client has to treat it; `undefined` if it is another user's. */
+  admit(saved: Group): Group | undefined {
+    const group = this.signReleased(saved);
     const { user, login } = this.#author;
     const { candidates } = group;
     if (candidates) {
@@ -273,20 +286,12 @@ export class Account {
       const user = (meta as Author | null)?.user;
       if (user !== undefined) this.#released.set(key.slice(2), user);
     }
-    const user = this.#signReleased(outbox.map(([, group]) => group).filter(isGroup));
+    const groups = outbox.map(([, group]) => group).filter(isGroup);
+    const plain = groups.filter((group) => group.login === undefined && !group.candidates);
+    this.#releasedUsers = [...new Set([...this.#released.values(), ...plain.flatMap((group) => group.user ?? [])])];
+    const user = this.#releasedUsers.length === 1 ? this.#releasedUsers[0] : undefined;
     this.#last ??= (last[0]?.[1] as Author | undefined) ?? (user === undefined ? undefined : { user });
     this.#guess();
     return true;
-  }
-
-  /** Release 89fa779 wrote groups without a user before its first `hello`. Gives them to the storage's only user, and returns that. */
-  #signReleased(groups: readonly Group[]): string | undefined {
-    const plain = groups.filter((group) => group.login === undefined && !group.candidates);
-    const users = [...new Set([...this.#released.values(), ...plain.flatMap((group) => group.user ?? [])])];
-    const only = users.length === 1 ? users[0] : undefined;
-    const signature = only === undefined ? { candidates: users } : { user: only };
-    const unsigned = users.length === 0 ? [] : plain.filter((group) => group.user === undefined);
-    void this.vault.write(unsigned.map((group) => [keyOf(group), { ...group, ...signature }]));
-    return only;
   }
 }

@@ -1,4 +1,5 @@
 import { Account } from "./account.js";
+import { updateOf } from "./atomic.js";
 import { ENDED, RoomCache, ROWS } from "./cache.js";
 import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
@@ -32,8 +33,6 @@ import { Vault } from "./vault.js";
 import { isNoGrant, isUnknown, READER } from "./wire.js";
 import type { Push } from "./wire.js";
 
-/** Time limit for the sending tab to discard a message of another tab. */
-const DISCARD_MS = 2_000;
 /** How long `close` and `wipe` wait for a token callback that is running, if they need to know the user. */
 const IDENTIFY_MS = 3_000;
 /** The default of `recentRooms` outside browsers. A storage that survives the process is meant for offline use. */
@@ -70,10 +69,7 @@ class ClientState {
   readonly #pool: SocketPool;
   readonly #threads: ThreadMarks;
   readonly #searches: Searches;
-  readonly #discards = new Map<string, (done: boolean) => void>();
   #device: Promise<string> | undefined;
-  /** Resolves when this tab, if it sends for all, knows what is on disk. */
-  #leading = Promise.resolve();
   /** The user whose data the rooms have, and the state of the account for which the queue was loaded. */
   #shownFor: string | undefined;
   #loadedFor: string;
@@ -95,21 +91,27 @@ class ClientState {
         this.#queue.store.changed();
       },
       recovered: () => this.#recovered(),
-      kept: () => [...this.#queue.entries(), ...this.#loaded().map(({ name, copy }) => [this.#cache(name).metaKey, copy.meta] as const)],
+      lost: () => {
+        this.#queue.disk.restore();
+        return this.#loaded().map(({ name, copy }) => [this.#cache(name).metaKey, copy.meta]);
+      },
     });
     this.#account = new Account(options, this.#vault, () => this.#userChanged());
     this.#known = new KnownRooms(this.#account, this.#vault);
     this.#expiry = new Expiry(!options.keepExpired, this.#vault);
     this.#shownFor = this.#account.user;
     this.#loadedFor = this.#account.id;
-    this.#tabs = new Tabs(storage.sharedAs, {
+    this.#tabs = new Tabs(storage.sharedAs, updateOf(storage) !== undefined, {
       hear: (news) => this.#hear(news),
+      outdated: () => this.#queue.outdated(),
+      load: () => this.#queue.load(),
+      discard: (id) => this.#delivery.api.discard(id),
       lead: (isLeading) => {
-        if (isLeading) this.#leading = this.#lead();
+        if (isLeading) void this.#lead();
         else this.#delivery.uploads.update();
       },
       isWaiting: () => this.#connection.isOnline && !this.#queue.isEmpty,
-      hasFiles: () => this.#queue.hasFiles,
+      hasFiles: () => this.#queue.view.withFiles().some((group) => !group.ended),
     });
     const device = () => (this.#device ??= this.#loadDevice());
     this.#connection = new Connection(options, {
@@ -135,7 +137,11 @@ class ClientState {
       beat: () => Object.fromEntries(this.#joined().map((room) => [room.name, room.seen])),
     });
     this.#queue = new Queue(this.#vault, this.#tabs, this.#account, new UnsentBytes(storage, this.#vault), {
-      changed: (room) => this.#rooms.get(room)?.changed(),
+      changed: (room) => {
+        this.#rooms.get(room)?.changed();
+        this.#delivery.pump(room);
+      },
+      failed: (error) => this.#connection.log({ level: "warn", message: "the storage failed", error }),
       abandoned: (room, upload) => terminate(this.#connection, room, upload),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
@@ -157,7 +163,6 @@ class ClientState {
       },
       deletedLife: (room) => this.#rooms.get(room)?.subscription.deletedLife,
       hasRejoined: (room) => this.#rooms.get(room)?.subscription.hasRejoined === true,
-      discardElsewhere: (id) => this.#discardElsewhere(id),
     });
     this.#attachments = new Attachments(this.#queue, this.#delivery, this.#connection, this.#tabs);
     this.#downloads = new Downloads(this.#connection, this.#queue);
@@ -385,10 +390,7 @@ class ClientState {
     this.#queue.review();
     if (id !== this.#loadedFor) {
       this.#loadedFor = id;
-      void this.#queue.reload().then(() => {
-        this.#delivery.resume();
-        this.#tabs.nudge();
-      });
+      void this.#queue.reload();
     }
     if (user === this.#shownFor) return;
     this.#shownFor = user;
@@ -400,7 +402,7 @@ class ClientState {
     this.#tabs.compete();
     // Unsent messages first, so that they do not move behind new messages of others.
     this.#delivery.resume();
-    this.#tabs.nudge();
+    this.#tabs.watch();
     for (const room of this.#rooms.values()) room.online();
     this.#notices.follow();
     this.#notices.check();
@@ -422,8 +424,7 @@ class ClientState {
 
   /** Uses what is on disk, which could not be read so far. */
   #recovered(): void {
-    void this.#queue.saveAgain();
-    void this.#lead();
+    void this.#queue.recover();
     void this.#known.loaded();
     void this.#expiry.sweep();
     for (const room of this.#rooms.values()) room.reload();
@@ -438,31 +439,12 @@ class ClientState {
   #hear(news: News): void {
     if (news.wiped) return this.#wipedElsewhere();
     this.#queue.hear(news);
-    if (news.groups) this.#tabs.nudge();
-    if (news.ask && this.#tabs.isLeading) this.#leading = this.#lead();
-    const rooms = new Set(news.groups?.map(({ room }) => room));
-    // Behind what is older on disk.
-    if (rooms.size > 0) void this.#leading.then(() => rooms.forEach((room) => this.#tabs.isLeading && this.#delivery.pump(room)));
     if (news.read) {
       const [name, offset, life] = news.read;
       const room = this.#rooms.get(name);
       if (room?.copy.meta.life === life) room?.markRead(offset, false);
     }
-    if (news.discard !== undefined && this.#tabs.isLeading) {
-      const id = news.discard;
-      void this.#delivery.discard(id).then((done) => this.#tabs.tell({ discarded: [id, done] }));
-    }
     if (news.answers) this.#delivery.hear(news.answers);
-    if (news.discarded) this.#discards.get(news.discarded[0])?.(news.discarded[1]);
-  }
-
-  async #discardElsewhere(id: string): Promise<boolean> {
-    const answer = new Promise<boolean>((resolve) => {
-      this.#discards.set(id, resolve);
-      setTimeout(() => resolve(false), DISCARD_MS);
-    });
-    this.#tabs.tell({ discard: id });
-    return answer.finally(() => this.#discards.delete(id));
   }
 
   async #recover(name: string): Promise<void> {
@@ -574,7 +556,7 @@ class ClientState {
     for (const room of this.#rooms.values()) room.close();
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
-    await this.#delivery.saved;
+    await this.#queue.disk.close();
     this.#downloads.reset();
     this.#isEnded = true;
     this.#tabs.close();

@@ -1,18 +1,22 @@
 /** Publishes the queue: for each room in order, with one publish in flight. */
-import { amend } from "./amend.js";
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { Uploads, withNewUploads } from "./files/uploads.js";
-import { isIdle, isPart, NEEDS } from "./group.js";
+import { Uploads, waitForDisk } from "./files/uploads.js";
+import { isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
+import { isEqual } from "./outbox/disk.js";
 import { continuationOf, currentOf } from "./lineage.js";
+import { withoutEarlyChanges } from "./outbox/amend.js";
+import { discard, end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./outbox/changes.js";
+import type { Transaction } from "./outbox/transaction.js";
 import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
 import type { Tabs } from "./tabs.js";
+import { within } from "./time.js";
 import type { Json, Outbox } from "./types.js";
-import { uuid } from "./uuid.js";
+import { successorOf } from "./uuid.js";
 import { type Commands, isNoGrant, isUnknown, type Life, type NewMessage, ServerError } from "./wire.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
@@ -27,8 +31,8 @@ const REMEMBERED_BUSY_MS = 45 * MINUTE;
 const BUSY_ROOM = 1_000_000;
 /** How long to wait for an answer that another tab has to pass on. */
 const ANSWER_MS = 2_000;
-/** Errors that concern the whole publish, not one of its messages. */
-const OF_ALL = ["unauthorized", "forbidden", "not_found", "recreated"];
+/** An older attempt is checked on disk before it is published: another tab may have taken over, and ended it. */
+const CHECKED_MS = 4_000;
 
 /** What the room's app answered to the first message of groups, by id. `undefined`: the reply was lost. */
 export type Answers = readonly (readonly [id: string, answer: Json | undefined])[];
@@ -46,20 +50,16 @@ export interface DeliveryHost {
   deletedLife: (room: string) => Life | undefined;
   /** Whether the application has chosen the room that has this name now. A reload joins it without asking. */
   hasRejoined: (room: string) => boolean;
-  /** Asks the sending tab to discard a group. */
-  discardElsewhere: (id: string) => Promise<boolean>;
 }
 
 export class Delivery {
   readonly #busy = new Set<string>();
   /** The rooms that have stored a message of this client. It may know nothing else of them. */
   readonly reached = new Set<string>();
-  /** New groups that are not on disk yet. Those of one task are written together. */
-  #unsaved: Group[] = [];
+  /** The messages whose retry waits for the disk. */
+  readonly #postponed = new Set<string>();
   /** Who waits for an answer, by message. */
   readonly #asked = new Map<string, (answer: Json | undefined) => void>();
-  /** Resolves when all groups that were sent so far are on disk. */
-  saved = Promise.resolve();
   readonly uploads: Uploads;
 
   constructor(
@@ -69,6 +69,7 @@ export class Delivery {
     private readonly tabs: Tabs,
     private readonly host: DeliveryHost,
   ) {
+    queue.store.subscribe(() => tabs.watch());
     this.uploads = new Uploads(queue, connection, {
       canSend: () => this.#canSend(),
       inLife: (group, request) => this.#inLife(group.room, [group], request),
@@ -84,42 +85,46 @@ export class Delivery {
   readonly api: Outbox = {
     subscribe: (listener) => this.queue.store.subscribe(listener),
     getSnapshot: () => this.queue.store.getSnapshot(),
-    retry: (id) => {
-      const parts = this.#failedParts(this.queue.together(id).filter((group) => group.ended));
-      if (parts.length === 0) this.#retry(id);
-      for (const part of parts) this.#retry(part.id);
-    },
-    discard: (id) => this.discard(id),
+    retry: (id) => this.#retry(id),
+    discard: (id) => this.queue.disk.change((outbox) => discard(outbox, id)),
     drained: () => this.#drained(),
   };
+
+  /** Whether this tab sends: for all, or because no other tab can read its messages. */
+  get isSender(): boolean {
+    return this.connection.isOnline && (this.tabs.isLeading || this.queue.isDiskFailing);
+  }
 
   /** Queues messages as one group; returns their ids. */
   send(room: string, draft: Draft): readonly string[] {
     if (this.connection.isClosed) throw closed();
-    const needsRoom = draft.needsRoom || this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
-    const group = this.queue.add(room, { ...draft, needsRoom, privateLife: draft.privateLife ?? this.rooms.privateLife(room) });
-    if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
-    if (draft.action && this.queue.isLoaded) this.#amend(room);
+    const needsRoom = this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
+    const group = this.queue.add(room, { ...draft, needsRoom, privateLife: this.rooms.privateLife(room) });
+    if (this.connection.isOnline) this.tabs.compete();
     return group.messages.map((message) => message.id);
   }
 
   /** Refuses the edits and parts of redacted messages, and removes their content. */
   redact(room: string, ids: ReadonlySet<string>): void {
-    const isDone = ({ ended, messages }: Group) => ended?.code === "gone" && messages[0]!.data === null;
-    const groups = this.queue.referring(room, ids).filter((group) => (group.action === "edit" || isPart(group)) && !isDone(group));
-    if (groups.length > 0) void this.#end(groups.map(emptied), "refused", new RoomkeeperError("gone", "the message was redacted", false));
+    this.queue.changeIfNeeded((outbox) => refuseDependents(outbox, room, ids));
   }
 
   /** The answer of the room's app to a message that was just queued. */
   async answer(id: string): Promise<Json> {
-    const told = new Promise<Json | undefined>((resolve) => this.#asked.set(id, resolve));
+    let reply: { readonly answer: Json | undefined } | undefined;
+    const told = new Promise<void>((resolve) => {
+      this.#asked.set(id, (answer) => {
+        reply ??= { answer };
+        resolve();
+      });
+    });
     try {
-      const group = await this.#stored(id);
-      // The room may deliver the message before the publish is answered.
-      const late = setTimeout(() => this.hear([[id, undefined]]), ANSWER_MS);
-      const answer = await told;
-      clearTimeout(late);
-      return answer === undefined ? await this.#askAgain(group) : answer;
+      const group = await this.#removed(id);
+      const isTried = group.tried !== undefined;
+      // The room may deliver the message before the publish is answered, and another tab may send it between two reads of this one.
+      if (isTried || this.tabs.isShared) await within(told, ANSWER_MS);
+      if (!isTried && !reply) throw new RoomkeeperError("client_closed", "the message was discarded", false);
+      return reply?.answer === undefined ? await this.#askAgain(group) : reply.answer;
     } finally {
       this.#asked.delete(id);
     }
@@ -171,12 +176,13 @@ export class Delivery {
     }
   }
 
-  /** Resolves when the server has stored a group. */
-  #stored(id: string): Promise<Group> {
+  /** Resolves with the last version of a group, when it is stored or discarded. */
+  #removed(id: string): Promise<Group> {
     let last = this.queue.get(id)!;
     return new Promise((resolve, reject) => {
       const look = () => {
-        const group = this.queue.get(id);
+        // A discard may still fail.
+        const group = this.queue.get(id) ?? this.queue.view.erased.find((erased) => erased.id === id);
         last = group ?? last;
         const { failure, isClosed } = this.connection;
         if (group && !group.ended && !isClosed && !failure) return;
@@ -184,8 +190,6 @@ export class Delivery {
         if (isClosed) reject(closed());
         else if (group) reject(group.ended ? errorOf(group.ended) : failure);
         else if (last.user !== this.queue.user) reject(otherUser());
-        // Only a group that was never tried can be discarded.
-        else if (last.tried === undefined) reject(new RoomkeeperError("client_closed", "the message was discarded", false));
         else resolve(last);
       };
       const stop = this.queue.store.subscribe(look);
@@ -200,79 +204,42 @@ export class Delivery {
 
   /** Sending was interrupted. If a room disappears before it resumes, the waiting groups must not create it again. */
   interrupted(rooms = this.queue.rooms()): void {
-    const waiting = rooms.filter((room) => this.reached.has(room)).flatMap((room) => this.queue.waiting(room));
-    const unbound = waiting.filter((group) => group.life === undefined && !group.needsRoom);
-    if (unbound.length > 0) void this.queue.save(unbound.map((group) => ({ ...group, needsRoom: true })));
+    const reached = rooms.filter((room) => this.reached.has(room));
+    this.queue.changeIfNeeded((outbox) => {
+      for (const group of reached.flatMap((room) => outbox.waiting(room))) {
+        if (group.life === undefined && !group.needsRoom) outbox.put({ ...group, needsRoom: true });
+      }
+    });
   }
 
   /** Starts sending a room's queue, unless that is in progress. */
   pump(room: string): void {
     if (this.#busy.has(room) || !this.#canSend()) return;
     this.#busy.add(room);
-    void this.#drain(room).finally(() => {
-      this.#busy.delete(room);
-      // Groups that were added after the last look at the queue.
-      if (this.#canSend() && this.#sendable(room).length > 0) this.pump(room);
-    });
-  }
-
-  /** Deletes a message with its group and those together with it, unless an attempt may have stored them. */
-  async discard(id: string): Promise<boolean> {
-    const groups = this.queue.together(id);
-    if (groups.length === 0) return false;
-    if (!groups[0]!.ended) {
-      // The sending tab knows a group only once it is saved.
-      if (!this.tabs.isLeading && this.connection.isOnline) return this.saved.then(() => this.host.discardElsewhere(id));
-      if (groups.some((group) => group.tried !== undefined || this.queue.isSending(group))) return false;
-    }
-    const ids = new Set(groups.flatMap((group) => group.messages.map((message) => message.id)));
-    const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => (group.action || isPart(group)) && isIdle(group));
-    await Promise.all([this.queue.discard([...groups, ...changes]), this.queue.closeGaps(groups)]);
-    return true;
-  }
-
-  /** The refused and uncertain parts of the streams that these groups of one room continue, in order. */
-  #failedParts(groups: readonly Group[]): Group[] {
-    const streams = new Set(groups.filter(isPart).map(streamOf));
-    return streams.size === 0 ? [] : this.queue.referring(groups[0]!.room, streams).filter((group) => group.ended && isPart(group));
+    queueMicrotask(() => void this.#drain(room));
   }
 
   #retry(id: string): void {
-    const groups = this.queue.together(id);
-    if (!groups[0]?.ended) return;
-    const { ended, tried, life: former, privateLife: writtenFor, together, ...first } = groups[0];
-    const { room, action } = first;
-    const messages = groups.flatMap((group) => group.messages);
-    // What was written for a private room reaches its successor only after `rejoin`.
-    const life = this.rooms.mayBePrivate(room) ? this.host.deletedLife(room) : undefined;
-    const privateLife = this.host.hasRejoined(room) ? undefined : writtenFor;
-    const needsRoom = former !== undefined || first.needsRoom === true || ended.state === "uncertain" || this.reached.has(room);
-    // Such a refusal says nothing about earlier attempts, so the server has to recognize the ids.
-    if ((tried !== undefined || (first.bytes && first.mayBeStored)) && OF_ALL.includes(ended.code)) {
-      if (this.connection.isClosed) throw closed();
-      const bound = life && { life: life.life, created: life.created };
-      const again = { ...first, messages, order: uuid(), mayBeStored: true as const, privateLife, ...bound, ...(needsRoom && { needsRoom }) };
-      void Promise.all([this.queue.save([again]), this.queue.remove(groups.slice(1))]).then(() => {
-        this.pump(room);
-        this.tabs.nudge();
-      });
-      return;
-    }
-    // `pictures` names files by their ids: with new ones, the originals would be uploaded.
-    const mayBeAttached = first.bytes && !first.pictures && (ended.state === "uncertain" || ended.code === "conflict");
-    const content = mayBeAttached ? withNewUploads(first) : { messages, bytes: first.bytes };
-    const { extraSize, pictures } = first;
-    const ids = this.send(room, { ...content, extraSize, pictures, action, life, needsRoom, privateLife });
-    if (first.candidates) this.queue.bytes.sign(this.queue.get(ids[0]!)!);
-    void this.queue.remove(groups);
-    // Edits and replies follow their target to its new id.
-    const renamed = new Map(messages.map(({ id }, at) => [id, ids[at]!]));
-    const follow = (message: Group["messages"][number]) => {
-      const ref = renamed.get(message.ref ?? "");
-      return ref === undefined ? message : { ...message, ref };
+    const { queue, rooms, host } = this;
+    const [group] = queue.view.together(id);
+    if (!group?.ended) return;
+    if (this.connection.isClosed) throw closed();
+    const { room } = group;
+    const target = {
+      life: rooms.mayBePrivate(room) ? host.deletedLife(room) : undefined,
+      needsRoom: rooms.mayBePrivate(room) || this.reached.has(room),
+      privateLife: rooms.privateLife(room),
+      hasRejoined: host.hasRejoined(room),
+      signature: queue.sign([group, ...failedParts(queue.view, [group])].map((failed) => successorOf(failed.id))),
     };
-    const followers = this.queue.referring(room, renamed).filter(isIdle);
-    if (followers.length > 0) void this.queue.save(followers.map((group) => ({ ...group, messages: group.messages.map(follow) })));
+    void queue.disk.change((outbox) => retry(outbox, id, target)).then(async (isDone) => {
+      if (isDone || this.#postponed.has(id)) return;
+      this.#postponed.add(id);
+      await waitForDisk();
+      this.#postponed.delete(id);
+      if (!this.connection.isClosed) this.#retry(id);
+    });
+    if (this.connection.isOnline) this.tabs.compete();
   }
 
   async #drained(): Promise<void> {
@@ -290,13 +257,9 @@ export class Delivery {
     });
   }
 
-  #amend(room: string): void {
-    void amend(this.queue, room, this.tabs.isExclusive);
-  }
-
   /** The waiting groups of a room that need no upload first, in order. */
-  #sendable(room: string): Group[] {
-    return this.uploads.sendable(this.queue.waiting(room));
+  #sendable(outbox: Transaction, room: string): Group[] {
+    return this.uploads.sendable(withoutEarlyChanges(outbox, room));
   }
 
   /** Runs a request with the life that these groups are meant for. */
@@ -308,61 +271,64 @@ export class Delivery {
   }
 
   #canSend(): boolean {
-    return this.connection.isOnline && this.tabs.isLeading && this.queue.isLoaded;
-  }
-
-  /** Writes new groups to disk. Those that can be published immediately get their `tried` in the same write. */
-  async #flush(): Promise<void> {
-    // Their place is behind what is there.
-    await this.queue.loaded;
-    const rooms = [...new Set(this.#unsaved.map((group) => group.room))];
-    const changed = new Set(this.#unsaved.filter((group) => group.action).map((group) => group.room));
-    for (const room of changed) this.#amend(room);
-    // As they are now: an attempt may have begun since.
-    const groups = new Set(this.#unsaved.flatMap((group) => this.queue.get(group.id) ?? []));
-    this.#unsaved = [];
-    const isNext = (room: string) => !this.#busy.has(room) && this.#sendable(room).every((group) => groups.has(group));
-    const ready = new Set(this.#canSend() ? rooms.filter(isNext) : []);
-    const tried = this.connection.now();
-    await this.queue.save([...groups].map((group) => (ready.has(group.room) && !group.withFiles ? { ...group, tried } : group)));
-    for (const room of rooms) this.pump(room);
-    for (const room of changed) void this.tabs.whileNobodySends(() => amend(this.queue, room, true));
-    this.tabs.nudge();
+    return this.isSender && this.queue.isLoaded;
   }
 
   async #drain(room: string): Promise<void> {
-    while (this.#canSend()) {
-      this.#amend(room);
-      let batch = this.#nextBatch(room);
-      if (batch.length === 0) return;
-      const missing = NEEDS.find(([feature, needsIt]) => !this.connection.has(feature) && batch.some(needsIt));
-      if (missing) {
-        const [feature, needsIt] = missing;
-        await this.#end(batch.some((group) => group.together) ? batch : batch.filter(needsIt), "refused", unsupported(feature));
-        continue;
+    const { queue } = this;
+    try {
+      while (this.#canSend() && this.#sendable(queue.view, room).length > 0) {
+        const checked = Date.now();
+        const batch = await queue.disk.change((outbox) => this.#beginAttempt(outbox, room), "attempt");
+        if (batch.length > 0) await this.#attempt(room, batch, checked);
       }
-      const { tried } = batch[0]!;
-      if (tried === undefined) {
-        const now = this.connection.now();
-        batch = batch.map((group) => ({ ...group, tried: now }));
-        await this.queue.save(batch);
-      } else if (await this.#isForgotten(room, batch, tried)) {
-        const message = "it may have been stored some time ago; the server does not remember";
-        await this.#end(batch, "uncertain", new RoomkeeperError("timeout", message, false));
-        continue;
-      }
-      this.queue.mark(batch, true);
-      await this.#publish(room, batch).finally(() => this.queue.mark(batch, false));
+    } finally {
+      this.#busy.delete(room);
     }
   }
 
+  /** Records an attempt, and returns its groups. Nothing else is ever published, and no tab changes their content until the attempt ends. */
+  #beginAttempt(outbox: Transaction, room: string): readonly Group[] {
+    if (!this.#canSend()) return [];
+    this.queue.amend(outbox, room);
+    const batch = this.#nextBatch(outbox, room);
+    if (batch[0]?.tried !== undefined || this.#missingFeature(batch)) return batch;
+    const tried = this.connection.now();
+    const attempt = batch.map((group) => ({ ...group, tried }));
+    for (const group of attempt) outbox.put(group);
+    return attempt;
+  }
+
+  #missingFeature(batch: readonly Group[]): (typeof NEEDS)[number] | undefined {
+    return NEEDS.find(([feature, needsIt]) => !this.connection.has(feature) && batch.some(needsIt));
+  }
+
+  /** @param checked when the batch was read from disk */
+  async #attempt(room: string, batch: readonly Group[], checked: number): Promise<void> {
+    const { queue } = this;
+    const { tried } = batch[0]!;
+    const missing = this.connection.isOnline && this.#missingFeature(batch);
+    if (missing) {
+      const [feature, needsIt] = missing;
+      return this.#end(batch.some((group) => group.together) ? batch : batch.filter(needsIt), "refused", unsupported(feature));
+    }
+    if (tried === undefined) return;
+    if (!(await queue.disk.confirmAttempt(batch, tried))) return;
+    if (await this.#isForgotten(room, batch, tried)) {
+      const message = "it may have been stored some time ago; the server does not remember";
+      return this.#end(batch, "uncertain", new RoomkeeperError("timeout", message, false));
+    }
+    queue.mark(batch, true);
+    await this.#publish(room, batch, checked).finally(() => queue.mark(batch, false));
+  }
+
   /** Chooses the groups of the next publish: those of an earlier attempt, or as many new ones as fit. */
-  #nextBatch(room: string): Group[] {
+  #nextBatch(outbox: Transaction, room: string): Group[] {
     const { max_batch } = this.connection.limits;
     const batch: Group[] = [];
     let count = 0;
     let bytes = 0;
-    for (const group of this.#sendable(room)) {
+    for (const group of this.#sendable(outbox, room)) {
       count += group.messages.length;
       bytes += new TextEncoder().encode(JSON.stringify(group.messages)).length;
       const isOther = batch[0]?.tried !== group.tried || differ("life", batch, group) || differ("user", batch, group);
@@ -376,23 +342,23 @@ export class Delivery {
   }
 
   /** Publishes groups, and repeats that until the result is known or the connection is lost. */
-  async #publish(room: string, groups: readonly Group[]): Promise<void> {
-    // A discard may have renumbered the parts since their batch was formed.
-    groups = groups.map((group) => (isPart(group) && this.queue.get(group.id)) || group);
+  async #publish(room: string, groups: readonly Group[], checked: number): Promise<void> {
     // A stream with a gap would pass for a whole one.
-    const [gap] = this.#failedParts(groups.filter((group) => !group.allowGaps));
+    const [gap] = failedParts(this.queue.view, groups.filter((group) => !group.allowGaps));
     if (gap) {
-      const isBehindGap = (group: Group) => isPart(group) && streamOf(group) === streamOf(gap);
+      const isBehindGap = (group: Group) => isPart(group) && refOf(group) === refOf(gap);
       await this.#end(groups.filter(isBehindGap), gap.ended!.state, errorOf(gap.ended!));
       const others = groups.filter((group) => !isBehindGap(group));
-      return others.length > 0 ? this.#publish(room, others) : undefined;
+      return others.length > 0 ? this.#publish(room, others, checked) : undefined;
     }
     const [life, user] = [known("life", groups), known("user", groups)];
     const messages = groups.flatMap((group) => group.messages);
     const action = groups[0]!.action ?? "publish";
-    const delivered = this.#delivered(groups);
     const retry = this.connection.retrying({ kind: "write", room });
     while (this.connection.isOnline) {
+      if (this.tabs.isShared && Date.now() - checked > CHECKED_MS) await this.queue.disk.read();
+      const open = stillOpen(this.queue.view, groups);
+      if (!groups.every((group, at) => isEqual(open[at]?.messages, group.messages))) return;
       // Before each attempt: another user may have connected since the last one. Then the groups have left the queue, and wait on disk.
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
@@ -400,7 +366,7 @@ export class Delivery {
         const request = (life: string | undefined) =>
           this.connection.request(action, { room, messages: sent, life }, ({ answers = [] }) => this.#answered(groups, answers));
         const reply = this.#inLife(room, groups, request);
-        const { offsets } = (await Promise.race([retry.track(reply), delivered])) ?? {};
+        const { offsets } = (await this.#unlessDelivered(groups, retry.track(reply))) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
         const stored = groups.map((group) => {
@@ -408,7 +374,7 @@ export class Delivery {
           at += group.messages.length;
           return [group, offset] as const;
         });
-        return await this.queue.stored(stored);
+        return this.queue.stored(stored);
       } catch (error) {
         if (!(error instanceof RoomkeeperError)) throw error;
         if (!this.connection.isOnline) return;
@@ -423,9 +389,11 @@ export class Delivery {
           if (action === "edit" && error.code === "gone") this.host.redacted(room, messages[0]!.ref!);
           if (groups[0]!.bytes) {
             const refusal = this.uploads.rejected(groups[0]!, error);
+            if (refusal) return this.#end(groups, "refused", refusal);
             // The server looks for a duplicate first, so no attempt has stored it.
-            const { tried, ...untried } = groups[0]!;
-            return refusal ? this.#end(groups, "refused", refusal) : this.queue.save([untried]);
+            return this.queue.disk.change((outbox) => {
+              for (const { tried, ...untried } of stillOpen(outbox, groups)) outbox.put(untried);
+            });
           }
           // The server refused one of the groups, or stored some of them at an earlier attempt. Find out which by halves.
           const places = groups.map((_, at) => at).slice(1);
@@ -440,10 +408,10 @@ export class Delivery {
           const isOfAll = OF_ALL.includes(error.code) && !mayBeOfOne;
           const half = isOfAll ? undefined : seams[seams.length >> 1];
           if (half === undefined) return this.#end(groups, "refused", error);
-          await this.#publish(room, groups.slice(0, half));
+          await this.#publish(room, groups.slice(0, half), checked);
           // The second half must not overtake a first one that waits for a restored room.
-          if (this.queue.waiting(room).some(({ id }) => id === groups[half - 1]!.id)) return;
-          return this.#publish(room, groups.slice(half));
+          if (this.queue.view.waiting(room).some(({ id }) => id === groups[half - 1]!.id)) return;
+          return this.#publish(room, groups.slice(half), checked);
         }
       }
     }
@@ -451,11 +419,13 @@ export class Delivery {
 
   /** If the error shows that the room was restored, moves the waiting groups to its new life. They keep their ids, which it may know. */
   async #continues(room: string, life: string, error: RoomkeeperError): Promise<boolean> {
-    const bound = this.queue.waiting(room).filter((group) => group.life === life);
-    const { current } = continuationOf({ life, created: bound[0]?.created }, currentOf(error)) ?? {};
+    const bound = (outbox: Transaction) => outbox.waiting(room).filter((group) => group.life === life);
+    const { current } = continuationOf({ life, created: bound(this.queue.view)[0]?.created }, currentOf(error)) ?? {};
     if (!current) return false;
     this.host.restored(room, life, current);
-    await this.queue.save(bound.map((group) => ({ ...group, life: current.life, created: current.created })));
+    await this.queue.disk.change((outbox) => {
+      for (const group of bound(outbox)) outbox.put({ ...group, life: current.life, created: current.created });
+    });
     await this.host.recover(room);
     return true;
   }
@@ -472,15 +442,13 @@ export class Delivery {
     this.tabs.tell({ answers: told });
   }
 
-  /** Resolves when the room has delivered all groups, or they were stored otherwise. The reply may be lost. */
-  #delivered(groups: readonly Group[]): Promise<undefined> {
-    return new Promise((resolve) => {
-      const stop = this.queue.store.subscribe(() => {
-        if (groups.some((group) => this.queue.get(group.id))) return;
-        stop();
-        resolve(undefined);
-      });
+  /** Waits for a reply, which may be lost, only until the room has delivered all groups or they were stored otherwise. */
+  #unlessDelivered<T>(groups: readonly Group[], reply: Promise<T>): Promise<T | undefined> {
+    let stop = () => {};
+    const delivered = new Promise<undefined>((resolve) => {
+      stop = this.queue.store.subscribe(() => groups.some((group) => this.queue.get(group.id)) || resolve(undefined));
     });
+    return Promise.race([reply, delivered]).finally(stop);
   }
 
   /** Whether the server may have stored the groups at an earlier attempt and forgotten their ids since. */
@@ -518,19 +486,11 @@ export class Delivery {
   async #end(groups: readonly Group[], state: "refused" | "uncertain", error: RoomkeeperError): Promise<void> {
     const { code, message, retry, items } = error;
     this.connection.log({ level: "warn", message: `a message is ${state}`, room: groups[0]?.room, error });
-    const ended = { state, code, message, retry, items };
-    // `redact` may have emptied a part while it was in flight.
-    const isRedacted = (group: Group) => code === "gone" && (group.action === "edit" || this.queue.get(group.id)?.ended?.code === "gone");
-    await this.queue.save(groups.map((group) => ({ ...(isRedacted(group) ? emptied(group) : group), ended })));
+    await this.queue.disk.change((outbox) => {
+      end(outbox, groups, { state, code, message, retry, items });
+      this.queue.amend(outbox, groups[0]!.room);
+    });
   }
-}
-
-function streamOf(part: Group): string | undefined {
-  return part.messages[0]!.ref;
-}
-
-function emptied(group: Group): Group {
-  return { ...group, messages: group.messages.map((message) => ({ ...message, data: null })) };
 }
 
 function otherUser(): RoomkeeperError {

@@ -1,7 +1,6 @@
 /** The outbox's stored format. */
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
-import type { Entry } from "./types.js";
 import type { Feature, NewMessage } from "./wire.js";
 
 /** Prefix of the groups' keys. */
@@ -26,12 +25,14 @@ export interface Group {
   readonly messages: readonly NewMessage[];
   /** Set if its only message changes the message `ref`. A redaction's `data` is `null`. */
   readonly action?: "edit" | "redact";
+  /** Set if it changes a refused message that a retry gives a new id. */
+  readonly ofRefused?: true;
   /** The user who wrote it, if known. */
-  readonly user?: string;
+  readonly user?: string | undefined;
   /** Identifies the writer if no node had named the user yet: the token's issuer and subject, or the profile. */
-  readonly login?: string;
+  readonly login?: string | undefined;
   /** Set if the writer is unknown: the users who may see the group and retry it. Empty: all users. */
-  readonly candidates?: readonly string[];
+  readonly candidates?: readonly string[] | undefined;
   /** The life of the room at that time, if known. */
   readonly life?: string;
   /** When that room was created. It identifies the room across restores. */
@@ -66,6 +67,8 @@ export interface Group {
   /** Why the client stopped sending it. */
   readonly ended?: Ended;
 }
+
+export type Signature = Pick<Group, "written" | "user" | "login" | "candidates">;
 
 export interface PicturePlan {
   /** The id for its thumbnail. It is chosen in advance, so that preparing the picture again gives the same message. */
@@ -105,19 +108,16 @@ export function versionOf(key: string, version: (typeof VERSIONS)[number]): stri
 }
 
 /**
- * The keys that may have bytes of these groups, some of them twice. An original stays beside its new encoding, since a tab that lags may
- * still name it.
+ * The keys that may have bytes of these groups, some of them twice. An original stays beside its new encoding, since a tab of an earlier
+ * release may still name it.
  */
 export function bytesOf(groups: readonly Group[]): string[] {
   const keys = groups.flatMap(({ bytes }) => Object.values(bytes ?? {}));
   return keys.flatMap((key) => VERSIONS.map((version) => versionOf(key, version)));
 }
 
-/** Leaves out the changes that store bytes, and the groups that may need those: another tab would find them incomplete. */
-export function withoutNewFiles(changes: readonly Entry[]): readonly Entry[] {
-  const bytes = new Set(changes.filter(([key, value]) => key.startsWith(BYTES) && value !== undefined).map(([key]) => key));
-  const needsThem = (group: Group) => group.withFiles && (!group.bytes || bytesOf([group]).some((key) => bytes.has(key)));
-  return bytes.size === 0 ? changes : changes.filter(([key, value]) => !bytes.has(key) && !(isGroup(value) && needsThem(value)));
+export function isSameAuthor(a: Group, b: Group): boolean {
+  return a.user === b.user && a.login === b.login && `${a.candidates}` === `${b.candidates}`;
 }
 
 /** Whether a group only continues a stream. */

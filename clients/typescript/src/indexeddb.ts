@@ -1,3 +1,4 @@
+import { setUpdate } from "./atomic.js";
 import { blobWriters } from "./files/bytes.js";
 import type { Entry, Storage } from "./types.js";
 
@@ -36,12 +37,15 @@ export function indexedDbStorage(name: string): Storage {
   };
 
   /** Runs a transaction, and once more if the connection was lost. */
-  const run = async <T>(mode: IDBTransactionMode, work: (store: IDBObjectStore) => () => T): Promise<T> => {
+  const run = async <T>(mode: IDBTransactionMode, work: (store: IDBObjectStore, abort: (error: unknown) => void) => () => T): Promise<T> => {
     const attempt = async () => {
       const database = await open();
       return new Promise<T>((resolve, reject) => {
         const transaction = database.transaction(STORE, mode, { durability: "strict" });
-        const result = work(transaction.objectStore(STORE));
+        const result = work(transaction.objectStore(STORE), (error) => {
+          reject(error);
+          transaction.abort();
+        });
         transaction.oncomplete = () => resolve(result());
         transaction.onabort = () => reject(transaction.error ?? new DOMException("aborted", "AbortError"));
       });
@@ -64,9 +68,9 @@ export function indexedDbStorage(name: string): Storage {
         const found: Entry[] = [];
         const range = IDBKeyRange.bound(from, to, false, true);
         if (limit === undefined) {
-          const keys = store.getAllKeys(range);
-          const values = store.getAll(range);
-          return () => keys.result.map((key, index) => [key as string, values.result[index]] as const);
+          const { entries } = getAll(store, range);
+          commit(store, []);
+          return entries;
         }
         const cursor = store.openCursor(range, "prev");
         cursor.onsuccess = () => {
@@ -79,10 +83,7 @@ export function indexedDbStorage(name: string): Storage {
       }),
     write: (entries) =>
       run("readwrite", (store) => {
-        for (const [key, value] of entries) {
-          if (value === undefined) store.delete(key);
-          else store.put(value, key);
-        }
+        commit(store, entries);
         return () => undefined;
       }),
     close: () => {
@@ -99,5 +100,35 @@ export function indexedDbStorage(name: string): Storage {
     },
   };
   blobWriters.add(storage.write);
+  setUpdate(storage, (prefixes, decide) =>
+    run("readwrite", (store, abort) => {
+      const reads = prefixes.map((prefix) => getAll(store, IDBKeyRange.bound(prefix, `${prefix}\uffff`, false, true)));
+      // Requests succeed in their order.
+      reads.at(-1)!.request.onsuccess = () => {
+        try {
+          commit(store, decide(reads.flatMap(({ entries }) => entries())));
+        } catch (error) {
+          abort(error);
+        }
+      };
+      return () => undefined;
+    }),
+  );
   return storage;
+}
+
+/** `entries` can be called once `request` has succeeded. */
+function getAll(store: IDBObjectStore, range: IDBKeyRange): { request: IDBRequest; entries: () => Entry[] } {
+  const keys = store.getAllKeys(range);
+  const request = store.getAll(range);
+  return { request, entries: () => keys.result.map((key, index) => [key as string, request.result[index]]) };
+}
+
+/** Without an explicit commit, the transaction would wait for this page, and block all other tabs while the page is paused. */
+function commit(store: IDBObjectStore, entries: readonly Entry[]): void {
+  for (const [key, value] of entries) {
+    if (value === undefined) store.delete(key);
+    else store.put(value, key);
+  }
+  store.transaction.commit?.();
 }

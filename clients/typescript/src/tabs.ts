@@ -1,6 +1,8 @@
-/** Coordinates the tabs of one user that share a storage: broadcasts changes, and elects the tab that sends for all. */
+/** Connects the tabs of one user that share a storage, and elects the tab that sends. That only saves traffic: several senders are safe. */
 import type { Answers } from "./delivery.js";
+import type { Group } from "./group.js";
 import type { QueueNews } from "./queue.js";
+import { follow, uuid } from "./uuid.js";
 
 /** Another tab takes over if the sending one does not answer within this time. Phones freeze tabs that hold a lock. */
 const SILENCE_MS = 5_000;
@@ -8,23 +10,39 @@ const SILENCE_MS = 5_000;
 export interface News extends QueueNews {
   /** A new read position. */
   read?: readonly [room: string, offset: number, life?: string | undefined];
-  /** Asks the sending tab for a sign of life, and answers. */
-  ask?: true;
-  awake?: true;
-  /** Set with `awake` by releases that can send files. */
-  sendsFiles?: true;
-  /** On the channel, the groups that are `withFiles`: releases without files would send those in `groups`. */
-  fileGroups?: QueueNews["groups"];
-  /** Asks the sending tab to discard a group, and answers whether that was possible. */
-  discard?: string;
-  discarded?: readonly [id: string, done: boolean];
   answers?: Answers;
   /** The user's data was deleted. */
   wiped?: true;
 }
 
+interface Broadcast extends News {
+  /** Missing in the broadcasts of releases up to ef52f7c, whose tabs send from their memory. */
+  transacts?: true;
+  /** Set by a sending tab that is sure that no tab of such a release sends. */
+  excludesReleases?: boolean;
+  /** Has the sending tab read the disk, and answer with `awake`. */
+  ask?: boolean;
+  awake?: true;
+  /** Set with `awake` by releases that can send files. */
+  sendsFiles?: true;
+  /** Without Web Locks, the tab with the greatest claim sends. */
+  claim?: string;
+  /** Each of these means "read again". Only tabs of those releases use the values; some must not see groups that are `withFiles`. */
+  groups?: readonly Group[];
+  fileGroups?: readonly Group[];
+  removed?: readonly string[];
+  /** A tab of those releases asks the sending tab to discard a group, and gets the result. */
+  discard?: string;
+  discarded?: readonly [id: string, isDone: boolean];
+}
+
 export interface TabsHost {
   hear: (news: News) => void;
+  /** Another tab has changed the outbox. */
+  outdated: () => void;
+  /** Reads the outbox. Returns false if the disk fails. */
+  load: () => Promise<boolean>;
+  discard: (id: string) => Promise<boolean>;
   /** This tab became the sending one, or stopped being it. */
   lead: (isLeading: boolean) => void;
   /** Whether this tab is online and has unsent messages. */
@@ -35,23 +53,42 @@ export interface TabsHost {
 
 export class Tabs {
   isLeading = false;
+  /** Whether a tab of a release that sends from its memory has been heard. */
+  hasRelease = false;
+  /** Whether such a tab may be the sending one. */
+  #mayReleaseSend = false;
+  #hasCompany = false;
   /** Of the lock and the channel. */
   #name: string | undefined;
   #channel: BroadcastChannel | undefined;
-  /** Web Locks or BroadcastChannel are missing or refused: this tab sends for itself. */
-  #isAlone = false;
-  /** Whether another tab has shown itself to one that sends for itself. */
-  #hasCompany = false;
-  #release: (() => void) | undefined;
+  /** False if Web Locks are missing or refused. */
+  #hasLocks: boolean = globalThis.navigator?.locks !== undefined;
+  /** Whether the previous sender has released the lock. One that has lost it may not know that yet. */
+  #isGranted = false;
+  #claim = "";
+  #unlock: (() => void) | undefined;
   #isAwake = true;
-  #nudgeTimer: ReturnType<typeof setTimeout> | undefined;
-  #laterTimer: ReturnType<typeof setTimeout> | undefined;
+  #watchTimer: ReturnType<typeof setTimeout> | undefined;
 
-  /** @param sharedAs name of the shared storage. Without one, each tab sends for itself. */
+  /**
+   * @param sharedAs name of the shared storage. Without one, each tab sends for itself.
+   * @param hasTransactions whether the storage can read and write atomically without a lock
+   */
   constructor(
     private readonly sharedAs: string | undefined,
+    private readonly hasTransactions: boolean,
     private readonly host: TabsHost,
   ) {}
+
+  get isShared(): boolean {
+    return this.sharedAs !== undefined;
+  }
+
+  /** Whether every tab that begins an attempt will see the result of a transaction that runs now. */
+  get isExclusive(): boolean {
+    const isAtomic = this.hasTransactions || this.#hasLocks || (this.#channel !== undefined && !this.#hasCompany);
+    return isAtomic && (this.#isGranted || !this.#mayReleaseSend);
+  }
 
   /** Joins the tabs of a user, and leaves those of the previous one. */
   open(user: string | undefined): void {
@@ -62,138 +99,147 @@ export class Tabs {
     if (name === undefined) return;
     try {
       this.#channel = new BroadcastChannel(name);
-      this.#channel.onmessage = ({ data }: MessageEvent<News>) => {
-        if (this.#isAlone && !data.wiped) {
-          this.#hasCompany = true;
-          if (data.ask) this.tell({ awake: true });
-          return;
-        }
-        // Without unsent messages this tab cannot help: the other one has missed an ack, or has a message that only it knows.
-        if (data.ask && this.isLeading && this.host.isWaiting()) this.tell({ awake: true, sendsFiles: true });
-        if (data.sendsFiles || ((data.awake || data.stored) && !this.host.hasFiles())) this.#isAwake = true;
-        this.host.hear(data.fileGroups ? { ...data, groups: [...(data.groups ?? []), ...data.fileGroups] } : data);
-      };
-      this.#isAlone = !navigator.locks;
+      this.#channel.onmessage = ({ data }: MessageEvent<Broadcast>) => this.#hear(data);
     } catch {
-      this.#isAlone = true;
+      // Without a channel, this tab sends whatever it finds on disk.
     }
-    // Has the sending tab look for what closed tabs have left on disk since it began.
-    this.tell({ ask: true });
+    // A sending tab of an earlier release reveals itself by answering the discard.
+    this.tell({ ask: true, discard: "" });
   }
 
-  tell(news: News): void {
-    if (this.#isAlone && !news.wiped && !news.ask && !news.awake) return;
-    const fileGroups = news.groups?.filter(({ withFiles }) => withFiles);
-    const groups = news.groups?.filter(({ withFiles }) => !withFiles);
+  tell(news: Broadcast): void {
     try {
-      this.#channel?.postMessage(fileGroups?.length ? { ...news, groups, fileGroups } : news);
+      this.#channel?.postMessage({ ...news, transacts: true, excludesReleases: this.#isGranted });
     } catch {
-      this.#goAlone();
+      this.#channel = undefined;
+      if (this.#unlock) this.#lead(true);
     }
   }
 
-  /** Whether no other tab can begin to send a message now. */
-  get isExclusive(): boolean {
-    if (this.sharedAs === undefined) return true;
-    return this.#isAlone ? this.#channel !== undefined && !this.#hasCompany : this.isLeading;
+  /** Has the other tabs read the outbox again. New groups are left out, so that even a tab of an earlier release has to read them. */
+  announce(rewritten: readonly Group[], removed: readonly string[], hasNew: boolean): void {
+    const groups = rewritten.filter(({ withFiles }) => !withFiles);
+    this.tell({ groups, fileGroups: rewritten.filter(({ withFiles }) => withFiles), removed, ask: hasNew });
   }
 
-  /** Runs a task under the lock of the sending tab, if no tab has it. */
-  async whileNobodySends(task: () => Promise<void>): Promise<void> {
-    if (!this.#channel || this.#isAlone || this.isLeading) return;
-    const request = async () => navigator.locks.request(this.#name!, { ifAvailable: true }, (lock) => lock && task());
-    await request().catch(() => {
-      // The lock was refused or stolen. The tab that sends does the same work first.
-    });
+  /** Runs a transaction. Beside a tab of an earlier release, it takes the sender's lock if that is free. */
+  excludingReleases(task: (isLocked: boolean) => Promise<void>): Promise<void> {
+    if (this.isExclusive || !this.#channel) return task(false);
+    return this.#locked(this.#name!, { ifAvailable: true }, (lock) => task(!!lock));
   }
 
   /** Runs a task at once, under the lock `name` unless another tab has it. A crash releases the lock. */
-  async tryLock(name: string, task: (isTaken: boolean) => Promise<void>): Promise<void> {
-    let result: Promise<void> | undefined;
-    const request = async () => navigator.locks.request(name, { ifAvailable: true }, (lock) => (result = task(!lock)));
-    if (this.#channel) {
-      await request().catch(() => {
-        // Web Locks are missing or refused, or `result` has the error.
-      });
-    }
-    return result ?? task(false);
+  tryLock(name: string, task: (isTaken: boolean) => Promise<void>): Promise<void> {
+    return this.#locked(name, { ifAvailable: true }, (lock) => task(lock === null));
   }
 
-  /** Runs a task after a while, unless one is scheduled already or this tab leaves the others. */
-  later(task: () => void): void {
-    if (!this.#channel) return;
-    this.#laterTimer ??= setTimeout(() => {
-      this.#laterTimer = undefined;
-      task();
-    }, SILENCE_MS);
+  /** Runs a task while no other tab runs one, for a storage without transactions. */
+  inMutex(task: () => Promise<void>): Promise<void> {
+    return this.#locked(`${this.sharedAs}:outbox`, {}, task);
   }
 
   /** Waits for the lock of the sending tab, or steals it. Only tabs with a connection compete. */
   compete(steal = false): void {
-    if (!this.#channel || this.#isAlone) return this.#lead(true);
-    if (this.#release && !steal) return;
-    this.#release?.();
-    let release = () => {};
-    const isReleased = new Promise<void>((resolve) => (release = resolve));
-    const abort = new AbortController();
-    this.#release = () => {
-      release();
-      abort.abort();
-    };
-    const mine = this.#release;
-    const hold = () => {
-      if (this.#release !== mine) return;
+    if (this.isLeading) return;
+    if (!this.#channel || !this.#hasLocks) {
+      this.#claim = uuid();
+      this.tell({ claim: this.#claim });
       this.#lead(true);
-      return isReleased;
-    };
-    const request = async () => navigator.locks.request(this.#name!, steal ? { steal } : { signal: abort.signal }, hold);
-    const end = (error?: Error) => {
-      if (this.#release !== mine) return;
-      // Refused, for example where the user blocks site data.
-      if (!this.isLeading || error?.name !== "AbortError") return this.#goAlone();
-      // Stolen by another tab.
-      this.yield();
-      this.nudge();
-    };
-    request().then(() => end(), end);
-    // Two senders are harmless, so do not depend on the browser's answer.
-    if (steal) this.#lead(true);
+    } else if (steal || !this.#unlock) void this.#holdLock(steal);
   }
 
-  /** Releases the lock. */
+  /** Stops sending. */
   yield(): void {
-    clearTimeout(this.#nudgeTimer);
-    this.#nudgeTimer = undefined;
-    this.#release?.();
-    this.#release = undefined;
+    clearTimeout(this.#watchTimer);
+    this.#watchTimer = undefined;
+    this.#unlock?.();
+    this.#unlock = undefined;
+    this.#isGranted = false;
     this.#lead(false);
   }
 
   /** Watches the sending tab as long as messages wait, and takes over if it is frozen or idle. */
-  nudge(): void {
-    if (this.isLeading || this.#nudgeTimer !== undefined || !this.host.isWaiting()) return;
-    this.compete();
+  watch(): void {
+    if (this.isLeading || this.#watchTimer !== undefined || !this.host.isWaiting()) return;
+    if (this.#hasLocks) this.compete();
     this.#isAwake = false;
     this.tell({ ask: true });
-    this.#nudgeTimer = setTimeout(() => {
-      this.#nudgeTimer = undefined;
-      if (!this.#isAwake && !this.isLeading && this.host.isWaiting()) this.compete(true);
-      else this.nudge();
+    this.#watchTimer = setTimeout(() => {
+      this.#watchTimer = undefined;
+      if (!this.#isAwake && this.host.isWaiting()) this.compete(true);
+      else this.watch();
     }, SILENCE_MS);
   }
 
   close(): void {
     this.yield();
-    clearTimeout(this.#laterTimer);
-    this.#laterTimer = undefined;
     this.#channel?.close();
-    // Writes that are still in progress have nobody to tell.
     this.#channel = undefined;
   }
 
-  #goAlone(): void {
-    this.#isAlone = true;
-    if (this.#release) this.#lead(true);
+  #hear(news: Broadcast): void {
+    const { transacts, claim, discard } = news;
+    this.#hasCompany = true;
+    this.hasRelease ||= !transacts;
+    if (!transacts || news.excludesReleases) this.#mayReleaseSend = !transacts;
+    if (news.sendsFiles || ((news.awake || news.stored) && !this.host.hasFiles())) this.#isAwake = true;
+    if (claim && claim > this.#claim && !this.#hasLocks) {
+      follow(claim);
+      this.yield();
+      this.watch();
+    }
+    this.host.hear(news);
+    if (news.groups || news.removed || (news.stored && !transacts)) this.host.outdated();
+    if (news.ask && this.isLeading) void this.#answer();
+    // Without locks, a new tab has to learn that it is not alone.
+    if (news.ask && !this.#hasLocks) this.tell({});
+    if (discard && this.isLeading) void this.host.discard(discard).then((isDone) => this.tell({ discarded: [discard, isDone] }));
+  }
+
+  /** A frozen page still receives broadcasts, so the answer depends on what sending needs: the disk and timers. */
+  async #answer(): Promise<void> {
+    if (!(await this.host.load())) return;
+    setTimeout(() => this.isLeading && this.host.isWaiting() && this.tell({ awake: true, sendsFiles: true }));
+  }
+
+  async #holdLock(steal: boolean): Promise<void> {
+    this.#unlock?.();
+    const abort = new AbortController();
+    const { signal } = abort;
+    this.#unlock = () => abort.abort();
+    const hold = async () => {
+      if (signal.aborted) return;
+      const unlocked = new Promise((resolve) => signal.addEventListener("abort", resolve));
+      this.#isGranted = !steal;
+      this.#lead(true);
+      await unlocked;
+    };
+    // The browser may never answer.
+    if (steal) this.#lead(true);
+    let isStolen = false;
+    try {
+      await navigator.locks.request(this.#name!, steal ? { steal } : { signal }, hold);
+    } catch (error) {
+      isStolen = (error as Error).name === "AbortError";
+    }
+    if (signal.aborted) return;
+    this.yield();
+    // Otherwise it was refused, for example where the user blocks site data.
+    this.#hasLocks = isStolen;
+    this.compete();
+    this.watch();
+  }
+
+  /** The task gets `undefined` if there are no locks. */
+  async #locked(name: string, options: LockOptions, task: (lock?: Lock | null) => Promise<void>): Promise<void> {
+    if (!this.isShared || !this.#hasLocks) return task();
+    let result: Promise<void> | undefined;
+    try {
+      await navigator.locks.request(name, options, (lock) => (result = task(lock)));
+    } catch (error) {
+      if (!result && (error as Error).name !== "AbortError") this.#hasLocks = false;
+    }
+    return result ?? task();
   }
 
   #lead(isLeading: boolean): void {

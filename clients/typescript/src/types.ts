@@ -167,6 +167,8 @@ export interface Message<T = Json> {
   readonly edited?: number;
   /** The user's newest edit or redaction of it that is in the outbox. A `refused` or `uncertain` one has been rolled back. */
   readonly change?: UnsentMessage;
+  /** Set if the storage has failed to save it. Only this tab has it then, and closing the tab loses it. */
+  readonly unsaved?: true;
 }
 
 /** Settings of one `send`. */

@@ -19,3 +19,9 @@ export function follow(id: string): void {
   const time = Number.parseInt(id.slice(0, 8) + id.slice(9, 13) + id.slice(15, 17), 16);
   if (time > last) last = time;
 }
+
+/** The id that replaces `id` in a retry. All tabs derive the same one, so the server recognizes a second retry as a duplicate. */
+export function successorOf(id: string): string {
+  const next = (Number.parseInt(id.slice(-8), 16) + 1) >>> 0;
+  return id.slice(0, -8) + next.toString(16).padStart(8, "0");
+}

@@ -1,6 +1,7 @@
+import { type Update, updateOf } from "./atomic.js";
 import { RoomkeeperError } from "./errors.js";
 import { writeTo } from "./files/bytes.js";
-import { withoutNewFiles } from "./group.js";
+import type { Tabs } from "./tabs.js";
 import { background, within } from "./time.js";
 import type { Entry, Storage } from "./types.js";
 
@@ -10,22 +11,24 @@ const CACHE = "m/";
 const CACHE_MS = 250;
 /** Time limit for the disk: browsers leave requests to IndexedDB without an answer, for example after the device woke up. */
 const ANSWER_MS = 3_000;
+/** The end of that time has its own timer: when a paused page continues, its timers may fire before it gets the waiting answers. */
+const GRACE_MS = 250;
 /** Delay before the next attempt while the disk fails. */
-const RETRY_MS = 5_000;
+export const RETRY_MS = 5_000;
 /** A storage is compacted at most this often: that may rewrite all of it. */
 const COMPACT_MS = 1_000;
 /** Writing this finds out whether the disk works. */
 const PROBE: Entry = ["probe", undefined];
 /** If more entries are unsaved while the disk fails, deletions are forgotten: the server recognizes messages that are sent again. */
-const UNSAVED_MAX = 10_000;
+export const UNSAVED_MAX = 10_000;
 
 export interface VaultHost {
   /** `isDurable` or `problem` has changed. */
   changed: () => void;
   /** The disk works again. */
   recovered: () => void;
-  /** Everything in memory that has to be on disk, to write it again after the browser has deleted it. */
-  kept: () => readonly Entry[];
+  /** The browser has deleted the data. Returns entries to write again. */
+  lost: () => readonly Entry[];
 }
 
 /**
@@ -40,7 +43,7 @@ export class Vault {
   #last = Promise.resolve();
   #next: Promise<void> | undefined;
   /** A request was not answered in time, and still is not. */
-  #isLate = false;
+  isLate = false;
   #isClosed = false;
   /** The last call of `rewrite`. */
   #rewriting = Promise.resolve();
@@ -55,7 +58,7 @@ export class Vault {
   ) {
     storage.onLoss?.(() => {
       this.#fail(new Error("the browser has closed or deleted the database"));
-      void this.write([PROBE, ...host.kept()]);
+      void this.write([PROBE, ...host.lost()]);
     });
   }
 
@@ -86,7 +89,7 @@ export class Vault {
   async read(from: string, to: string, limit?: number): Promise<readonly Entry[] | undefined> {
     try {
       // Also throws if the storage returns something other than entries.
-      return await this.#inTime(async () => (await this.storage.read(from, to, limit)).map(([key, value]): Entry => [String(key), value]));
+      return await this.inTime(async () => (await this.storage.read(from, to, limit)).map(([key, value]): Entry => [String(key), value]));
     } catch (cause) {
       const unreadable = new RoomkeeperError("client_storage", "what is stored on this device cannot be read", true, { cause });
       this.#damage = unreadable;
@@ -103,17 +106,34 @@ export class Vault {
     if (entries.length === 0) return;
     this.#add(entries);
     const saved = this.#save();
-    await this.#inTime(() => saved);
+    await this.inTime(() => saved);
   }
 
-  /** Whether the disk fails, and lacks the last value of this key. A deletion is no value. */
-  lacks(key: string): boolean {
-    return !!this.#failure && this.#unsaved.get(key) !== undefined;
-  }
-
-  /** Gives up writing these entries, if they are not on disk yet. It deletes them, because their write may have begun. */
-  cancel(keys: readonly string[]): void {
-    void this.write(keys.filter((key) => this.#unsaved.has(key)).map((key) => [key, undefined]));
+  /** Runs an {@link Update} after the earlier writes. Unlike `write`, it has no time limit, and rejects if the disk fails. */
+  update(prefixes: readonly string[], decide: Parameters<Update>[1], tabs: Tabs): Promise<void> {
+    const { storage } = this;
+    const attempt = async (isFirst: boolean) => {
+      let cached: Entry[] = [];
+      const withCached = (found: readonly Entry[]) => {
+        const entries = decide(found);
+        // A message that leaves the outbox enters the cache in the same transaction.
+        cached = isFirst && entries.length > 0 && !this.#failure ? [...this.#unsaved] : [];
+        return [...cached, ...entries];
+      };
+      const readAndWrite = async () => {
+        const found = await Promise.all(prefixes.map((prefix) => storage.read(prefix, `${prefix}\uffff`)));
+        const entries = withCached(found.flat());
+        if (entries.length > 0) await writeTo(storage, entries);
+      };
+      const update = prefixes.length > 0 && updateOf(storage);
+      await (update ? update(prefixes, withCached) : tabs.inMutex(readAndWrite));
+      this.#markSaved(cached);
+    };
+    const updated = this.#last.then(() => this.#withSpace(attempt));
+    this.#last = updated.catch(() => {
+      // The caller gets the error.
+    });
+    return updated;
   }
 
   /** Writes entries soon. They are copies of what the server has, so a crash may lose them. */
@@ -127,7 +147,7 @@ export class Vault {
     clearTimeout(this.#cacheTimer);
     this.#cacheTimer = undefined;
     const saved = this.#save();
-    await this.#inTime(() => saved);
+    await this.inTime(() => saved);
   }
 
   async close(): Promise<void> {
@@ -165,7 +185,7 @@ export class Vault {
     clearTimeout(this.#compactTimer);
     this.#compactTimer = undefined;
     await this.flush();
-    if (!this.#isClosed) await this.#inTime(async () => this.storage.compact?.()).catch((error: unknown) => this.#fail(error));
+    if (!this.#isClosed) await this.inTime(async () => this.storage.compact?.()).catch((error: unknown) => this.#fail(error));
   }
 
   /** Moves an entry that cannot be read out of the way. */
@@ -204,14 +224,8 @@ export class Vault {
   async #trySave(): Promise<void> {
     const all = [...this.#unsaved];
     if (all.length === 0) return;
-    const write = writeTo(this.storage, all).catch(async (error: unknown) => {
-      if (!isFull(error)) throw error;
-      const cached = await this.storage.read(CACHE, `${CACHE}\uffff`);
-      await this.storage.write(cached.map(([key]) => [key, undefined]));
-      await writeTo(this.storage, all);
-    });
     try {
-      await write.catch((error: unknown) => this.#saveWithoutFiles(all, error)).finally(() => (this.#isLate = false));
+      await this.#withSpace(() => writeTo(this.storage, all)).finally(() => (this.isLate = false));
     } catch (error) {
       for (const [key] of all) if (key.startsWith(CACHE)) this.#unsaved.delete(key);
       return this.#fail(error);
@@ -223,14 +237,16 @@ export class Vault {
     if (!this.#isClosed) this.host.recovered();
   }
 
-  /** A file that the disk refuses must not keep other messages off it. It stays unsaved, so this always rejects. */
-  async #saveWithoutFiles(all: readonly Entry[], error: unknown): Promise<never> {
-    const others = withoutNewFiles(all);
-    if (others.length < all.length) {
-      await this.storage.write(others);
-      this.#markSaved(others);
+  /** If the disk is full, deletes the cached messages and writes again. */
+  async #withSpace(write: (isFirst: boolean) => Promise<void>): Promise<void> {
+    try {
+      await write(true);
+    } catch (error) {
+      if (!isFull(error)) throw error;
+      const cached = await this.storage.read(CACHE, `${CACHE}\uffff`);
+      await this.storage.write(cached.map(([key]) => [key, undefined]));
+      await write(false);
     }
-    throw error;
   }
 
   #markSaved(entries: readonly Entry[]): void {
@@ -239,34 +255,38 @@ export class Vault {
   }
 
   /** Waits for an answer of the disk: at most `ANSWER_MS`, and not at all while an earlier one is late. */
-  async #inTime<T>(ask: () => Promise<T>): Promise<T | undefined> {
-    if (this.#isLate) return undefined;
+  async inTime<T>(ask: () => Promise<T>): Promise<T | undefined> {
+    if (this.isLate) return undefined;
     const answer = ask();
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<undefined>((resolve) => {
-      timer = setTimeout(() => {
-        this.#isLate = true;
+      const giveUp = () => {
+        this.isLate = true;
         this.#fail(new Error(`no answer within ${ANSWER_MS} ms`));
         const answered = () => {
-          this.#isLate = false;
+          this.isLate = false;
           void this.write([PROBE]);
         };
         answer.then(answered, answered);
         resolve(undefined);
-      }, ANSWER_MS);
+      };
+      timer = setTimeout(() => (timer = setTimeout(giveUp, GRACE_MS)), ANSWER_MS - GRACE_MS);
     });
     return Promise.race([answer, late]).finally(() => clearTimeout(timer));
   }
 
   #fail(cause: unknown): void {
-    const code = isFull(cause) ? "client_storage_full" : "client_storage";
-    const what = isFull(cause) ? "is full" : this.#isLate ? "does not answer" : "cannot be used";
-    const message = `the device's storage ${what}: unsent messages are lost when the page closes`;
-    this.#failure = new RoomkeeperError(code, message, true, { cause });
+    this.#failure = storageError(cause, this.isLate);
     this.host.changed();
     clearTimeout(this.#retryTimer);
     if (!this.#isClosed) this.#retryTimer = setTimeout(() => void this.write([PROBE]), RETRY_MS);
   }
+}
+
+export function storageError(cause: unknown, isLate = false): RoomkeeperError {
+  const code = isFull(cause) ? "client_storage_full" : "client_storage";
+  const what = isFull(cause) ? "is full" : isLate ? "does not answer" : "cannot be used";
+  return new RoomkeeperError(code, `the device's storage ${what}: unsent messages are lost when the page closes`, true, { cause });
 }
 
 function present(entries: ReadonlyMap<string, unknown>, prefix: string, end = `${prefix}\uffff`): Entry[] {

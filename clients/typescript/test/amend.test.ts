@@ -1,7 +1,8 @@
 /** Edits and redactions of messages that have not left the device, with a paused clock. */
-import { afterEach, describe, expect, it, vi } from "vitest";
-import { close, disk, page, pass, server, shown, storage, unsent } from "./support/fake-device.js";
+import { describe, expect, it, vi } from "vitest";
+import { close, disk, page, pass, server, shown, unsent } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
+import { shared } from "./support/with-tabs.js";
 
 const log = () => server.items.map(({ kind, data, content }) => (kind ? [kind, content] : data));
 
@@ -126,6 +127,21 @@ it("a refused message is corrected for its retry, or deleted", async () => {
   expect([log(), unsent(client)]).toEqual([["good"], []]);
 });
 
+it.each(["after", "before"])("an edit that is written %s the refusal of an earlier one replaces it", async (when) => {
+  listen();
+  const { client, room } = await page();
+  const id = room.send("first");
+  await pass();
+  const refused = room.edit(id, "bad");
+  if (when === "after") await pass();
+  room.edit(id, "corrected");
+  await pass();
+  expect([unsent(client), room.getSnapshot().messages[0]!.change]).toEqual([[], undefined]);
+  client.outbox.retry(refused);
+  await pass();
+  expect(log()).toEqual(["first", ["edit", "corrected"]]);
+});
+
 it("a change waits for the result of an attempt that has begun", async () => {
   listen();
   const { client, room } = await page();
@@ -155,37 +171,10 @@ it("a message that an earlier attempt may have stored is redacted on the server"
 });
 
 describe("with several tabs", () => {
-  afterEach(() => vi.unstubAllGlobals());
-
   /** Gives the tabs a shared storage and a channel that takes 10 ms. */
   function browser({ hasLocks }: { hasLocks: boolean }) {
-    const channels = new Set<Channel>();
-    class Channel {
-      onmessage?: (event: { data: unknown }) => void;
-      constructor() {
-        channels.add(this);
-      }
-      postMessage(data: unknown): void {
-        for (const other of channels) if (other !== this) setTimeout(() => other.onmessage?.({ data: structuredClone(data) }), 10);
-      }
-      close(): void {
-        channels.delete(this);
-      }
-    }
-    let held: Promise<unknown> | undefined;
-    async function request(_: string, { ifAvailable }: LockOptions, hold: (lock: object | null) => unknown): Promise<unknown> {
-      if (held && ifAvailable) return hold(null);
-      while (held) await held;
-      held = Promise.resolve()
-        .then(() => hold({}))
-        .finally(() => {
-          held = undefined;
-        });
-      return held;
-    }
-    vi.stubGlobal("BroadcastChannel", Channel);
-    vi.stubGlobal("navigator", hasLocks ? { locks: { request } } : {});
-    return (connect: boolean) => page({ connect, storage: { ...storage, sharedAs: "device" } });
+    const storage = shared({ hasLocks, channelMs: 10 });
+    return (connect: boolean) => page({ connect, storage });
   }
 
   it("one takes back what another wrote, while all are offline", async () => {
@@ -203,7 +192,7 @@ describe("with several tabs", () => {
     expect([log(), unsent(second.client)]).toEqual([["one"], []]);
   });
 
-  it("the sending tab applies the changes of another", async () => {
+  it("a tab that does not send takes a message back", async () => {
     const received = listen();
     const open = browser({ hasLocks: true });
     await open(true);

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { blobWriters } from "../src/files/bytes.js";
 import { BYTES } from "../src/group.js";
 import type { Client, Entry, Storage } from "../src/index.js";
-import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
+import { close, connect, page, pass, server, shown, storage } from "./support/fake-device.js";
 import { fileKeys, log, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
 
 const jpeg = { ...note("exif"), type: "image/jpeg" };
@@ -166,26 +166,22 @@ describe.each([
     expect(log()).toEqual(["first secret.txt"]);
   });
 
-  it.each(["the disk has room", "the message is sent"])("is reported in a tab that does not send, until %s", async (end) => {
+  it("in a tab that does not send reaches the room", async () => {
     const options = { storage: device(shared()) };
-    await page(options);
+    const sender = await page(options);
     const { client, room } = await page(options);
     let resume = (): void => {};
     const resumed = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
     server.files.intercept = () => resumed;
     const id = room.send("first", { files: [jpeg] });
-    await until(() => isPrepared(client));
+    await until(() => isPrepared(sender.client));
     room.edit(id, "edited");
     await vi.advanceTimersByTimeAsync(6_000);
-    expect(state(client)).toEqual([["edited"], false]);
-    if (end === "the disk has room") {
-      isFull = false;
-      await vi.advanceTimersByTimeAsync(6_000);
-      expect(state(client)).toEqual([["edited"], true]);
-    }
+    expect(shown(room)).toEqual(["edited"]);
     resume();
     await settled(client.outbox.drained());
-    expect([log(), state(client)]).toEqual([["edited secret.txt"], [[], true]]);
+    await vi.advanceTimersByTimeAsync(6_000);
+    expect([shown(sender.room), state(client)]).toEqual([["edited"], [[], true]]);
   });
 });
 
@@ -213,140 +209,75 @@ describe("a write that fails in one of several tabs", () => {
     return texts;
   }
 
-  it.each(["offline", "sending"])("is repeated by another tab after the %s one was closed", async (state) => {
-    const base = shared();
-    const a = await tab(base, state === "sending");
-    const b = await tab(base);
-    server.files.intercept = () => new Promise(() => {});
-    const id = a.room.send("first", { files: [note()] });
-    await pass();
-    a.disk.refuses = b.disk.refuses = has("edited");
-    a.room.edit(id, "edited");
-    await retries();
-    await close(a.client);
-    expect(isDurable(b.client)).toBe(false);
-    b.disk.refuses = () => false;
-    await retries();
-    expect([isDurable(b.client), await saved()]).toEqual([true, ["edited"]]);
-  });
-
-  it("of a file is not hidden by the saving of its thumbnail", async () => {
-    const base = shared();
-    const b = await tab(base, true);
-    const a = await tab(base, true);
-    server.files.intercept = () => new Promise(() => {});
-    a.disk.refuses = b.disk.refuses = ([key, value]) => value !== undefined && key.startsWith(BYTES) && key.endsWith("o");
-    a.room.send("photo", { files: [{ ...jpeg, type: "image/png" }] });
-    await until(() => isPrepared(a.client));
-    await retries();
-    expect(isDurable(b.client)).toBe(false);
-    await close(a.client);
-    b.disk.refuses = () => false;
-    await retries();
-    expect([isDurable(b.client), (await fileKeys()).sort()]).toEqual([true, ["bytes", "bytes", "group"]]);
-  });
-
-  it("is still reported when a third tab recovers", async () => {
+  it("leaves the message to its tab, which marks it until it is saved", async () => {
     const base = shared();
     const a = await tab(base);
     const b = await tab(base);
-    const c = await tab(base);
-    a.disk.refuses = b.disk.refuses = has("large");
-    c.disk.refuses = () => true;
-    c.room.send("small");
-    a.room.send("large");
+    const marks = (client: Client) => pending(client).map(({ unsaved }) => unsaved);
+    a.room.send("small");
     await pass();
-    c.disk.refuses = has("large");
+    a.disk.refuses = has("large");
+    a.room.send("large");
     await retries();
-    expect([isDurable(b.client), (await saved()).includes("large")]).toEqual([false, false]);
+    expect([marks(a.client), isDurable(a.client), shown(b.room)]).toEqual([[undefined, true], false, ["small"]]);
+    a.disk.refuses = () => false;
+    await retries();
+    expect([marks(a.client), isDurable(a.client), shown(b.room)]).toEqual([[undefined, undefined], true, ["small", "large"]]);
   });
 
   it.each(["edited", "discarded", "sent"])("does not come back after the message was %s", async (end) => {
     const base = shared();
-    const a = await tab(base);
-    const b = await tab(base);
-    a.disk.refuses = has("first");
-    const id = a.room.send("first");
+    await tab(base, true);
+    const { client, room, disk } = await tab(base);
+    disk.refuses = () => true;
+    const id = room.send("first");
     await pass();
-    if (end === "edited") b.room.edit(id, "edited");
-    else if (end === "discarded") await settled(b.client.outbox.discard(id));
-    else b.client.connect();
+    if (end === "edited") room.edit(id, "edited");
+    else if (end === "discarded") expect(await settled(client.outbox.discard(id))).toBe(true);
+    else client.connect();
     await pass();
-    a.disk.refuses = () => false;
+    disk.refuses = () => false;
     await retries();
-    expect([isDurable(a.client), isDurable(b.client), await saved()]).toEqual([true, true, end === "edited" ? ["edited"] : []]);
+    expect([isDurable(client), await saved(), log()]).toEqual([true, [], { edited: ["edited"], discarded: [], sent: ["first"] }[end]]);
   });
 
-  it("of a deletion does not have another tab load the discarded message", async () => {
+  it.each([
+    ["another message", has("large"), true, []],
+    ["the deletion too", () => true, false, ["regret"]],
+  ])("of %s: `discard` tells whether a saved message is gone", async (_, refuses, isDone, left) => {
+    const { client, room, disk } = await tab(shared());
+    const id = room.send("regret");
+    await pass();
+    disk.refuses = refuses;
+    room.send("large");
+    await pass();
+    expect([await settled(client.outbox.discard(id)), await saved(), shown(room)]).toEqual([isDone, left, [...left, "large"]]);
+  });
+
+  it("of an edit is applied when the disk works again, so the former text is not sent", async () => {
+    const { room, disk } = await tab(shared());
+    const id = room.send("first");
+    await pass();
+    disk.refuses = () => true;
+    room.edit(id, "edited");
+    await pass();
+    expect(room.getSnapshot().messages).toMatchObject([{ data: "edited", change: { unsaved: true } }]);
+    disk.refuses = () => false;
+    await retries();
+    expect(await saved()).toEqual(["edited"]);
+  });
+
+  it("of an attempt does not keep the message back, and no other tab discards it", async () => {
     const base = shared();
     const a = await tab(base);
     const b = await tab(base);
-    const id = b.room.send("regret");
+    const id = a.room.send("text");
     await pass();
-    a.disk.refuses = b.disk.refuses = has("large");
-    b.room.send("large");
+    a.disk.refuses = () => true;
+    a.client.connect();
+    await vi.advanceTimersByTimeAsync(500);
+    expect(await settled(b.client.outbox.discard(id))).toBe(false);
     await retries();
-    await settled(b.client.outbox.discard(id));
-    a.disk.refuses = () => false;
-    await retries();
-    expect(pending(a.client).map(({ data }) => data)).toEqual(["large"]);
-  });
-
-  it("of a prepared picture leaves the original on disk, which the next page sends", async () => {
-    const base = shared();
-    const b = await tab(base, true);
-    const a = await tab(base, true);
-    server.files.intercept = () => new Promise(() => {});
-    const isBytes = ([key, value]: Entry) => value !== undefined && key.startsWith(BYTES);
-    a.disk.refuses = b.disk.refuses = isBytes;
-    a.room.send("photo", { files: [jpeg] });
-    await until(() => isPrepared(a.client));
-    a.disk.refuses = b.disk.refuses = (entry) => isBytes(entry) && !entry[0].endsWith("o");
-    await retries();
-    await close(a.client);
-    await close(b.client);
-    server.files.intercept = () => undefined;
-    await settled((await tab(base, true)).client.outbox.drained());
-    expect(log()).toEqual(["photo secret.txt"]);
-  });
-
-  describe("a frozen tab's late announcement does not bring back", () => {
-    /** Has `a` send the texts, and `b` take the last one back. Returns what the tabs and a reload have after `a`'s news came again. */
-    async function takeBack(texts: string[], act: (b: Awaited<ReturnType<typeof tab>>, id: string) => unknown) {
-      const base = shared();
-      const [a, b, c] = [await tab(base), await tab(base), await tab(base)];
-      const told = vi.spyOn(BroadcastChannel.prototype, "postMessage");
-      const ids = a.room.sendAll(texts);
-      await pass();
-      const at = told.mock.calls.findIndex(([news]) => news.groups?.length > 0);
-      await act(b, ids.at(-1)!);
-      await pass();
-      (told.mock.contexts[at] as BroadcastChannel).postMessage(told.mock.calls[at]![0]);
-      await pass();
-      b.disk.refuses = () => false;
-      await retries();
-      const shown = [a, b, c].flatMap(({ client }) => pending(client).map(({ data }) => data));
-      return [...new Set([...shown, ...(await saved())])];
-    }
-
-    it("a discarded message whose deletion the disk has refused", async () => {
-      const left = await takeBack(["regret"], (b, id) => {
-        b.disk.refuses = ([, value]) => value === undefined;
-        return settled(b.client.outbox.discard(id));
-      });
-      expect(left).toEqual([]);
-    });
-
-    it("a message that was discarded in a tab that has closed", async () => {
-      const left = await takeBack(["regret"], async (b, id) => {
-        await settled(b.client.outbox.discard(id));
-        await close(b.client);
-      });
-      expect(left).toEqual([]);
-    });
-
-    it.each([[["regret"]], [["keep", "regret"]]])("the redacted last message of %j", async (texts) => {
-      expect(await takeBack(texts, (b, id) => b.room.redact(id))).toEqual(texts.slice(0, -1));
-    });
+    expect([log(), await saved()]).toEqual([["text"], []]);
   });
 });

@@ -2,13 +2,12 @@
 import { expect, it, vi } from "vitest";
 import { FILE_OUTBOX, type Group } from "../src/group.js";
 import type { Client, Storage } from "../src/index.js";
-import type { News } from "../src/tabs.js";
 import { page, pass, server, shown, unsent } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 import { shared } from "./support/with-files.js";
 
 /** Speaks as another tab of the user. */
-async function tell(news: News): Promise<void> {
+async function tell(news: object): Promise<void> {
   new BroadcastChannel("tabs/ann").postMessage(news);
   await pass();
 }
@@ -94,26 +93,24 @@ it.each(["stored", "removed"])("a starting tab does not send what another tab ha
   expect(server.commands).not.toContain("publish");
 });
 
-it.each(["acked", "delivered"])("late news of a message that is already %s does not show it twice", async (state) => {
-  const { client, room } = await page({ storage: shared() });
+it.each(["acked", "delivered"])("a message that is already %s is shown once if a released tab writes it again", async (state) => {
+  const storage = shared();
+  const { client, room } = await page({ storage });
   const faults = watch(client);
+  const write = () => storage.write([["o/once", groupOf("once")]]).then(() => tell({ groups: [groupOf("once")] }));
   if (state === "acked") ackOnly();
-  await tell({ groups: [groupOf("once")] });
+  await write();
   expect(unsent(client)).toEqual([]);
   refusePublishes("unavailable", true);
-  await tell({ groups: [groupOf("once")] });
+  await write();
   expect(faults()).toEqual([]);
   expect(room.getSnapshot().messages).toMatchObject([{ data: "once", offset: 1 }]);
 });
 
-it("groups that another tab merges for a retry are shown once until it has removed the former ones", async () => {
+it("a broadcast adds nothing that is not on disk", async () => {
   const { client } = await page({ storage: shared() });
-  const faults = watch(client);
-  refusePublishes("unavailable", true);
-  await tell({ groups: [groupOf("a"), groupOf("b")] });
-  await tell({ groups: [groupOf("a", "b")] });
-  expect(faults()).toEqual([]);
-  expect(unsent(client)).toHaveLength(2);
+  await tell({ groups: [groupOf("deleted")] });
+  expect([unsent(client), server.items]).toEqual([[], []]);
 });
 
 it("a message replaces a trimmed one with the same id", async () => {

@@ -1,36 +1,89 @@
-import { afterEach, expect, it, vi } from "vitest";
-import { Tabs } from "../src/tabs.js";
+/** Which tab sends, and tabs of releases beside today's, with a paused clock. */
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import type { Client, Storage } from "../src/index.js";
+import { page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { log, settled, shared, until, video } from "./support/with-files.js";
 
-afterEach(() => {
-  vi.unstubAllGlobals();
-  vi.useRealTimers();
+it.each([true, false])("one tab sends, however long it takes; Web Locks: %s", async (hasLocks) => {
+  const options = { storage: shared({ hasLocks }) };
+  await page(options);
+  const { room } = await page(options);
+  await page(options);
+  server.files.stallAt(0);
+  room.send("video", { files: [video()] });
+  await until(() => server.files.calls.length >= 2);
+  await vi.advanceTimersByTimeAsync(16_000);
+  expect(server.files.calls.map(({ method }) => method)).toEqual(["POST", "PATCH"]);
 });
 
-it.each([
-  ["knows of no unsent message", false],
-  ["has unsent messages too", true],
-])("a waiting tab takes over only if it must: the sending tab %s", (_, isSenderWaiting) => {
-  vi.useFakeTimers();
-  const channels: Channel[] = [];
-  class Channel {
-    onmessage?: (event: { data: unknown }) => void;
-    constructor() {
-      channels.push(this);
-    }
-    postMessage(data: unknown) {
-      for (const other of channels) if (other !== this) other.onmessage?.({ data });
-    }
+it("a tab takes over from one that hears broadcasts but gets nothing from its disk", async () => {
+  const storage = shared();
+  let thawed = Promise.resolve();
+  await page({ storage: { ...storage, read: (...range) => thawed.then(() => storage.read(...range)) } });
+  const { room } = await page({ storage });
+  let thaw = (): void => {};
+  thawed = new Promise((resolve) => (thaw = resolve));
+  room.send("text");
+  await vi.advanceTimersByTimeAsync(5_100);
+  thaw();
+  expect(log()).toEqual(["text"]);
+});
+
+it("a tab that does not send gets the answer to its question", async () => {
+  const options = { storage: shared({ channelMs: 10 }) };
+  await page(options);
+  const { room } = await page(options);
+  server.respond = (command) => (command === "publish" ? { offsets: [1], answers: ["yes"] } : undefined);
+  expect(await settled(room.ask("ready?"))).toBe("yes");
+});
+
+describe.each(["62b355e", "c704809", "ef52f7c"])("beside a tab of release %s", (release) => {
+  async function releasedTab(storage: Storage, connect: boolean): Promise<Client> {
+    const sdk = await import(`../../../chaos-tests/tests/releases/${release}/npm/client.js`);
+    const client: Client = sdk.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage, connect });
+    onTestFinished(() => client.close());
+    await pass();
+    return client;
   }
-  vi.stubGlobal("BroadcastChannel", Channel);
-  vi.stubGlobal("navigator", { locks: { request: () => new Promise(() => {}) } });
-  const open = (isWaiting: boolean) => {
-    const tabs = new Tabs("storage", { hear: () => {}, lead: () => {}, isWaiting: () => isWaiting, hasFiles: () => false });
-    tabs.open("ann");
-    return tabs;
-  };
-  open(isSenderWaiting).compete(true);
-  const waiting = open(true);
-  waiting.nudge();
-  vi.advanceTimersByTime(60_000);
-  expect(waiting.isLeading).toBe(!isSenderWaiting);
+
+  it.each([true, false])("one of them sends for both; the released one: %s", async (isSender) => {
+    const storage = shared();
+    const released = await releasedTab(storage, isSender);
+    const { client, room } = await page({ storage, connect: !isSender });
+    released.room("a").send("one");
+    await pass();
+    room.send("two");
+    await pass();
+    expect([log(), unsent(client), unsent(released)]).toEqual([["one", "two"], [], []]);
+  });
+
+  it("that is offline, messages are taken back", async () => {
+    const storage = shared();
+    const released = await releasedTab(storage, false);
+    const { client, room } = await page({ storage, connect: false });
+    const [edited, discarded] = ["secret 1", "secret 2"].map((text) => released.room("a").send(text));
+    await pass();
+    room.edit(edited!, "one");
+    expect(await settled(client.outbox.discard(discarded!))).toBe(true);
+    released.connect();
+    await pass();
+    expect(log()).toEqual(["one"]);
+  });
+
+  it("that has begun an attempt and not written it yet, a discard fails and a redaction goes to the server", async () => {
+    const storage = shared();
+    let resumed = Promise.resolve();
+    await releasedTab({ ...storage, write: (entries) => resumed.then(() => storage.write(entries)) }, true);
+    const { client, room } = await page({ storage });
+    let resume = (): void => {};
+    resumed = new Promise((resolve) => (resume = resolve));
+    const id = room.send("text");
+    await pass();
+    expect(await client.outbox.discard(id)).toBe(false);
+    room.redact(id);
+    await pass();
+    resume();
+    await settled(client.outbox.drained());
+    expect([shown(room), unsent(client)]).toEqual([["(ann)"], []]);
+  });
 });

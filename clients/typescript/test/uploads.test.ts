@@ -53,6 +53,24 @@ describe("order", () => {
     expect(room.getSnapshot().messages[1]!.files).toEqual([file]);
   });
 
+  it.each([
+    [9_000, ["note secret.txt", "text"]],
+    [11_000, ["text", "note secret.txt"]],
+  ])("text waits for a small file, within a limit: an upload of %i ms", async (ms, order) => {
+    const { client, room } = await page({ connect: false });
+    room.send("note", { files: [note()] });
+    room.send("text");
+    await vi.advanceTimersByTimeAsync(60_000);
+    const answered = pause(ms).then(() => undefined);
+    server.files.intercept = () => answered;
+    client.connect();
+    await vi.advanceTimersByTimeAsync(ms);
+    // Reading a `Blob` takes real time, which must not count.
+    while (log().length === 0) await vi.advanceTimersByTimeAsync(0);
+    await settled(client.outbox.drained());
+    expect(log()).toEqual(order);
+  });
+
   it("the parts of a stream follow its files", async () => {
     server.features.push("pages");
     const client = connect();
@@ -316,7 +334,11 @@ describe("failures", () => {
     };
     const id = room.send("note", { files: [note()] });
     await settled(client.outbox.drained());
+    server.intercept = () => {
+      throw new Refusal("unavailable", "later", true);
+    };
     client.outbox.retry(id);
+    await until(() => pending(client)[0]!.state === "sending");
     await close(client);
     server.intercept = () => {};
     await settled(connect().outbox.drained());
@@ -414,7 +436,7 @@ describe("tabs", () => {
     expect([log(), uploaded().equals(VIDEO), await fileKeys()]).toEqual([["video holiday.mp4"], true, []]);
   });
 
-  it("a file that the disk has refused is given up when another tab has sent it", async () => {
+  it("a file that the disk has refused is sent by its own tab, which then reports no error", async () => {
     const write = async (entries: readonly Entry[]) => {
       if (storesBytes(entries)) throw new DOMException("full", "QuotaExceededError");
       await storage.write(entries);
@@ -638,30 +660,13 @@ describe("pictures", () => {
     expect([await settled(discarded), pending(client), await fileKeys()]).toEqual([true, [], []]);
   });
 
-  it("the retry after a conflict does not upload the original that a late tab has named again", async () => {
-    let answerWrite = (): void => {};
-    const write = async (entries: readonly Entry[]) => {
-      await storage.write(entries);
-      if (storesBytes(entries)) await new Promise<void>((resolve) => (answerWrite = resolve));
-    };
-    blobWriters.add(write);
-    const options = { storage: shared() };
-    holdDecoding();
-    const late = await page({ storage: { ...options.storage, write }, connect: false });
-    const id = late.room.send("photo", { files: [jpeg] });
-    await vi.advanceTimersByTimeAsync(10);
-    let refuse = (): void => {};
-    server.files.intercept = () => new Promise((resolve) => (refuse = () => resolve(refusal(409, "conflict"))));
-    const { client } = await page(options);
-    await until(() => server.files.calls.length > 0);
-    const finish = holdDecoding();
-    answerWrite();
-    await pass();
-    refuse();
+  it("the retry after a conflict does not upload the original", async () => {
+    server.files.intercept = () => refusal(409, "conflict");
+    const { client, room } = await page();
+    const id = room.send("photo", { files: [jpeg] });
     await settled(client.outbox.drained());
     flow();
     client.outbox.retry(id);
-    finish();
     await settled(client.outbox.drained());
     expect(sent()).toEqual([PREPARED]);
   });

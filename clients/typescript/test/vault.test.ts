@@ -21,7 +21,7 @@ it.each([
         storedAtClose = await disk.read("o/", "o/\uffff");
       },
     },
-    { changed: () => {}, recovered: () => {}, kept: () => [] },
+    { changed: () => {}, recovered: () => {}, lost: () => [] },
   );
   void vault.write([["o/1", "first"]]);
   await vi.advanceTimersByTimeAsync(4_000);

@@ -58,7 +58,7 @@ export class Attachments {
   /** Starts on the next message: in the tab that sends, and in tabs that are offline. */
   #update(): void {
     if (this.#isBusy || this.connection.isClosed) return;
-    const isDue = (group: Group) => this.tabs.isLeading || !(this.connection.isOnline || this.#tried.has(group));
+    const isDue = (group: Group) => this.delivery.isSender || !(this.connection.isOnline || this.#tried.has(group));
     const group = this.queue.uploads().find((group) => group.pictures && !group.ended && isDue(group));
     if (!group) return;
     this.#isBusy = true;
@@ -73,8 +73,10 @@ export class Attachments {
   /** @param isElsewhere another tab is preparing the group, so it has not crashed, and it counts the try. */
   async #prepare(group: Group, isElsewhere: boolean): Promise<void> {
     // The sending tab cannot wait for that tab, which may be frozen.
-    if (isElsewhere && !this.tabs.isLeading) return;
+    if (isElsewhere && !this.delivery.isSender) return;
     const { queue } = this;
+    // Decoding can crash the tab, so the message is saved first.
+    await queue.disk.commit();
     const { id, written, restarts = 0 } = group;
     // Open tabs may all try to prepare a new message, which is no sign of a crash.
     const isRestart = !isElsewhere && (written < this.#opened || written > Date.now());
@@ -89,7 +91,6 @@ export class Attachments {
       drawn.set(key, blob);
     };
     let finish = (current: Group): Group => {
-      for (const [key, blob] of drawn) queue.bytes.add(key, blob);
       return { ...current, pictures: undefined, bytes, extraSize, messages: [{ ...current.messages[0]!, files }] };
     };
     try {
@@ -116,22 +117,18 @@ export class Attachments {
       if (retry) return waitForDisk();
       finish = (current) => ({ ...current, ended: { state: "refused", code, message, retry } });
     }
+    for (const [key, blob] of drawn) queue.bytes.add(key, blob);
     await this.#save(id, finish);
   }
 
-  /** Changes a group that is still unprepared. Returns false if it is not, or if another tab may be sending. */
+  /** Changes a group that is still unprepared. Another tab may have been quicker, and may be uploading its result. */
   async #save(id: string, change: (current: Group) => Group): Promise<boolean> {
-    const { queue, tabs, connection } = this;
-    let isSaved = false;
-    const save = async (): Promise<void> => {
-      // Another tab may have been quicker, and may be uploading its result.
-      if (!connection.isClosed) await queue.load();
-      const current = queue.get(id);
-      if (!current?.pictures || connection.isClosed) return;
-      await queue.save([change(current)]);
-      isSaved = true;
-    };
-    await (tabs.isLeading || tabs.isExclusive ? save() : tabs.whileNobodySends(save));
-    return isSaved;
+    if (this.connection.isClosed) return false;
+    return this.queue.disk.change((outbox) => {
+      const current = outbox.get(id);
+      if (!current?.pictures || !(this.delivery.isSender || outbox.access.isExclusive(current))) return false;
+      outbox.put(change(current));
+      return true;
+    }, "attempt");
   }
 }

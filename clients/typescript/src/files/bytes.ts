@@ -1,6 +1,7 @@
 /** The bytes of unsent files and thumbnails. Each has one entry in the storage. */
 import { RoomkeeperError } from "../errors.js";
-import { bytesOf, type Group } from "../group.js";
+import { bytesOf, type Group, isSameAuthor } from "../group.js";
+import type { Row, Table } from "../outbox/table.js";
 import type { Entry, Storage } from "../types.js";
 import type { Vault } from "../vault.js";
 
@@ -22,9 +23,7 @@ interface StoredBytes extends Pick<Group, "id" | "room" | "messages"> {
 export class UnsentBytes {
   readonly max: number;
   /** By key. They outlast a disk that fails or loses them. */
-  readonly #kept = new Map<string, unknown>();
-  /** The keys that the next write of their group has to include. */
-  readonly unwritten = new Set<string>();
+  readonly #kept = new Map<string, Blob>();
 
   constructor(
     storage: Storage,
@@ -35,41 +34,41 @@ export class UnsentBytes {
 
   add(key: string, blob: Blob): void {
     this.#kept.set(key, blob);
-    this.unwritten.add(key);
   }
 
-  /** Keeps what `entries` has returned in another tab. `unsaved` has the keys that it could not write, if its release reports them. */
-  keep(entries: readonly Entry[], unsaved: readonly string[] | undefined): void {
-    for (const [key, value] of entries) {
-      this.#kept.set(key, (value as StoredBytes).content);
-      if (unsaved?.includes(key)) this.unwritten.add(key);
-      else if (unsaved) this.unwritten.delete(key);
+  /** Frees the memory of all bytes but those of these groups. */
+  retain(groups: readonly Group[]): void {
+    const used = new Set(bytesOf(groups));
+    for (const key of this.#kept.keys()) if (!used.has(key)) this.#kept.delete(key);
+  }
+
+  /** Returns a test for whether a group has bytes that no group on disk has. */
+  lackedBy(saved: Table): (group: Group) => boolean {
+    const owners = ownersIn(saved);
+    return (group) => keysOf(group).some((key) => !owners.has(key));
+  }
+
+  /** The entries to write with these rows: the bytes that the disk lacks, and the deletions of those that `result` does not need. */
+  entries(rows: readonly Row[], saved: Table, result: Table): Entry[] {
+    const owners = ownersIn(saved);
+    const used = new Set(bytesOf(result.withFiles()));
+    return rows.flatMap(({ group, isDeleted }) => {
+      if (!group.bytes) return [];
+      if (isDeleted) return bytesOf([group]).flatMap((key): Entry[] => (used.has(key) ? [] : [[key, undefined]]));
+      const missing = keysOf(group).filter((key) => !owners.has(key) && this.#kept.has(key));
+      return missing.map((key) => toEntry(key, group, this.#kept.get(key)));
+    });
+  }
+
+  /** Gives stored bytes the new author of their group. That is costly, and needless if only the login differs. */
+  sign(groups: readonly Group[], saved: Table): void {
+    const owners = ownersIn(saved);
+    for (const group of groups) {
+      const former = group.bytes && owners.get(keysOf(group)[0]!);
+      if (!former || isSameAuthor(former, { ...group, login: former.login })) continue;
+      const select = (found: readonly Entry[]) => found.map(([key, value]) => toEntry(key, group, (value as StoredBytes).content));
+      for (const key of bytesOf([group])) void this.vault.rewrite(select, key);
     }
-  }
-
-  forget(keys: readonly string[]): void {
-    for (const key of keys) {
-      this.#kept.delete(key);
-      this.unwritten.delete(key);
-    }
-  }
-
-  /** The entries for the bytes of these groups that are in memory. */
-  entries(groups: readonly Group[]): Entry[] {
-    return groups.flatMap((group) =>
-      bytesOf([group]).flatMap((key) => (this.#kept.has(key) ? [toEntry(key, group, this.#kept.get(key))] : [])),
-    );
-  }
-
-  /** Like `entries`, for the bytes that are `unwritten`. The caller has to write them. */
-  take(groups: readonly Group[]): Entry[] {
-    return this.entries(groups).filter(([key]) => this.unwritten.delete(key));
-  }
-
-  /** Gives the stored bytes of a group its new author. */
-  sign(group: Group): void {
-    const select = (found: readonly Entry[]) => found.map(([key, value]) => toEntry(key, group, (value as StoredBytes).content));
-    for (const key of bytesOf([group])) void this.vault.rewrite(select, key);
   }
 
   async read(key: string): Promise<Blob> {
@@ -89,6 +88,15 @@ export class UnsentBytes {
       throw lost(cause);
     }
   }
+}
+
+function keysOf({ bytes = {} }: Group): string[] {
+  return Object.values(bytes);
+}
+
+/** The group of each key of bytes. */
+function ownersIn(table: Table): Map<string, Group> {
+  return new Map(table.withFiles().flatMap((group) => keysOf(group).map((key) => [key, group] as const)));
 }
 
 function toEntry(key: string, { id, room, user, login, candidates }: Group, content: unknown): Entry {

@@ -4,7 +4,6 @@ import { RoomkeeperError } from "../errors.js";
 import { filesOf, type Group } from "../group.js";
 import type { Queue } from "../queue.js";
 import { background } from "../time.js";
-import { uuid } from "../uuid.js";
 import { upload } from "./tus.js";
 import type { MessageFile } from "./types.js";
 
@@ -12,6 +11,9 @@ import type { MessageFile } from "./types.js";
 const ATTEMPTS_MAX = 3;
 /** How often the files of one message are uploaded again after the server has lost them. */
 const REPEATS_MAX = 3;
+/** Later messages wait for one whose files are smaller than this together, but at most for that time. */
+const SMALL_BYTES = 2 ** 20;
+const HOLD_MS = 10_000;
 /** Pause after the disk could not be read. */
 const DISK_MS = 5_000;
 
@@ -19,7 +21,7 @@ export interface UploadsHost {
   canSend: () => boolean;
   /** Runs a request with the life that a publish of the group would name. */
   inLife: (group: Group, request: (life?: string) => Promise<void>) => Promise<void>;
-  /** The group can be published. */
+  /** The room may have groups to publish. */
   uploaded: (room: string) => void;
   /** Ends the group, or moves it to a restored room. */
   refused: (group: Group, error: RoomkeeperError) => Promise<void>;
@@ -30,6 +32,9 @@ interface Job {
   run?: AbortController | undefined;
   isDone: boolean;
   repeats: number;
+  /** Runs from the moment at which the upload is the next of its room. */
+  holdTimer?: ReturnType<typeof setTimeout> | undefined;
+  isOverdue?: boolean;
   /** Set if the device has lost the bytes. */
   lost?: RoomkeeperError;
 }
@@ -48,14 +53,18 @@ export class Uploads {
     queue.store.subscribe(() => this.update());
   }
 
-  /** Leaves out the groups that wait for their files, and those that refer to one of them. */
+  /** Leaves out the groups that wait for their files, those that refer to one of them, and all that follow a small upload. */
   sendable(groups: readonly Group[]): Group[] {
     const held = new Set<string | undefined>();
-    return groups.filter((group) => {
-      const isHeld = this.#isWaiting(group) || group.messages.some(({ ref }) => held.has(ref));
-      if (isHeld) for (const { id } of group.messages) held.add(id);
-      return !isHeld;
-    });
+    const sendable: Group[] = [];
+    for (const group of groups) {
+      const isWaiting = this.#isWaiting(group);
+      // Behind a slow upload, a small one is slow too.
+      if (isWaiting && held.size === 0 && isSmall(group) && !this.#jobs.get(group.id)?.isOverdue) break;
+      if (isWaiting || group.messages.some(({ ref }) => held.has(ref))) for (const { id } of group.messages) held.add(id);
+      else sendable.push(group);
+    }
+    return sendable;
   }
 
   /** Starts and aborts uploads, as the queue and the connection require. */
@@ -65,6 +74,8 @@ export class Uploads {
       if (!waiting.some((group) => group.id === id)) {
         job.run?.abort();
         job.run = undefined;
+        clearTimeout(job.holdTimer);
+        job.holdTimer = undefined;
       }
       const group = this.queue.get(id);
       if (!group || group.ended) this.#jobs.delete(id);
@@ -74,6 +85,10 @@ export class Uploads {
       if (rooms.has(group.room)) continue;
       rooms.add(group.room);
       const job = this.#job(group.id);
+      job.holdTimer ??= background(() => {
+        job.isOverdue = true;
+        this.host.uploaded(group.room);
+      }, HOLD_MS);
       if (!job.run && !group.pictures) void this.#run(group, job);
     }
   }
@@ -131,7 +146,7 @@ export class Uploads {
       } else if (error.retry) {
         this.queue.mark([group], false, error);
         await waitForDisk();
-      } else await this.host.refused(this.queue.get(group.id) ?? group, error);
+      } else await this.host.refused(group, error);
     }
     if (job.run !== run) return;
     job.run = undefined;
@@ -160,6 +175,10 @@ export class Uploads {
   }
 }
 
+function isSmall(group: Group): boolean {
+  return filesOf(group).reduce((sum, { size }) => sum + size, 0) < SMALL_BYTES;
+}
+
 export function waitForDisk(): Promise<void> {
   return new Promise((resolve) => background(resolve, DISK_MS));
 }
@@ -169,20 +188,4 @@ export function checkSizes(files: readonly MessageFile[], { limits }: Connection
   const max = limits.max_file_bytes ?? Number.POSITIVE_INFINITY;
   const at = files.findIndex(({ size }) => size > max);
   if (at >= 0) throw new RoomkeeperError("too_large", `files[${at}] has ${files[at]!.size} bytes; a file has at most ${max}`, false);
-}
-
-/** Gives the uploads of a group new ids, because a stored message may own the former ones. The bytes stay where they are. */
-export function withNewUploads({ messages, bytes: former = {} }: Pick<Group, "messages" | "bytes">): Pick<Group, "messages" | "bytes"> {
-  const bytes: Record<string, string> = {};
-  const rename = (id: string): string => {
-    const fresh = uuid();
-    bytes[fresh] = former[id]!;
-    return fresh;
-  };
-  const files = filesOf({ messages }).map((file) => ({
-    ...file,
-    id: rename(file.id),
-    ...(file.thumbnail && { thumbnail: rename(file.thumbnail) }),
-  }));
-  return { messages: [{ ...messages[0]!, files }], bytes };
 }

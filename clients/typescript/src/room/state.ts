@@ -249,13 +249,13 @@ export class RoomState<T> {
     if (fresh.length === 0) return;
     const own = [];
     for (const { id, offset } of fresh) {
-      // A tab that froze while it was sending may have published it after all.
+      // A tab of an earlier release may have published it after all.
       host.queue.withdrawn.delete(id);
       const group = host.queue.get(id);
       // Proof that it was stored, even if no publish was answered.
       if (group) own.push([group, offset] as const);
     }
-    void host.queue.stored(own);
+    host.queue.stored(own);
     copy.cache(fresh);
     // A new grant may show earlier messages, and the content of their edits. The join's reply tells.
     const { since = 1 } = copy.meta;

@@ -24,7 +24,6 @@ export function streamWriter(
     user ??= queue.user;
     if (isEnded) throw new RoomkeeperError("gone", "the stream has ended", false);
     if (user !== queue.user) throw new RoomkeeperError("forbidden", "another user has signed in since the stream was opened", false);
-    parts -= queue.takeDiscarded(id);
     // The server refuses a part if the stream has fewer before it, for example after a restore.
     unsent.push(...send([{ ...toMessages([data])[0]!, ref: id, stream, part_index: options?.allowGaps ? 0 : parts }]));
     parts++;
@@ -37,11 +36,11 @@ export function streamWriter(
       // Further parts would follow a hole, or pile up in the outbox.
       const refusal = unsent.map((item) => queue.get(item)?.ended).find(Boolean);
       if (refusal) throw errorOf(refusal);
-      if (queue.withdrawn.has(id)) throw new RoomkeeperError("gone", "the message was redacted", false);
+      if (queue.isWithdrawn(id)) throw new RoomkeeperError("gone", "the message was redacted", false);
       write(data, "part");
     },
     end: (data) => {
-      if (!queue.withdrawn.has(id)) write(data, "end");
+      if (!queue.isWithdrawn(id)) write(data, "end");
     },
   };
 }

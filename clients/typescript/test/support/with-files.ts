@@ -1,8 +1,10 @@
 /** Adds files to the room of `fake-device.ts`, for each test of the importing file. */
-import { afterEach, beforeEach, vi } from "vitest";
+import { beforeEach, vi } from "vitest";
 import { BYTES, FILE_OUTBOX } from "../../src/group.js";
 import type { Client, Storage } from "../../src/index.js";
 import { pass, server, storage } from "./fake-device.js";
+
+export { shared } from "./with-tabs.js";
 
 export const PIECE = 256 * 1024;
 /** Takes three requests. No two pieces are alike. */
@@ -14,7 +16,6 @@ beforeEach(() => {
   server.features.push("files");
   vi.mocked(fetch).mockImplementation(server.files.fetch);
 });
-afterEach(() => vi.unstubAllGlobals());
 
 /** The room's log, with the names of each message's files. */
 export const log = () => server.items.map(({ kind, data, files = [] }) => [kind ?? data, ...files.map(({ name }) => name)].join(" "));
@@ -37,39 +38,4 @@ export async function settled<T>(promise: Promise<T>): Promise<T> {
   promise.then(end, end);
   await until(() => isSettled);
   return promise;
-}
-
-/** Gives the test a BroadcastChannel and Web Locks, and returns a storage for its tabs. */
-export function shared(): Storage {
-  const channels = new Set<Channel>();
-  class Channel {
-    onmessage?: (event: { data: unknown }) => void;
-    constructor(readonly name: string) {
-      channels.add(this);
-    }
-    postMessage(data: unknown): void {
-      for (const other of channels) if (other !== this && other.name === this.name) setTimeout(() => other.onmessage?.({ data }));
-    }
-    close(): void {
-      channels.delete(this);
-    }
-  }
-  const holders = new Map<string, { readonly done: Promise<unknown>; readonly steal: () => void }>();
-  const request = async (name: string, options: LockOptions, task: (lock: object | null) => unknown) => {
-    if (options.ifAvailable && holders.has(name)) return task(null);
-    if (options.steal) holders.get(name)?.steal();
-    else while (holders.has(name)) await holders.get(name)!.done;
-    options.signal?.throwIfAborted();
-    let steal = () => {};
-    const held = new Promise((resolve, reject) => {
-      steal = () => reject(new DOMException("stolen", "AbortError"));
-      Promise.resolve({}).then(task).then(resolve, reject);
-    });
-    const release = () => holders.get(name)?.steal === steal && holders.delete(name);
-    holders.set(name, { done: held.then(release, release), steal });
-    return held;
-  };
-  vi.stubGlobal("BroadcastChannel", Channel);
-  vi.stubGlobal("navigator", { locks: { request } });
-  return { ...storage, sharedAs: "tabs" };
 }
