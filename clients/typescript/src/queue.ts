@@ -4,7 +4,7 @@ import { RoomkeeperError } from "./errors.js";
 import type { UnsentBytes } from "./files/bytes.js";
 import { type Ended, type Group, isSameAuthor, type Signature } from "./group.js";
 import { amend } from "./outbox/amend.js";
-import { keepsIds } from "./outbox/changes.js";
+import { keepsIds, recordAttempt } from "./outbox/changes.js";
 import { Disk } from "./outbox/disk.js";
 import { inOrder } from "./outbox/table.js";
 import { type Change, Transaction } from "./outbox/transaction.js";
@@ -285,14 +285,7 @@ export class Queue {
     this.#setStatus(sending, { isSending: true });
     this.#setStatus(paused, { isSending: false });
     if (progress) this.#setStatus([progress[0]], { progress: progress[1], error: undefined });
-    if (!attempt) return;
-    const [ids, tried] = attempt;
-    void this.disk.change((outbox) => {
-      for (const group of ids.flatMap((id) => outbox.get(id) ?? [])) {
-        // The other tab has prepared the pictures only in its memory, so this version cannot be published.
-        if (group.tried === undefined) outbox.put(group.pictures ? { ...group, mayBeStored: true } : { ...group, tried });
-      }
-    }, "fact");
+    if (attempt) void this.disk.change((outbox) => recordAttempt(outbox, ...attempt), "fact");
   }
 
   /** The unsent messages of a room, in order. */

@@ -10,12 +10,24 @@ export const OF_ALL = ["unauthorized", "forbidden", "not_found", "recreated"];
 /** Deletes a message with its group and those together with it, unless a tab may send them or may have sent them. */
 export function discard(outbox: Transaction, id: string): boolean {
   const groups = outbox.together(id);
-  const isFinal = (group: Group) => outbox.access.canDelete(group) && (group.ended || outbox.isUnsent(group));
+  const { canDelete, isExclusive } = outbox.access;
+  const isFinal = (group: Group) => canDelete(group) && (group.ended || (!hasAttempt(group) && isExclusive(group)));
   if (!groups[0] || !groups.every(isFinal)) return false;
   const ids = groups.flatMap((group) => group.messages.map((message) => message.id));
   outbox.erase([...groups, ...outbox.dependents(groups[0].room, ids)]);
   closeGaps(outbox, groups);
   return true;
+}
+
+/** Records the attempt of a tab that could not write it. That tab may also have prepared pictures only in its memory. */
+export function recordAttempt(outbox: Transaction, ids: readonly string[], tried: number): void {
+  for (const group of ids.flatMap((id) => outbox.get(id) ?? [])) {
+    if (!hasAttempt(group)) outbox.put(group.pictures ? { ...group, mayBeStored: true } : { ...group, tried });
+  }
+}
+
+function hasAttempt({ tried, pictures, mayBeStored }: Group): boolean {
+  return pictures ? mayBeStored === true : tried !== undefined;
 }
 
 /** Lowers the indexes of the parts that follow these discarded groups, because their streams are meant to go on without them. */
