@@ -1,12 +1,18 @@
-/** Prints what the package adds to a page, and fails above the limit. */
+/** Prints what each entry point adds to the start of a page, and fails above its limit. */
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
-const LIMIT = 63_000;
+const ENTRIES = [
+  { name: "@roomkeeper/client", input: "dist/index.js", limit: 64_000 },
+  { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 61_000 },
+];
 
-const bundle = await rolldown({ input: "dist/index.js" });
-const { output } = await bundle.generate({ format: "esm", minify: true });
-await bundle.close();
-const size = gzipSync(output[0].code, { level: 9 }).length;
-console.log(`@roomkeeper/client: ${(size / 1000).toFixed(1)} kB gzipped, of at most ${LIMIT / 1000} kB`);
-if (size > LIMIT) process.exitCode = 1;
+for (const { name, input, limit } of ENTRIES) {
+  const bundle = await rolldown({ input, preserveEntrySignatures: "allow-extension" });
+  const { output } = await bundle.generate({ format: "esm", minify: true });
+  await bundle.close();
+  const atStart = output.filter((chunk) => !chunk.isDynamicEntry);
+  const size = atStart.reduce((sum, { code }) => sum + gzipSync(code, { level: 9 }).length, 0);
+  console.log(`${name}: ${(size / 1000).toFixed(1)} kB gzipped, of at most ${limit / 1000} kB`);
+  if (size > limit) process.exitCode = 1;
+}

@@ -8,10 +8,10 @@ import { ThreadMarks } from "./conversation/threads.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
 import { Expiry } from "./expiry.js";
+import type { Extras } from "./extras.js";
 import { Attachments } from "./files/attachments.js";
 import { UnsentBytes } from "./files/bytes.js";
 import { Downloads } from "./files/downloads.js";
-import { terminate } from "./files/tus.js";
 import { Inbox } from "./inbox/inbox.js";
 import { indexedDbStorage } from "./indexeddb.js";
 import { KnownRooms } from "./known.js";
@@ -39,13 +39,12 @@ const IDENTIFY_MS = 3_000;
 const RECENT_ROOMS = 10;
 const RECENT_ROOMS_DURABLE = 1_000;
 
-/** Connects to a cluster, and opens the data stored on this device. */
-export function createClient(options: ClientOptions = {}): Client {
+export function openClient(options: ClientOptions, extrasFor: (connection: Connection) => Extras): Client {
   if (options.token && typeof options.token !== "function") {
     throw new TypeError("token: expected a function that returns the token, for example () => token");
   }
   if (options.log && typeof options.log !== "function") throw new TypeError("log: expected a function, for example console.log");
-  const client = new ClientState(options);
+  const client = new ClientState(options, extrasFor);
   return client.api;
 }
 
@@ -59,6 +58,7 @@ class ClientState {
   readonly #closed: ClosedRooms;
   readonly #tabs: Tabs;
   readonly #connection: Connection;
+  readonly #extras: Extras;
   readonly #queue: Queue;
   readonly #delivery: Delivery;
   readonly #attachments: Attachments;
@@ -75,7 +75,10 @@ class ClientState {
   #loadedFor: string;
   #isEnded = false;
 
-  constructor(private readonly options: ClientOptions) {
+  constructor(
+    private readonly options: ClientOptions,
+    extrasFor: (connection: Connection) => Extras,
+  ) {
     const storage = options.storage ?? defaultStorage(options.profile ?? options.user ?? "default");
     const isBrowser = globalThis.document !== undefined || storage.sharedAs !== undefined;
     const { recentRooms = isBrowser ? Number.POSITIVE_INFINITY : storage.durable ? RECENT_ROOMS_DURABLE : RECENT_ROOMS } = options;
@@ -136,13 +139,19 @@ class ClientState {
       push: (push) => this.#push(push),
       beat: () => Object.fromEntries(this.#joined().map((room) => [room.name, room.seen])),
     });
+    this.#extras = extrasFor(this.#connection);
+    const { files } = this.#extras;
     this.#queue = new Queue(this.#vault, this.#tabs, this.#account, new UnsentBytes(storage, this.#vault), {
       changed: (room) => {
         this.#rooms.get(room)?.changed();
         this.#delivery.pump(room);
       },
       failed: (error) => this.#connection.log({ level: "warn", message: "the storage failed", error }),
-      abandoned: (room, upload) => terminate(this.#connection, room, upload),
+      abandoned: (room, upload) => {
+        files.terminate(this.#connection, room, upload).catch(() => {
+          // The server drops it after a day.
+        });
+      },
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
           this.#rooms.remember(group.room);
@@ -153,7 +162,7 @@ class ClientState {
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
         }),
     });
-    this.#delivery = new Delivery(this.#queue, this.#connection, this.#known, this.#tabs, {
+    this.#delivery = new Delivery(this.#queue, this.#connection, this.#known, this.#tabs, files, {
       recover: (room) => this.#recover(room),
       noGrant: (room) => this.#suspect(room),
       redacted: (room, id) => this.#redact(room, new Set([id])),
@@ -164,8 +173,8 @@ class ClientState {
       deletedLife: (room) => this.#rooms.get(room)?.subscription.deletedLife,
       hasRejoined: (room) => this.#rooms.get(room)?.subscription.hasRejoined === true,
     });
-    this.#attachments = new Attachments(this.#queue, this.#delivery, this.#connection, this.#tabs);
-    this.#downloads = new Downloads(this.#connection, this.#queue);
+    this.#attachments = new Attachments(this.#queue, this.#delivery, this.#connection, this.#tabs, files);
+    this.#downloads = new Downloads(this.#connection, this.#queue, files);
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
       room: (name) => this.#rooms.open(name),
       loaded: () => this.#loaded().map((room) => room.name),
@@ -279,6 +288,7 @@ class ClientState {
       known: this.#known,
       expiry: this.#expiry,
       notices: this.#notices,
+      consume: this.#extras.consume,
       pool: this.#pool,
       summaries: this.#summaries,
       threads: this.#threads,

@@ -2,6 +2,7 @@
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { Extras } from "./extras.js";
 import { Uploads, waitForDisk } from "./files/uploads.js";
 import { isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
@@ -67,10 +68,11 @@ export class Delivery {
     private readonly connection: Connection,
     private readonly rooms: KnownRooms,
     private readonly tabs: Tabs,
+    files: Extras["files"],
     private readonly host: DeliveryHost,
   ) {
     queue.store.subscribe(() => tabs.watch());
-    this.uploads = new Uploads(queue, connection, {
+    this.uploads = new Uploads(queue, connection, files, {
       canSend: () => this.#canSend(),
       inLife: (group, request) => this.#inLife(group.room, [group], request),
       uploaded: (room) => this.pump(room),

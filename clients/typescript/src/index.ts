@@ -1,13 +1,11 @@
-export * from "./errors.js";
-export type * from "./types.js";
-export { appRoom } from "./app.js";
-export type * from "./app.js";
-export * from "./chat.js";
-export type * from "./conversation/types.js";
-export type * from "./files/types.js";
-export type * from "./inbox/types.js";
-export type * from "./search/types.js";
-export type * from "./window/types.js";
-export { createClient } from "./client.js";
-export { indexedDbStorage } from "./indexeddb.js";
-export { memoryStorage } from "./memory.js";
+import { openClient } from "./client.js";
+import { RoomConsumer } from "./consumer.js";
+import * as files from "./files/index.js";
+import type { Client, ClientOptions } from "./types.js";
+
+export * from "./exports.js";
+
+/** Connects to a cluster, and opens the data stored on this device. */
+export function createClient(options: ClientOptions = {}): Client {
+  return openClient(options, () => ({ files, consume: (...args) => new RoomConsumer(...args).api }));
+}

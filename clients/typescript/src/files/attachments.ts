@@ -2,13 +2,12 @@
 import type { Connection } from "../connection.js";
 import type { Delivery } from "../delivery.js";
 import { RoomkeeperError } from "../errors.js";
-import { BYTES, filesOf, type Group, versionOf } from "../group.js";
+import type { Extras } from "../extras.js";
+import { BYTES, filesOf, type Group } from "../group.js";
 import type { Draft, Queue } from "../queue.js";
 import type { Tabs } from "../tabs.js";
 import { uuid } from "../uuid.js";
 import type { Input } from "./inputs.js";
-import { JPEG, type Picture, toPicture } from "./pictures.js";
-import type { MessageFile } from "./types.js";
 import { checkSizes, waitForDisk } from "./uploads.js";
 
 /** How many later pages may begin to prepare a message. Decoding a picture can crash the tab. */
@@ -26,6 +25,7 @@ export class Attachments {
     private readonly delivery: Delivery,
     private readonly connection: Connection,
     private readonly tabs: Tabs,
+    private readonly files: Extras["files"],
   ) {
     queue.store.subscribe(() => this.#update());
   }
@@ -80,45 +80,30 @@ export class Attachments {
     const { id, written, restarts = 0 } = group;
     // Open tabs may all try to prepare a new message, which is no sign of a crash.
     const isRestart = !isElsewhere && (written < this.#opened || written > Date.now());
-    const countRestart = (current: Group): Group => ({ ...current, restarts: restarts + 1 });
-    const files: MessageFile[] = [];
-    const bytes = { ...group.bytes };
-    let extraSize = 0;
-    /** By key. */
-    const drawn = new Map<string, Blob>();
-    const add = (id: string, key: string, blob: Blob): void => {
-      bytes[id] = key;
-      drawn.set(key, blob);
-    };
-    let finish = (current: Group): Group => {
-      return { ...current, pictures: undefined, bytes, extraSize, messages: [{ ...current.messages[0]!, files }] };
+    const read = async (key: string) => {
+      const original = await queue.bytes.read(key);
+      return !isRestart || (await this.#save(id, (current) => ({ ...current, restarts: restarts + 1 }))) ? original : undefined;
     };
     try {
-      for (const file of filesOf(group)) {
-        const key = bytes[file.id]!;
-        const plan = group.pictures![file.id];
-        let picture: Picture | undefined;
-        if (plan && (isElsewhere || restarts < RESTARTS_MAX)) {
-          const original = await queue.bytes.read(key);
-          if (isRestart && !(await this.#save(id, countRestart))) return;
-          picture = await toPicture(original, file.type, plan.isOriginal);
-        } else if (plan && file.type === JPEG && !plan.isOriginal) {
-          throw new RoomkeeperError("too_large", `${file.name}: this device could not remove its metadata; send a smaller picture`, false);
-        }
-        const { blob, thumbnail, ...pixels } = picture ?? {};
-        if (blob) add(file.id, versionOf(key, "e"), blob);
-        if (thumbnail) add(plan!.thumbnail, versionOf(key, "t"), thumbnail);
-        extraSize += (blob ? file.size : 0) + (thumbnail?.size ?? 0);
-        files.push({ ...file, size: blob?.size ?? file.size, ...pixels, ...(thumbnail && { thumbnail: plan!.thumbnail }) });
-      }
+      const prepared = await this.files.preparePictures(group, isElsewhere || restarts < RESTARTS_MAX, read);
+      if (!prepared) return;
+      const { files, bytes, extraSize, drawn } = prepared;
+      for (const [key, blob] of drawn) queue.bytes.add(key, blob);
+      await this.#save(id, (current) => ({
+        ...current,
+        pictures: undefined,
+        bytes,
+        extraSize,
+        messages: [{ ...current.messages[0]!, files }],
+      }));
     } catch (error) {
       if (!(error instanceof RoomkeeperError)) throw error;
       const { code, message, retry } = error;
-      if (retry) return waitForDisk();
-      finish = (current) => ({ ...current, ended: { state: "refused", code, message, retry } });
+      if (retry) {
+        queue.mark([group], false, error);
+        await waitForDisk();
+      } else await this.#save(id, (current) => ({ ...current, ended: { state: "refused", code, message, retry } }));
     }
-    for (const [key, blob] of drawn) queue.bytes.add(key, blob);
-    await this.#save(id, finish);
   }
 
   /** Changes a group that is still unprepared. Another tab may have been quicker, and may be uploading its result. */

@@ -1,11 +1,12 @@
 /** Reads files: those of unsent messages from this device, and others from the server. */
 import { type Connection, closed } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
+import type { Extras } from "../extras.js";
 import { filesOf, type Group } from "../group.js";
+import { whenSettled } from "../online.js";
 import type { Queue } from "../queue.js";
 import { background } from "../time.js";
 import type { Target } from "../wire.js";
-import { refusalOf, request } from "./http.js";
 import { OCTET_STREAM } from "./inputs.js";
 
 /** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
@@ -53,6 +54,7 @@ export class Downloads {
   constructor(
     private readonly connection: Connection,
     private readonly queue: Queue,
+    private readonly files: Extras["files"],
   ) {
     queue.store.subscribe(() => this.#revoke((preview, id) => !preview.isStored && !this.#unsent(preview.room, id)));
   }
@@ -76,7 +78,8 @@ export class Downloads {
     for (let tries = 1; ; tries++) {
       await this.#online(signal);
       try {
-        return await retry.track(this.#fetch(target, id, signal));
+        const blob = await retry.track(this.files.download(this.connection, target, id, signal));
+        return withSafeType(blob, blob.type);
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof RoomkeeperError) || !error.retry || tries === DOWNLOAD_TRIES) throw error;
@@ -184,26 +187,10 @@ export class Downloads {
     }
   }
 
-  async #fetch(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
-    const answer = await request(this.connection, target, `files/${id}`, { signal });
-    if (!answer.ok) throw await refusalOf(answer);
-    return withSafeType(answer.body, answer.body.type);
-  }
-
   /** Waits for a node that has files. Rejects if the connection does not recover by itself. */
   async #online(signal?: AbortSignal): Promise<void> {
     const { connection } = this;
-    await new Promise<void>((resolve) => {
-      const look = () => {
-        if (!(connection.isOnline || connection.isClosed || connection.failure || signal?.aborted)) return;
-        stop();
-        signal?.removeEventListener("abort", look);
-        resolve();
-      };
-      const stop = connection.state.subscribe(look);
-      signal?.addEventListener("abort", look);
-      look();
-    });
+    await whenSettled(connection, signal);
     signal?.throwIfAborted();
     if (connection.isClosed) throw closed();
     if (connection.failure) throw connection.failure;

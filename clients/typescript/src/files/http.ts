@@ -81,3 +81,9 @@ export async function refusalOf({ status, body }: Answer): Promise<RoomkeeperErr
 function interrupted(cause?: unknown): RoomkeeperError {
   return new RoomkeeperError("client_offline", "the transfer of a file was interrupted", true, { cause });
 }
+
+export async function download(connection: Connection, target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
+  const answer = await request(connection, target, `files/${id}`, { signal });
+  if (!answer.ok) throw await refusalOf(answer);
+  return answer.body;
+}

@@ -1,11 +1,14 @@
 /** Measures pictures, draws their thumbnails, and removes the metadata of JPEGs by encoding them again. */
+import { RoomkeeperError } from "../errors.js";
+import { filesOf, type Group, versionOf } from "../group.js";
+import type { MessageFile } from "./types.js";
 
-export const JPEG = "image/jpeg";
+const JPEG = "image/jpeg";
 /** The longer side of a thumbnail. */
 const THUMBNAIL_PIXELS = 480;
 const THUMBNAIL_BYTES_MAX = 256 * 1024;
 
-export interface Picture {
+interface Picture {
   /** The new encoding, if it replaces the file. */
   readonly blob: Blob | undefined;
   readonly thumbnail: Blob | undefined;
@@ -13,8 +16,50 @@ export interface Picture {
   readonly height: number;
 }
 
+export interface Prepared {
+  readonly files: MessageFile[];
+  readonly bytes: Record<string, string>;
+  extraSize: number;
+  /** The new bytes, by key. */
+  readonly drawn: Map<string, Blob>;
+}
+
+/**
+ * @param mayDecode false if decoding has crashed earlier pages
+ * @param read returns the bytes of a key just before they are decoded, or `undefined` to give up
+ */
+export async function preparePictures(
+  group: Group,
+  mayDecode: boolean,
+  read: (key: string) => Promise<Blob | undefined>,
+): Promise<Prepared | undefined> {
+  const prepared: Prepared = { files: [], bytes: { ...group.bytes }, extraSize: 0, drawn: new Map() };
+  const add = (id: string, key: string, blob: Blob): void => {
+    prepared.bytes[id] = key;
+    prepared.drawn.set(key, blob);
+  };
+  for (const file of filesOf(group)) {
+    const key = group.bytes![file.id]!;
+    const plan = group.pictures![file.id];
+    let picture: Picture | undefined;
+    if (plan && mayDecode) {
+      const original = await read(key);
+      if (!original) return undefined;
+      picture = await toPicture(original, file.type, plan.isOriginal);
+    } else if (plan && file.type === JPEG && !plan.isOriginal) {
+      throw new RoomkeeperError("too_large", `${file.name}: this device could not remove its metadata; send a smaller picture`, false);
+    }
+    const { blob, thumbnail, ...pixels } = picture ?? {};
+    if (blob) add(file.id, versionOf(key, "e"), blob);
+    if (thumbnail) add(plan!.thumbnail, versionOf(key, "t"), thumbnail);
+    prepared.extraSize += (blob ? file.size : 0) + (thumbnail?.size ?? 0);
+    prepared.files.push({ ...file, size: blob?.size ?? file.size, ...pixels, ...(thumbnail && { thumbnail: plan!.thumbnail }) });
+  }
+  return prepared;
+}
+
 /** Returns `undefined` if this platform cannot decode and draw the picture. */
-export async function toPicture(blob: Blob, type: string, isOriginal: boolean): Promise<Picture | undefined> {
+async function toPicture(blob: Blob, type: string, isOriginal: boolean): Promise<Picture | undefined> {
   let bitmap: ImageBitmap | undefined;
   try {
     // This applies the rotation that EXIF asks for.

@@ -1,7 +1,9 @@
 /** Uploads with tus 1.0. */
 import type { Connection } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
+import { filesOf, type Group } from "../group.js";
 import { explain } from "../lineage.js";
+import type { Queue } from "../queue.js";
 import { isUnknown, type Target } from "../wire.js";
 import { contentOf } from "./bytes.js";
 import { type Answer, type FileRequest, refusalOf, request } from "./http.js";
@@ -23,8 +25,24 @@ export interface Transfer {
   readonly delayed: (error: RoomkeeperError) => void;
 }
 
+/** Uploads the files and thumbnails of a group, and reports their progress to the queue. */
+export async function uploadFiles(group: Group, queue: Queue, transfer: Omit<Transfer, "advanced" | "delayed">): Promise<void> {
+  const files = filesOf(group);
+  const progress = files.map(() => 0);
+  const delayed = (error: RoomkeeperError) => queue.mark([group], false, error);
+  const read = (id: string) => queue.bytes.read(group.bytes![id]!);
+  for (const [at, { id, size, thumbnail }] of files.entries()) {
+    if (thumbnail) await upload(thumbnail, await read(thumbnail), { ...transfer, delayed, advanced: () => {} });
+    const advanced = (offset: number) => {
+      progress[at] = size === 0 ? 1 : offset / size;
+      queue.advance(group.id, [...progress]);
+    };
+    await upload(id, await read(id), { ...transfer, delayed, advanced });
+  }
+}
+
 /** Creates or resumes an upload, and resolves when the server has all of it. Rejects after a refusal or an abort. */
-export async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: Transfer): Promise<void> {
+async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: Transfer): Promise<void> {
   const ask = (path: string, init: FileRequest) => tus(connection, target, path, { ...init, signal });
   const retry = connection.retrying({ kind: "write", room: target.room, isOver: () => signal.aborted });
   let mayExist = false;
@@ -75,10 +93,8 @@ export async function upload(id: string, blob: Blob, { connection, target, signa
 }
 
 /** Deletes an upload that no message will use. */
-export function terminate(connection: Connection, room: string, id: string): void {
-  tus(connection, { room }, `uploads/${id}`, { method: "DELETE" }).catch(() => {
-    // The server drops it after a day.
-  });
+export async function terminate(connection: Connection, room: string, id: string): Promise<void> {
+  await tus(connection, { room }, `uploads/${id}`, { method: "DELETE" });
 }
 
 function tus(connection: Connection, target: Target, path: string, init: FileRequest): Promise<Answer> {

@@ -1,10 +1,10 @@
 /** Uploads the files of the queue, in the tab that sends: for each room in order, beside its other messages. */
 import { type Connection, unsupported } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
+import type { Extras } from "../extras.js";
 import { filesOf, type Group } from "../group.js";
 import type { Queue } from "../queue.js";
 import { background } from "../time.js";
-import { upload } from "./tus.js";
 import type { MessageFile } from "./types.js";
 
 /** Browsers open six connections to a host, and the page needs some of them. */
@@ -48,6 +48,7 @@ export class Uploads {
   constructor(
     private readonly queue: Queue,
     private readonly connection: Connection,
+    private readonly files: Extras["files"],
     private readonly host: UploadsHost,
   ) {
     queue.store.subscribe(() => this.update());
@@ -156,22 +157,11 @@ export class Uploads {
 
   async #transfer(group: Group, signal: AbortSignal): Promise<void> {
     const { connection, queue } = this;
-    const files = filesOf(group);
     if (!connection.has("files")) throw unsupported("files");
-    checkSizes(files, connection);
-    const progress = files.map(() => 0);
-    const delayed = (error: RoomkeeperError) => queue.mark([group], false, error);
-    await this.host.inLife(group, async (life) => {
-      const transfer = { connection, target: { room: group.room, life }, signal, inTurn: this.#inTurn, delayed };
-      for (const [at, { id, size, thumbnail }] of files.entries()) {
-        if (thumbnail) await upload(thumbnail, await queue.bytes.read(group.bytes![thumbnail]!), { ...transfer, advanced: () => {} });
-        const advanced = (offset: number) => {
-          progress[at] = size === 0 ? 1 : offset / size;
-          queue.advance(group.id, [...progress]);
-        };
-        await upload(id, await queue.bytes.read(group.bytes![id]!), { ...transfer, advanced });
-      }
-    });
+    checkSizes(filesOf(group), connection);
+    await this.host.inLife(group, (life) =>
+      this.files.uploadFiles(group, queue, { connection, target: { room: group.room, life }, signal, inTurn: this.#inTurn }),
+    );
   }
 }
 

@@ -5,6 +5,7 @@ import type { ThreadMarks } from "../conversation/threads.js";
 import type { Delivery } from "../delivery.js";
 import type { RoomkeeperError } from "../errors.js";
 import type { Expiry } from "../expiry.js";
+import type { Extras } from "../extras.js";
 import type { Attachments } from "../files/attachments.js";
 import type { Downloads } from "../files/downloads.js";
 import type { KnownRooms } from "../known.js";
@@ -28,6 +29,7 @@ export interface RoomHost {
   known: KnownRooms;
   expiry: Expiry;
   notices: Notices;
+  consume: Extras["consume"];
   pool: SocketPool;
   summaries: Summaries;
   threads: ThreadMarks;

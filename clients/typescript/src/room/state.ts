@@ -1,5 +1,4 @@
 /** A room: its interface and its snapshot, assembled from the copy, the subscription, the members and the views. */
-import { RoomConsumer } from "../consumer.js";
 import { watchSeen } from "../conversation/seen.js";
 import { toChange, toId, toMessages } from "../drafts.js";
 import { type Input, toInputs } from "../files/inputs.js";
@@ -109,7 +108,7 @@ export class RoomState<T> {
         host.searches.create(q, options, { target: () => ({ room: name, life: subscription.deletedLife?.life }), parse: reader.parse }),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
-      consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, host.connection, host.pool, host.known).api,
+      consume: (consumer, options = {}) => host.consume(name, consumer, options, reader, host.connection, host.pool, host.known),
       loadOlder: () => this.#older.load(),
       follow: () => follow(this.#store, copy, subscription, host.connection),
       markRead: () => this.markRead(copy.log.last ?? 0),

@@ -1,0 +1,9 @@
+/** The code that a text chat does not need at its start. The client gets it from its entry point: `index.ts`, or `lazy.ts`. */
+import type { RoomConsumer } from "./consumer.js";
+import type * as files from "./files/index.js";
+import type { Consumer } from "./types.js";
+
+export interface Extras {
+  readonly files: typeof files;
+  readonly consume: <T>(...args: ConstructorParameters<typeof RoomConsumer<T>>) => Consumer<T>;
+}

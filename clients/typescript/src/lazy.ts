@@ -1,0 +1,60 @@
+/** The same SDK with dynamic imports. They are not in `index.ts`, because they fail a build that has to produce one file. */
+import { openClient } from "./client.js";
+import type { Connection } from "./connection.js";
+import { RoomkeeperError } from "./errors.js";
+import type { Extras } from "./extras.js";
+import { whenSettled } from "./online.js";
+import type { Client, ClientOptions, Consumer } from "./types.js";
+
+export * from "./exports.js";
+
+/** Connects to a cluster, and opens the data stored on this device. Loads the code for files and consumers when they are first used. */
+export function createClient(options: ClientOptions = {}): Client {
+  return openClient(options, lazyExtras);
+}
+
+function lazyExtras(connection: Connection): Extras {
+  const files = loader(connection, () => import("./files/index.js"));
+  const consumers = loader(connection, () => import("./consumer.js"));
+  return {
+    files: {
+      download: async (...args) => (await files()).download(...args),
+      preparePictures: async (...args) => (await files()).preparePictures(...args),
+      terminate: async (...args) => (await files()).terminate(...args),
+      uploadFiles: async (...args) => (await files()).uploadFiles(...args),
+    },
+    consume: (...args) => lazyConsumer(async () => new (await consumers()).RoomConsumer(...args).api),
+  };
+}
+
+/** Waits for a connection before the import, because a browser may remember a failed import until the page is reloaded. */
+function loader<T>(connection: Connection, load: () => Promise<T>): () => Promise<T> {
+  let loading: Promise<T> | undefined;
+  const fail = (cause: unknown): never => {
+    loading = undefined;
+    throw new RoomkeeperError("client_offline", "a part of the application could not be loaded: reload the page", true, { cause });
+  };
+  return () => (loading ??= whenSettled(connection).then(load).catch(fail));
+}
+
+function lazyConsumer<T>(create: () => Promise<Consumer<T>>): Consumer<T> {
+  let creating: Promise<Consumer<T>> | undefined;
+  let consumer: Consumer<T> | undefined;
+  let isClosed = false;
+  let wake = (): void => {};
+  const created = () => (creating ??= create());
+  async function* read() {
+    if (!isClosed) consumer = await Promise.race([created(), new Promise<undefined>((resolve) => (wake = () => resolve(undefined)))]);
+    if (consumer && !isClosed) yield* consumer;
+  }
+  const items = read();
+  return {
+    [Symbol.asyncIterator]: () => items,
+    commit: async (offset) => (await created()).commit(offset),
+    close: () => {
+      isClosed = true;
+      consumer?.close();
+      wake();
+    },
+  };
+}
