@@ -5,7 +5,7 @@
 
 Runs the release's binary on loopback, fills small clusters, and writes chaos-tests/tests/releases/COMMIT/*.tar.gz.
 Each archive has stored.json: what was asked of the release, and what it answered. Beside it are the nodes' directories,
-a backup with exports, or the folder of `init`.
+a backup with exports, or the folder of `init`, and the objects of files in S3.
 chaos-tests/tests/e2e/smoke/releases opens every archive there with today's code.
 """
 
@@ -30,6 +30,7 @@ from typing import Any
 
 from release_cluster import ACCESS, FIRST_PORT, HOST, OPEN_MS, OPENED_AFTER_S, PASSED_MS, TOKEN_KEY, Cluster, Json, token_of, wait_for
 from release_format4 import Format4, check_follow_ups
+from release_format5 import VERDICT, Format5
 
 APP = """
 import { app, tell, value } from "roomkeeper:app";
@@ -62,7 +63,7 @@ SETUP_DIR = "/etc/roomkeeper"
 
 
 class Backend(ThreadingHTTPServer):
-    """Receives the webhook and the calls. The test listens at the same address, so each recording draws its own."""
+    """Receives the webhooks, calls and checks. The test listens at the same address, so each recording draws its own."""
 
     def __init__(self) -> None:
         host = f"127.28.{random.randrange(256)}.{random.randrange(1, 255)}"
@@ -79,7 +80,11 @@ class BackendRequest(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers["Content-Length"]))
         self.server.keys.add(self.headers.get("Idempotency-Key", ""))
-        if self.server.is_answering:
+        if self.path == "/check":
+            self.send_response_only(200)
+            self.end_headers()
+            self.wfile.write(json.dumps(VERDICT).encode())
+        elif self.server.is_answering:
             self.send_response_only(204)
             self.end_headers()
         else:
@@ -90,7 +95,7 @@ class BackendRequest(BaseHTTPRequestHandler):
 class Recording:
     """Fills a cluster in two parts, and collects what the test needs. Both parts use every kind of command."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, is_backup: bool = False) -> None:
         self.cluster = cluster
         self.rooms = ["chat", "short", "empty"]
         self.stored: dict[str, list[Any]] = {
@@ -100,7 +105,9 @@ class Recording:
         self.has_proofs = cluster.has_command("audit", "enable-proofs")
         self.has_revocations = cluster.has_command("token", "revoke")
         self.has_format_3 = cluster.has_command("webhook", "add")
-        self.format_4 = Format4(cluster) if cluster.ask("GET", "/v1/cluster").get("format", 0) >= 4 else None
+        stored_format = cluster.ask("GET", "/v1/cluster").get("format", 0)
+        self.format_5 = Format5(cluster, is_backup) if stored_format >= 5 else None
+        self.format_4 = Format4(cluster) if stored_format == 4 else self.format_5
         self.begun = time.monotonic()
         self.stored |= {name: [] for name in ("changes", "forbidden", "admin_reads", "erasing")}
 
@@ -161,6 +168,13 @@ class Recording:
         if self.format_4:
             self.format_4.fill(part)
 
+    def restart(self) -> None:
+        """Restarts a single node between the parts. So the first part's files are embedded, and the second part's are in S3."""
+        self.cluster.stop(1)
+        if self.format_5:
+            self.cluster.use_s3()
+        self.cluster.start(1)
+
     def change(self, room: str, how: str, **message: Any) -> None:
         body = {"messages": [{"id": str(uuid.uuid4()), **message}]}
         answer = self.cluster.ask("POST", f"/v1/rooms/{room}/{how}", body=body)
@@ -204,7 +218,7 @@ class Recording:
         self.stored["admin_reads"].append({"path": path, "answer": self.cluster.ask_admin("GET", path)})
 
     def leave_work_open(self) -> Json:
-        """Leaves a webhook's backlog, a call, a stream and an erasure unfinished. Returns what the backend has yet to receive."""
+        """Leaves the webhooks' backlogs, a call, a stream and an erasure unfinished. Returns what the backend has yet to receive."""
         backend = Backend()
         secret = f"whsec_{base64.b64encode(TOKEN_KEY.encode()).decode()}"
         webhook: Json = {"rooms": ["hooked"], "url": f"http://{backend.address}/hook", "secret": secret}
@@ -219,12 +233,18 @@ class Recording:
         (self.cluster.folder / "caller.ts").write_text(CALLER)
         self.cluster.operate("app", "deploy", "caller.ts")
 
-        def is_cursor_stored() -> bool:
-            return any("~cluster:webhooks" in line and '"offset":1' in line for line in self.cluster.export("hooked").splitlines())
+        def is_cursor_stored(room: str, offset: int) -> bool:
+            return any("~cluster:webhooks" in line and f'"offset":{offset}' in line for line in self.cluster.export(room).splitlines())
 
         self.send("hooked", "ann", ["delivered"])
-        wait_for("the webhook's cursor", is_cursor_stored)
+        if self.format_5:
+            self.format_5.add_check(f"http://{backend.address}/check")
+            self.format_5.add_notifier({"url": f"http://{backend.address}/push", "secret": secret})
+            self.stored["admin_reads"] += self.format_5.admin_reads()
+            wait_for("the notifying webhook's cursor", partial(is_cursor_stored, "notified", 3))
+        wait_for("the webhook's cursor", partial(is_cursor_stored, "hooked", 1))
         backend.is_answering = False
+        notification = self.format_5.leave_notification() if self.format_5 else None
         backlog = self.send("hooked", "ann", ["pending", "also pending"])["messages"]
         call, stream = self.send("caller:a", "ann", [{"type": "ask", "stream": flag} for flag in (False, True)])["answer"]["answers"]
         wait_for("the calls", lambda: {call, stream} <= backend.keys)
@@ -232,7 +252,14 @@ class Recording:
         self.stored["totals"].append({"room": "caller:a", "total": 341})
         self.erase("zoe", "erasing")
         self.stored["erasing"].append({"room": "erasing", "user": "zoe"})
-        return {"address": backend.address, "webhook": webhook, "backlog": backlog, "call": call, "is_rotating": bool(self.format_4)}
+        return {
+            "address": backend.address,
+            "webhook": webhook,
+            "backlog": backlog,
+            "call": call,
+            "is_rotating": bool(self.format_4),
+            "notification": notification,
+        }
 
     def fill_holds(self, part: int) -> None:
         for user in ("ann", "bob"):
@@ -279,7 +306,7 @@ class Recording:
         if self.has_proofs:
             self.read("/v1/rooms/ledger/proofs?from=1")
             self.read("/v1/proof-keys")
-        summary: Json = {"nodes": self.cluster.size, "settings": ACCESS, "rooms": self.rooms}
+        summary: Json = {"nodes": self.cluster.size, "settings": ACCESS | self.cluster.file_settings, "rooms": self.rooms}
         if self.has_format_3:
             self.read("/v1/rooms/team/grants")
             self.read("/v1/rooms/team/messages", "lee-2@example.com", ("items",))
@@ -305,9 +332,10 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
         recording.format_4.restore_cluster()
     recording.prepare()
     recording.fill(1)
-    cluster.stop(cluster.size)
     if cluster.size == 1:
-        cluster.start(1)
+        recording.restart()
+    else:
+        cluster.stop(cluster.size)
     recording.fill(2)
     stored = recording.finish()
     if not is_killed or cluster.size > 1:
@@ -319,10 +347,11 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
 def record_backup(cluster: Cluster) -> Json:
     """Backs up after each part, so the second backup shares files with the first. Also exports a room of each kind."""
     cluster.start(1)
-    recording = Recording(cluster)
+    recording = Recording(cluster, is_backup=True)
     recording.prepare()
     recording.fill(1)
     cluster.operate("backup", "create", "backup")
+    recording.restart()
     recording.fill(2)
     stored = recording.finish()
     cluster.operate("backup", "create", "backup")
@@ -332,32 +361,38 @@ def record_backup(cluster: Cluster) -> Json:
         read["answer"].pop("life", None)
     rooms = ["chat", "short", "empty", "ledger", "counter:1", "team", "long", "forum"]
     if recording.format_4:
-        rooms += Format4.EXPORTED
+        rooms += recording.format_4.EXPORTED
     return stored | {"exports": {room: cluster.export(room) for room in rooms}}
 
 
 def record_setup(cluster: Cluster) -> Json:
-    """Runs the node that `init` sets up, and publishes with the profile that it leaves."""
+    """Runs the node that `init` sets up, publishes with the profile that it leaves, and replaces its token key."""
     setup = cluster.folder / "setup"
     config = setup / "roomkeeper.toml"
 
-    def run(*words: str) -> None:
+    def run(*words: str) -> str:
         env = {"HOME": str(cluster.folder), "ROOMKEEPER_SETUP_DIR": str(setup)}
-        subprocess.run([cluster.binary, *words], env=env, check=True, stdout=subprocess.DEVNULL)
+        return subprocess.check_output([cluster.binary, *words], env=env, text=True)
 
     run("init", HOST, f"--port={FIRST_PORT + 10}", "--alias=127.0.0.1", "--nodes=1", "--no-start")
     cluster.spawn(1, ["serve", f"--config={config}"], {})
     wait_for("the node to be ready", lambda: cluster.is_ready(1))
     run("room", "publish", "lobby", "stored by the release")
+    token_keys = None
+    if cluster.has_command("token", "keys"):
+        run("token", "rotate-key")
+        run("token", "retire-key", "main")
+        token_keys = json.loads(run("token", "keys", "--json"))
     cluster.stop(1)
     config.write_text(config.read_text().replace(str(setup), SETUP_DIR))
-    return {"time_s": int(time.time()), "folder": SETUP_DIR, "addresses": [cluster.address(1, port) for port in range(3)]}
+    addresses = [cluster.address(1, port) for port in range(3)]
+    return {"time_s": int(time.time()), "folder": SETUP_DIR, "addresses": addresses, "token_keys": token_keys}
 
 
 def pack(folder: Path, kept: str, archive: Path) -> None:
     """Leaves out RocksDB's text logs, which name paths and the machine, and the files' owners and times."""
     with gzip.GzipFile(archive, "wb", mtime=0) as zipped, tarfile.open(fileobj=zipped, mode="w") as tar:
-        for path in sorted([folder / "stored.json", *folder.glob(f"{kept}/**/*")]):
+        for path in sorted([folder / "stored.json", *folder.glob(f"{kept}/**/*"), *folder.glob("s3/**/*")]):
             if not path.is_file() or path.name.startswith("LOG"):
                 continue
             if str(folder).encode() in path.read_bytes():

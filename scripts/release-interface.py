@@ -27,7 +27,7 @@ NOTE_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"
 FILES = ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
 # An argument without a default gets the first of these that the release accepts.
 VALUES = ["1", "1s", "100", "1..2", f"{ID}1", "a", "ca.crt", "node.example.crt", "operator", "publish", "2030-01-01T00:00:00Z", NOTE_KEY]
-VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700", "main-2"]
+VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700", "main-2", "{}", "s3://files/chat", "/text", "mentions", "retry", "file"]
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {
     "zone": "a",
@@ -64,20 +64,27 @@ SETTINGS: dict[str, Any] = {
     "connections.shared_addresses": ["10.1.0.0/16"],
     "backup.place": "backups",
     "backup.key_file": "backup.key",
+    "files.place": "s3://files/chat",
+    "files.max_bytes": "25MiB",
     "traces.url": "http://127.0.0.1:4318",
     "outbound.proxy": "http://127.0.0.1:3128",
     "outbound.no_proxy": ["app.example", "10.1.0.0/16"],
     "centrifuge.key": "main",
     "centrifuge.scopes": [{"rooms": "public:*", "actions": ["subscribe", "create"]}],
+    "centrifuge.visitor_scopes": [{"rooms": "public:*", "actions": ["subscribe"]}],
     "centrifuge.subscriber_actions": ["publish", "history", "presence"],
     "centrifuge.api_key": "0123456789abcdef" * 4,
+    "gateway.retention": [{"rooms": "chat:*", "retain": "5m", "retain_messages": 100}],
     "gateway.granted_rooms": ["team:*"],
     "gateway.allowed_origins": ["https://app.example"],
     "gateway.max_connections_per_user": 100,
     "gateway.room_defaults.retain": "7d",
     **{f"gateway.room_defaults.{name}": 100_000 for name in ("retain_messages", "retain_bytes", "max_members")},
 }
+# `files.place` needs these. The test sets them too.
+S3_VARIABLES = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": "http://127.0.28.1:28100"}
 APP = "import{app}from'roomkeeper:app';export default app({session:{idle:'20m'},on:{add:()=>1},views:{total:()=>1}})"
+NOTIFY = '{"delay_ms":10000,"repeat_ms":900000,"content":false}'
 # Listener, method, path and body, in the order they are sent. Those that a release does not have are left out.
 REQUESTS = f"""
 client GET /healthz
@@ -189,6 +196,38 @@ client POST /v1/connection/poll?after=0&wait_ms=1
 client DELETE /v1/connection
 client GET /connection/websocket
 client POST /api/publish {{}}
+client PUT /v1/rooms/f?user=ann {{"meta":{{"title":"a"}},"members":[{{"user":"bob"}}],"receipts":true}}
+client PUT /v1/rooms/f?user=ann {{"members":[{{"user":"bob","actions":["history"]}}],"if_missing":true}}
+client POST /v1/rooms/f/describe?user=ann {{"meta":{{"title":"b"}},"receipts":true}}
+client POST /v1/rooms/f/messages?user=ann {{"messages":[{{"id":"{ID}1","data":"soup","mentions":{{"users":["bob"],"all":true}}}}]}}
+client POST /v1/rooms/f/messages?user=ann {{"messages":[{{"id":"{ID}2","data":2,"ref":"{ID}1","thread":true}}]}}
+client POST /v1/rooms/f/notify?user=bob {{"level":"mentions","muted_until":4102444800000}}
+client POST /v1/rooms/f/restrict?user=ann {{"user":"bob","until":4102444800000}}
+client POST /v1/rooms/f/cursors?user=ann {{"consumer":"read","offset":1,"lazy":true}}
+client GET /v1/rooms/f/messages?user=bob&current=true&threads=true
+client GET /v1/rooms/f/views/~cluster:summary?user=bob&args=%7B%22seen%22:true%7D
+client POST /v1/unread?user=bob {{"users":["bob"],"prefix":"f"}}
+client POST /v1/rooms/f/search?user=bob {{"q":"soup","author":"ann","from_time":1,"to_time":4102444800000,"fields":[""],"limit":5}}
+client POST /v1/search?user=bob {{"has":"file","prefix":"f","granted":true,"partial":true}}
+client POST /v1/rooms/f/uploads?user=ann
+client PATCH /v1/rooms/f/uploads/{ID}9?user=ann
+client DELETE /v1/rooms/f/uploads/{ID}9?user=ann
+client GET /v1/rooms/f/files/{ID}9?user=ann&download=1
+client POST /v1/rooms/f/links?user=ann {{"files":["{ID}9"]}}
+client PUT /v1/rooms/~ann:notes?user=ann
+admin PUT /v1/own-rooms/~ann:notes/options {{"options":{{"retain_messages":9}}}}
+admin DELETE /v1/own-rooms/~ann:notes
+admin PUT /v1/limits/prefix:unused {{"messages_per_second":100,"bytes":1000}}
+admin PUT /v1/limits/user:unused {{"messages_per_second":100,"bytes":null}}
+admin DELETE /v1/limits/user:unused
+admin GET /v1/limits
+admin GET /v1/cluster/activity?during_ms=100&prefix=unused
+admin PUT /v1/files/adopted/{ID}1
+admin GET /v1/files
+admin DELETE /v1/files/adopted/{ID}1
+admin PUT /v1/token-keys/main-2
+admin DELETE /v1/token-keys/unknown
+admin GET /v1/token-keys
 admin GET /v1/routes
 admin GET /v1/cluster/largest-rooms?limit=1
 admin POST /v1/apps/later/reserve
@@ -199,12 +238,19 @@ admin POST /v1/upgrade
 admin PUT /v1/services/bot {{"url":"http://127.0.28.1:28100/","headers":{{"x-key":"a"}},"apps":["unused"]}}
 admin GET /v1/services
 admin DELETE /v1/services/bot
+admin PUT /v1/services/moderate {{"url":"http://127.0.28.1:28100/"}}
+admin PUT /v1/checks/old {{"rooms":["unused"],"service":"moderate"}}
+admin DELETE /v1/checks/old
+admin PUT /v1/checks/new {{"rooms":["unused"],"service":"moderate","timeout_ms":2000,"on_failure":"accept"}}
+admin GET /v1/checks
 admin PUT /v1/webhooks/old {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}"}}
 admin POST /v1/webhooks/old/secret {{"secret":"whsec_{"B" * 32}","overlap_ms":600000}}
 admin POST /v1/webhooks/old/skip {{"room":"unused","offset":1}}
 admin DELETE /v1/webhooks/old
 admin PUT /v1/webhooks/new {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}","replace":true}}
+admin PUT /v1/webhooks/away {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}","notify":{NOTIFY}}}
 admin GET /v1/webhooks
+admin PUT /v1/backup/newest {{"cluster":"{ID}1","time":1}}
 admin POST /v1/backup
 admin POST /v1/backup/step
 admin POST /v1/backup/users/~ann
@@ -212,8 +258,8 @@ admin POST /v1/erasures/~zed {{"revoke_for_ms":600000}}
 admin GET /v1/erasures/~zed
 admin GET /v1/erasures
 """.strip().splitlines()
-# Only nodes use the first two, which the upgrade scenarios test. The third belongs to a collector of traces.
-OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/traces"}
+# The last belongs to a collector of traces. Only nodes use the others.
+OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/mirrors", "/v1/summaries", "/v1/centrifuge/orders", "/v1/centrifuge/trims", "/v1/traces"}
 
 
 class Program:
@@ -276,7 +322,10 @@ class Program:
         return found
 
     def check_settings(self, file: Path, env: dict[str, str]) -> None:
-        for checked in (self.run(["config", "check", "--config", str(file)]), self.run(["config", "check"], env)):
+        for checked in (
+            self.run(["config", "check", "--config", str(file)], S3_VARIABLES),
+            self.run(["config", "check"], env | S3_VARIABLES),
+        ):
             if checked.returncode != 0:
                 sys.exit(f"release-interface.py: the release refuses SETTINGS: {checked.stderr}")
 

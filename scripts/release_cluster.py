@@ -14,19 +14,26 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from release_bucket import Bucket
+
 Json = dict[str, Any]
 
 # The directories record these addresses. The tests' nodes listen on others, so nothing answers here when they run.
 HOST = "127.0.28.1"
 FIRST_PORT = 28100
 TOKEN_KEY = "not a secret: the key of the releases' test data"
+# By id. From format 5 on, a recording retires the old ones.
+TOKEN_KEYS = {"main": TOKEN_KEY, "old-1": f"{TOKEN_KEY} 1", "old-2": f"{TOKEN_KEY} 2"}
 # Today's nodes are started with these too.
 ACCESS = {
-    "ROOMKEEPER_AUTH_KEYS": "main HS256 env:TOKEN_KEY",
+    "ROOMKEEPER_AUTH_KEYS": "main HS256 env:TOKEN_KEY,old-1 HS256 env:OLD_KEY_1,old-2 HS256 env:OLD_KEY_2",
     "TOKEN_KEY": TOKEN_KEY,
+    "OLD_KEY_1": TOKEN_KEYS["old-1"],
+    "OLD_KEY_2": TOKEN_KEYS["old-2"],
     "ROOMKEEPER_AUTH_REQUIRED": "false",
     "ROOMKEEPER_CLUSTER_SECRET": "not a secret: the nodes of the releases' test data",
 }
+S3 = {"ROOMKEEPER_FILES_PLACE": "s3://files/chat", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "not a secret"}
 SETTINGS = {"ROOMKEEPER_CLUSTER_SHARDS": "2", "ROOMKEEPER_DISK_BALLAST": "0", "ROOMKEEPER_FAILOVER_SUSPECT_AFTER": "60s"}
 # How long after the recording the test's clock starts. An open stream is abandoned after 15 minutes.
 OPENED_AFTER_S = 5 * 60
@@ -36,14 +43,14 @@ OPEN_MS = 24 * 3_600_000
 WAIT_S = 120
 
 
-def token_of(user: str) -> str:
+def token_of(user: str, key: str = "main") -> str:
     def encode(part: bytes) -> str:
         return base64.urlsafe_b64encode(part).rstrip(b"=").decode()
 
     now = int(time.time())
     claims = {"sub": user, "iat": now, "exp": now + OPEN_MS // 1000, "scopes": [{"rooms": "*", "actions": ["history", "subscribe"]}]}
-    signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "HS256", "typ": "JWT", "kid": "main"}, claims))
-    return f"{signed}.{encode(hmac.digest(TOKEN_KEY.encode(), signed.encode(), 'sha256'))}"
+    signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "HS256", "typ": "JWT", "kid": key}, claims))
+    return f"{signed}.{encode(hmac.digest(TOKEN_KEYS[key].encode(), signed.encode(), 'sha256'))}"
 
 
 def wait_for(what: str, is_done: Callable[[], bool]) -> None:
@@ -67,6 +74,7 @@ class Cluster:
     def __init__(self, binary: Path, folder: Path, size: int) -> None:
         self.binary, self.folder, self.size = binary, folder, size
         self.running: dict[int, subprocess.Popen[bytes]] = {}
+        self.file_settings: dict[str, str] = {}
         self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     @staticmethod
@@ -82,6 +90,10 @@ class Cluster:
             self.spawn(node, [*args, *flags], settings)
         wait_for("the nodes to be ready", lambda: all(self.is_ready(node) for node in nodes))
 
+    def use_s3(self) -> None:
+        """Nodes that start from now on store new files in the folder `s3`."""
+        self.file_settings = S3 | {"AWS_ENDPOINT_URL": Bucket(self.folder / "s3").url}
+
     def restore(self, place: str) -> None:
         """Replaces a single node with one that starts from the newest backup."""
         self.kill()
@@ -89,7 +101,7 @@ class Cluster:
         self.start(1, flags=("--restore", place))
 
     def spawn(self, node: int, args: list[str], settings: dict[str, str]) -> None:
-        env = {"PATH": os.environ["PATH"], **settings, **SETTINGS}
+        env = {"PATH": os.environ["PATH"], **settings, **self.file_settings, **SETTINGS}
         with (self.folder / "nodes.log").open("ab") as log:
             self.running[node] = subprocess.Popen([self.binary, *args], cwd=self.folder, env=env, stdout=log, stderr=log)
 
@@ -129,7 +141,7 @@ class Cluster:
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Json | str | None) -> str:
         data = encode_body(body).encode() or None
-        request = urllib.request.Request(url, data, {**headers, "Content-Type": "application/json"}, method=method)
+        request = urllib.request.Request(url, data, {"Content-Type": "application/json", **headers}, method=method)
         try:
             with self.opener.open(request, timeout=WAIT_S) as response:
                 return str(response.read().decode())

@@ -44,16 +44,16 @@ class Format4:
     """Like the rest of a recording, it runs once for each of two parts."""
 
     # The rooms whose exports have something that version 1 lacks.
-    EXPORTED = ("threads-1", "streams-1", "imported-1", "trimmed-1")
+    EXPORTED: tuple[str, ...] = ("threads-1", "streams-1", "imported-1", "trimmed-1")
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.follow_ups: list[Json] = []
 
-    def expect(self, request: str, answer: Json, body: Json | str | None = None, headers: dict[str, str] = ANN) -> None:
+    def expect(self, request: str, answer: Json | str, body: Json | str | None = None, headers: dict[str, str] = ANN) -> None:
         method, path = request.split()
         path += f"{'&' if '?' in path else '?'}route=proxy"
-        headers = headers | {"Content-Type": "application/json"}
+        headers = {"Content-Type": "application/json"} | headers
         self.follow_ups.append({"method": method, "path": path, "headers": headers, "body": encode_body(body), "answer": answer})
 
     def expect_same_page(self, room: str, query: str) -> None:
@@ -190,13 +190,15 @@ def contains(answer: Any, fields: Any) -> bool:
 
 
 def send_follow_up(cluster: Cluster, follow_up: Json) -> Any:
-    """Returns the answer's JSON, or the first item of an event stream."""
+    """Returns the answer's JSON or text, or the first item of an event stream."""
     url = f"http://{cluster.address(1, 0)}{follow_up['path']}"
     request = urllib.request.Request(url, follow_up["body"].encode() or None, follow_up["headers"], method=follow_up["method"])
     try:
         with cluster.opener.open(request, timeout=WAIT_S) as response:
-            if response.headers.get_content_type() != "text/event-stream":
+            if response.headers.get_content_type() == "application/json":
                 return json.load(response)
+            if response.headers.get_content_type() != "text/event-stream":
+                return response.read().decode()
             events = (json.loads(line.removeprefix(b"data:")) for line in response if line.startswith(b"data:"))
             return next((event for event in events if "offset" in event), None)
     except urllib.error.HTTPError as refusal:

@@ -20,7 +20,7 @@ const releases = releasesWith("npm");
 
 let pages: Pages;
 beforeAll(async () => {
-  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e", "c704809"]));
+  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e", "c704809", "ef52f7c"]));
   pages = await Pages.open();
   await allReady();
 });
@@ -114,6 +114,34 @@ describe.each(releases)("release %s", (release) => {
     await person.close();
   });
 });
+
+it.each(releasesWith("npm/typescript/files"))(
+  "today's SDK sends the picture that the bundle of %s queued in IndexedDB",
+  async (release) => {
+    const person = await pages.person();
+    onTestFinished(() => person.close());
+    const options = { url: url(), user: "ann", room: newRoom() };
+    const before = await pages.tab(person, { ...options, connect: false, sdk: `/releases/${release}/npm/client.js` });
+    const bytes = await before.evaluate(async () => {
+      const canvas = new OffscreenCanvas(960, 600);
+      canvas.getContext("2d")!.fillRect(0, 0, 100, 100);
+      const data = await canvas.convertToBlob();
+      room.send("reply", { ref: room.send("picture", { files: [{ data, name: "square.png" }] }) });
+      return [...new Uint8Array(await data.arrayBuffer())];
+    });
+    await before.waitForFunction(() => client.outbox.getSnapshot().durable && room.getSnapshot().messages[0]?.files?.[0]?.thumbnail);
+    await before.evaluate(() => client.close());
+    await before.close();
+
+    const after = await pages.tab(person, options);
+    await expect.poll(() => shown(after)).toEqual(stored("picture", "reply"));
+    const file = await after.evaluate(() => room.getSnapshot().messages[0]!.files![0]!);
+    const download = await fetch(`${url()}/v1/rooms/${options.room}/files/${file.id}`);
+    expect(file).toMatchObject({ name: "square.png", width: 960, height: 600 });
+    expect([...new Uint8Array(await download.arrayBuffer())]).toEqual(bytes);
+    expect(await after.evaluate(async (id) => (await createImageBitmap(await room.download(id))).width, file.thumbnail!)).toBe(480);
+  },
+);
 
 describe.each(releasesWith("npm/ai-program.ts"))("the AI program of release %s", (release) => {
   const load = (name: string) => import(join(RELEASES, release, "npm", name));

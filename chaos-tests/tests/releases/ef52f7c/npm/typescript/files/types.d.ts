@@ -1,0 +1,18 @@
+export interface MessageFile {
+    readonly id: string;
+    readonly name: string;
+    readonly type: string;
+    readonly size: number;
+    readonly width?: number;
+    readonly height?: number;
+    readonly thumbnail?: string;
+    readonly progress?: number;
+}
+export type NewFile = Blob | NamedFile;
+export interface NamedFile {
+    readonly data: Blob | Uint8Array;
+    readonly name: string;
+    readonly type?: string | undefined;
+    readonly original?: boolean | undefined;
+}
+//# sourceMappingURL=types.d.ts.map
