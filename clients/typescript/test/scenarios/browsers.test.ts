@@ -15,10 +15,12 @@ beforeAll(async () => {
 });
 
 function testIn(newPage: () => Promise<ScriptedPage>): void {
+  // A new tab starts a process, which costs more than most scenarios.
+  const idle: ScriptedPage[] = [];
   describe.each(TRANSPORTS)("over %s", (transport) => {
     testScenarios(transport, async () => {
-      const page = await newPage();
-      return { start: (options) => site.load(page, options), close: () => page.close() };
+      const page = idle.pop() ?? (await newPage());
+      return { start: (options) => site.load(page, options), close: async () => void idle.push(page) };
     });
   });
 }

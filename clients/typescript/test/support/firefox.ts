@@ -55,7 +55,6 @@ export class Firefox {
         if (outcome.type === "exception") throw new Error(outcome.exceptionDetails.text);
         return outcome.result.value;
       },
-      close: () => this.#send("browsingContext.close", { context }),
     };
   }
 

@@ -56,8 +56,8 @@ export class Network {
       } else node.write(bytes);
     });
     node.on("data", (bytes) => {
-      // Over HTTP, a 204 has no reply. It only lets the client send on, as a TCP ack does.
-      const isReceipt = this.#weather === "no_replies" && bytes.toString("latin1", 0, 12) === "HTTP/1.1 204";
+      // Over HTTP, a 204 and the answer to a browser's preflight have no reply. They only let the client send on, as a TCP ack does.
+      const isReceipt = this.#weather === "no_replies" && /^(HTTP\/1.1 204|access-control-allow-methods:)/m.test(bytes.toString("latin1"));
       if (this.#weather === "ok" || isReceipt) client.write(bytes);
       else {
         node.pause();

@@ -11,7 +11,6 @@ export interface ScriptedPage {
   goto(url: string): Promise<unknown>;
   /** The expression must yield a string or `undefined`, or a promise of one. */
   evaluate(expression: string): Promise<string | undefined>;
-  close(): Promise<void>;
 }
 
 /** An object in a page. Arguments and results travel as JSON. */
@@ -40,7 +39,7 @@ export class Site<Options, Program> {
   }
 
   /** Loads or reloads the page, and calls the script's `start`. */
-  async load(page: Omit<ScriptedPage, "close">, options: Options): Promise<Remote<Program>> {
+  async load(page: ScriptedPage, options: Options): Promise<Remote<Program>> {
     const origin = `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
     await page.goto(origin);
     await page.evaluate(`import("${origin}/page.js").then(({ start }) => { globalThis.program = start(${JSON.stringify(options)}); })`);
