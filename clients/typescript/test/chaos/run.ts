@@ -22,6 +22,7 @@ export class Run {
   /** Returns the network faults that held no data back. */
   async play({ faults, actions, healAfterMs }: Round): Promise<PlannedFault[]> {
     const { history } = this.recorder;
+    if (faults.length === 0) return [];
     const targets = await Promise.all(faults.map((fault) => this.#aim(fault)));
     const names = targets.map(({ tab, node }, at) => `${faults[at]!.name} (${tab.name} at ${node.name})`).join(", ");
     this.recorder.announce(`round ${++this.#rounds}: ${names}`);
