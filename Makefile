@@ -55,7 +55,8 @@ ts: server
 
 # One chaos scenario: make scenario NAME=kills SEED=2
 scenario: server harness
-	$(CHAOS) $(if $(NAME),run $(NAME) --seed $(SEED) $(ARGS),list)
+	rm -rf chaos-runs/scenario
+	$(CHAOS) $(if $(NAME),run $(NAME) --seed $(SEED) --out chaos-runs/scenario $(ARGS),list)
 
 # The debug binary. Naming one small test of its package gives the dependencies the features that they have in all tests.
 server:
@@ -215,12 +216,14 @@ chaos: programs
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs
-	$(CHAOS) soak --duration $(DURATION) $(SEED_IF_GIVEN)
+	rm -rf chaos-runs/soak
+	$(CHAOS) soak --duration $(DURATION) $(SEED_IF_GIVEN) --out chaos-runs/soak
 
 # Twenty clients with outboxes, in Rust and TypeScript, under faults at random: make soak-clients DURATION=30m
 soak-clients: programs
 	scripts/npm.sh run build
-	$(CHAOS) run mix --duration $(DURATION) --clients 20 $(SEED_IF_GIVEN)
+	rm -rf chaos-runs/soak-clients
+	$(CHAOS) run mix --duration $(DURATION) --clients 20 $(SEED_IF_GIVEN) --out chaos-runs/soak-clients
 
 # How long clients wait, in a release build: about fifteen minutes.
 timing:
