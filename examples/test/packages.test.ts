@@ -1,6 +1,6 @@
 /** Apps that import packages from npm, and what their author reads when something is missing. */
 import { readFileSync } from "node:fs";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 
 import { app, rooms } from "../../clients/app/src/index.js";
@@ -48,22 +48,12 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-/** Deploys a project. All packages together take a third of the time limit for loading, so a slow machine needs further attempts. */
-function deployLarge(project: Project) {
-  const attempt = async () => {
-    const result = await node.app(["deploy", project.apps]);
-    expect(result.said).not.toMatch(/took more than \w+ to load/);
-    return result;
-  };
-  return vi.waitFor(attempt, { timeout: 60_000 });
-}
-
 test.each(["rolldown", "esbuild"])("common packages run, bundled by %s, and errors name the author's lines", async (bundler) => {
   const project = new Project(bundler, ...PACKAGES);
   project.write(`apps/${bundler}.ts`, USES_ALL);
   project.write("apps/lib/parse.ts", PARSE);
-  expect(await deployLarge(project)).toEqual({ code: 0, said: `${bundler} v1 is deployed\n` });
-  expect((await deployLarge(project)).said).toContain("runs this code already");
+  expect(await node.app(["deploy", project.apps])).toEqual({ code: 0, said: `${bundler} v1 is deployed\n` });
+  expect((await node.app(["deploy", project.apps])).said).toContain("runs this code already");
 
   const { answers } = await node.publish(`${bundler}:a`, { type: "use", link: "https://example.com/a" });
   expect(answers).toEqual([
@@ -77,7 +67,7 @@ test.each(["rolldown", "esbuild"])("common packages run, bundled by %s, and erro
   ]);
 
   project.write("apps/lib/parse.ts", PARSE.replace("return schema.parse(event)", "return schema.safeParse(event).data.link"));
-  expect(await deployLarge(project)).toEqual({ code: 0, said: `${bundler} v2 is deployed\n` });
+  expect(await node.app(["deploy", project.apps])).toEqual({ code: 0, said: `${bundler} v2 is deployed\n` });
   const logsAfterFault = async () => {
     expect(await node.publish(`${bundler}:a`, { type: "use", link: "no link" })).toMatchObject({ error: { code: "invalid" } });
     return (await node.app(["logs", bundler])).said;

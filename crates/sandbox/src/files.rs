@@ -1,8 +1,9 @@
 //! The files of an app, as its imports find them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use roomkeeper_types::AppCode;
 use rquickjs::loader::{ImportAttributes, Loader, Resolver};
@@ -10,6 +11,7 @@ use rquickjs::module::Declared;
 use rquickjs::{Ctx, Error, Module};
 
 use crate::origins::Origins;
+use crate::time::Stopwatch;
 use crate::typescript::TypeScript;
 
 /// What apps import the library as; the second is its package in npm's registry, which test runners find by themselves.
@@ -31,6 +33,7 @@ pub(crate) struct Files {
     pub(crate) origins: Rc<Origins>,
     scripts: Rc<RefCell<BTreeMap<String, Rc<str>>>>,
     typescript: Rc<TypeScript>,
+    time_stripping: Rc<Cell<Duration>>,
     /// Why an import failed last; exceptions hold only 255 bytes.
     failure: Rc<RefCell<Option<String>>>,
     /// Unsupported syntax in the files that were imported.
@@ -45,9 +48,15 @@ impl Files {
             origins,
             scripts: Rc::default(),
             typescript,
+            time_stripping: Rc::default(),
             failure: Rc::default(),
             unsupported: Rc::default(),
         })
+    }
+
+    /// The CPU time that the removal of types has taken so far.
+    pub(crate) fn time_stripping(&self) -> Duration {
+        self.time_stripping.get()
     }
 
     pub(crate) fn take_failure(&self) -> Option<String> {
@@ -67,7 +76,9 @@ impl Files {
         let source = self.code.files.get(path).ok_or_else(|| format!("the app has no file {path}"))?;
         let script = match path.rsplit_once('.') {
             Some((_, "ts")) => {
+                let stopwatch = Stopwatch::start();
                 let stripped = self.typescript.strip(path, source)?;
+                self.time_stripping.update(|time| time + stopwatch.used());
                 self.unsupported.borrow_mut().extend(stripped.unsupported);
                 stripped.script
             }

@@ -31,8 +31,10 @@ use crate::worker::{CONTEXTS_MAX, serve};
 const STACK: usize = 8 << 20;
 /// Address space of the process, in bytes: all contexts full, and 1 GiB for the rest.
 const SPACE_MAX: u64 = (CONTEXTS_MAX * MEMORY_MAX) as u64 + (1 << 30);
-/// A worker that says nothing for this long is ended, even if it hardly got a processor.
+/// A worker that neither answers nor uses a processor for this long is ended. One that is only slow keeps its budget.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// The CPU time between two checks that counts as using a processor. A blocked worker needs less for watching its node.
+const PROGRESS_MIN: Duration = Duration::from_millis(5);
 /// How long it may take to begin.
 const START_MAX: Duration = Duration::from_secs(5);
 /// How often a worker looks whether its node is still there.
@@ -148,7 +150,8 @@ impl Process {
     /// The worker has ended, or has used up its budget.
     pub(crate) async fn read(&mut self, budget: Budget) -> io::Result<FromWorker> {
         let Budget { limit, begun, used_before } = budget;
-        let silent_since = Instant::now();
+        let mut silent_since = Instant::now();
+        let mut used_last = None;
         // What has arrived counts, however late the node looks at it.
         let mut next = unconstrained(self.frames.next()).now_or_never();
         loop {
@@ -159,7 +162,13 @@ impl Process {
             }
             // The clock is cheaper to read, and never shows less. A thread cannot be ended, and counts as using no time.
             let left = limit.checked_sub(begun.elapsed());
-            let left = left.or_else(|| limit.checked_sub(self.time_used().saturating_sub(used_before)));
+            let left = left.or_else(|| {
+                let used = self.time_used();
+                if used_last.replace(used).is_some_and(|last| used >= last + PROGRESS_MIN) {
+                    silent_since = Instant::now();
+                }
+                limit.checked_sub(used.saturating_sub(used_before))
+            });
             let Some(left) = left.filter(|_| silent_since.elapsed() < SILENCE_MAX) else {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, format!("it ran longer than {limit:?}")));
             };

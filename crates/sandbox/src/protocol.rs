@@ -55,6 +55,10 @@ pub(crate) enum FromWorker {
     /// The worker needs rows of the room whose task it does.
     Read(Range),
     Log(Line),
+    /// The worker loads an app again for a publish or view. That has the time limit of a load.
+    Reloading,
+    /// The publish or view continues, with its own time limit.
+    Reloaded,
     /// A publish or view in this room was stopped after this `time` on a processor, for which it needed `elapsed`. Its result follows.
     Stopped {
         app: AppName,

@@ -22,11 +22,9 @@ use crate::penalty::Penalties;
 use crate::process::{Process, Program};
 use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, ToWorker, View};
 use crate::round_robin::RoundRobin;
-use crate::time::{KILL_AFTER, PublishLimit};
+use crate::time::{KILL_AFTER, KILL_LOAD_AFTER, PublishLimit};
 use job::{Job, Reply, suspect};
 
-/// The worker is killed when it takes this long to load an app.
-const LOAD_MAX: Duration = Duration::from_secs(5);
 /// Jobs of one app that wait for the worker; beyond that its events fail, and may be retried. Views fail at half of it.
 const WAITING_MAX: usize = 16_384;
 /// Jobs that arrive during one turn; beyond that callers wait.
@@ -324,7 +322,8 @@ impl Keeper {
         while let Some(job) = jobs.front_mut() {
             match job {
                 Job::Load { .. } => {
-                    let FromWorker::Loaded(loaded) = self.report(process, LOAD_MAX, None).await? else {
+                    let FromWorker::Loaded(loaded) = self.report(process, KILL_LOAD_AFTER, None).await?
+                    else {
                         return Err(out_of_turn());
                     };
                     if let Some(Job::Load { load, reply }) = jobs.pop_front() {
@@ -386,10 +385,12 @@ impl Keeper {
         limit: Duration,
         rows: Option<&dyn Rows>,
     ) -> io::Result<FromWorker> {
-        let budget = process.allow(limit);
+        let mut budget = process.allow(limit);
         loop {
             match process.read(budget).await? {
                 FromWorker::Log(line) => (self.options.log)(line),
+                FromWorker::Reloading => budget = process.allow(KILL_LOAD_AFTER),
+                FromWorker::Reloaded => budget = process.allow(limit),
                 FromWorker::Stopped { app, room, time, elapsed } => {
                     self.charge(&app, Some(&room), (time, elapsed));
                 }

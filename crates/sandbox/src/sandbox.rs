@@ -18,10 +18,6 @@ use crate::web;
 
 /// Most memory of a context, in bytes.
 pub(crate) const MEMORY_MAX: usize = 64 << 20;
-/// How long an app may take to load for the first time, types and all.
-pub(crate) const FIRST_LOAD_MAX: Duration = Duration::from_secs(1);
-/// How long it may take after that: an event may have to wait for it.
-pub(crate) const LOAD_MAX: Duration = Duration::from_millis(100);
 
 /// Why code gave no result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,15 +37,24 @@ pub(crate) enum Failure {
 }
 
 /// Stops code that runs too long.
-#[derive(Default)]
 struct Watch {
+    files: Files,
     until: Cell<Duration>,
     is_over: Cell<bool>,
 }
 
 impl Watch {
+    fn new(files: Files) -> Self {
+        Self { files, until: Cell::default(), is_over: Cell::default() }
+    }
+
+    /// A clock that stands still while types are removed.
+    fn now(&self) -> Duration {
+        time_used().saturating_sub(self.files.time_stripping())
+    }
+
     fn start(&self, limit: Duration) {
-        self.until.set(time_used() + limit);
+        self.until.set(self.now() + limit);
         self.is_over.set(false);
     }
 
@@ -58,7 +63,7 @@ impl Watch {
     }
 
     fn is_over(&self) -> bool {
-        self.is_over.set(time_used() > self.until.get());
+        self.is_over.set(self.now() > self.until.get());
         self.is_over.get()
     }
 }
@@ -90,7 +95,7 @@ impl Sandbox {
         runtime.set_memory_limit(MEMORY_MAX);
         runtime.set_max_stack_size(crate::STACK_MAX);
         runtime.set_loader(files.clone(), files.clone());
-        let watch = Rc::new(Watch::default());
+        let watch = Rc::new(Watch::new(files.clone()));
         watch.start(limit);
         let watched = watch.clone();
         runtime.set_interrupt_handler(Some(Box::new(move || watched.is_over())));

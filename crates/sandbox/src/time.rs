@@ -10,25 +10,19 @@ use tokio::time::Instant;
 pub(crate) const EVENT_MAX: Duration = Duration::from_millis(50);
 /// The node kills the worker after this time at one event or view: some built-in functions cannot be stopped.
 pub(crate) const KILL_AFTER: Duration = Duration::from_millis(250);
+/// An app must load within this time before it is deployed, not counting the removal of its types. Ordinary apps need a thirtieth,
+/// because CPU time varies too: a busy virtual machine can run at a third of its speed for seconds.
+pub(crate) const TRIAL_LOAD_MAX: Duration = Duration::from_secs(1);
+/// The same for a deployed version, which must keep loading on a slower node.
+pub(crate) const LOAD_MAX: Duration = Duration::from_secs(3);
+/// The node kills the worker after this time at one load.
+pub(crate) const KILL_LOAD_AFTER: Duration = Duration::from_secs(5);
 /// What each further event adds to the time of its publish.
 const PER_EVENT: Duration = Duration::from_millis(2);
 /// The same in development, where each event loads the app again.
 const PER_FRESH_EVENT: Duration = Duration::from_millis(20);
 /// How far [`time_used`] may be ahead.
 const PRECISION: Duration = Duration::from_millis(1);
-/// How often [`with_retries`] runs code before it counts as too slow.
-const ATTEMPTS: u32 = 3;
-
-/// Runs code that only its time limit can stop, until an attempt succeeds. Returns the last attempt's error.
-///
-/// CPU time varies too: in a busy virtual machine, a single run can take three times as long as the next one.
-pub(crate) fn with_retries<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-    let mut result = attempt();
-    for _ in 1..ATTEMPTS {
-        result = result.or_else(|_| attempt());
-    }
-    result
-}
 
 /// The time for all events of one publish.
 #[derive(Clone, Copy)]
@@ -80,21 +74,4 @@ pub(crate) fn time_used() -> Duration {
     let used = clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from).unwrap_or_default();
     LAST_READ.set(Some((now, used)));
     used
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn code_is_too_slow_only_if_three_attempts_are() {
-        for (slow, expected) in [(0, Ok(1)), (2, Ok(3)), (3, Err(3))] {
-            let mut attempts = 0;
-            let result = with_retries(|| {
-                attempts += 1;
-                if attempts > slow { Ok(attempts) } else { Err(attempts) }
-            });
-            assert_eq!(result, expected);
-        }
-    }
 }

@@ -22,8 +22,8 @@ use crate::protocol::{
     ToWorker, View,
 };
 use crate::rows::{KnownRows, Rooms};
-use crate::sandbox::{self, FIRST_LOAD_MAX, Failure, LOAD_MAX, Sandbox};
-use crate::time::{PublishLimit, Stopwatch, with_retries};
+use crate::sandbox::{self, Failure, Sandbox};
+use crate::time::{LOAD_MAX, PublishLimit, Stopwatch, TRIAL_LOAD_MAX};
 use crate::turn::{Halt, Phase, Turn};
 use crate::typescript::TypeScript;
 
@@ -118,13 +118,13 @@ impl Worker {
         let is_large = files.origins.is_bundle() && files.script(&files.code.entry)?.len() > FRESH_BUNDLE_MAX;
         let is_fresh = is_fresh && !is_large;
         self.stand_in(&app, None, limits);
-        let first = Sandbox::load(&files, &self.turn, FIRST_LOAD_MAX).map(drop);
+        let is_trial = version == AppVersion::default();
+        let loaded = Sandbox::load(&files, &self.turn, if is_trial { TRIAL_LOAD_MAX } else { LOAD_MAX });
         // Deployed versions must keep loading, and a bundler compiles the TypeScript itself.
-        if version == AppVersion::default() && !first.as_ref().is_err_and(|why| needs_bundle(why)) {
+        if is_trial && !loaded.as_ref().is_err_and(|why| needs_bundle(why)) {
             files.check_syntax()?;
         }
-        first?;
-        let (sandbox, about) = with_retries(|| Sandbox::load(&files, &self.turn, LOAD_MAX))?;
+        let (sandbox, about) = loaded?;
         self.sandboxes.put(app.clone(), sandbox);
         self.apps.insert(app, App { version, files, about: about.clone(), limits, is_fresh });
         Ok(about)
@@ -148,18 +148,36 @@ impl Worker {
         turn.link.write(&FromWorker::Stopped { app, room, time: attempt.used(), elapsed: attempt.elapsed() })
     }
 
+    /// Loads the app again if its context is gone.
+    fn ensure_context(&mut self, name: &AppName) -> io::Result<Result<(), Failure>> {
+        if self.sandboxes.contains(name) {
+            return Ok(Ok(()));
+        }
+        let Some(app) = self.apps.get(name) else { return Ok(Err(unloaded())) };
+        self.say(&FromWorker::Reloading)?;
+        let loaded = Sandbox::load(&app.files, &self.turn, LOAD_MAX);
+        self.say(&FromWorker::Reloaded)?;
+        Ok(match loaded {
+            Ok((sandbox, _)) => {
+                self.sandboxes.put(name.clone(), sandbox);
+                Ok(())
+            }
+            // It loaded before, so this is the time limit.
+            Err(why) => Err(Failure::TooSlow(why)),
+        })
+    }
+
     /// Lets an app's code run.
     fn call<T>(
         &mut self,
         name: &AppName,
         code: impl FnOnce(&mut Sandbox) -> Result<T, Failure>,
     ) -> io::Result<Result<T, Failure>> {
-        let Some(app) = self.apps.get(name) else { return Ok(Err(unloaded())) };
-        let load = || Sandbox::load(&app.files, &self.turn, LOAD_MAX).map(|(sandbox, _)| sandbox);
-        let sandbox = match self.sandboxes.try_get_or_insert_mut_ref(name, load) {
-            Ok(sandbox) => sandbox,
-            // It loaded before, so this is the time limit.
-            Err(why) => return Ok(Err(Failure::TooSlow(why))),
+        if let Err(failure) = self.ensure_context(name)? {
+            return Ok(Err(failure));
+        }
+        let Some((app, sandbox)) = self.apps.get(name).zip(self.sandboxes.get_mut(name)) else {
+            return Ok(Err(unloaded()));
         };
         let result = code(sandbox);
         if sandbox.is_spoiled || app.is_fresh {
@@ -233,7 +251,7 @@ impl Worker {
         let was_used = self.sandboxes.contains(app);
         let attempt = |worker: &mut Self| {
             let stopwatch = Stopwatch::start();
-            let result = worker.attempt(app, room, now, ran_last, publish, stopwatch)?;
+            let result = worker.attempt(app, room, now, ran_last, publish)?;
             worker.report_waste(stopwatch, result.as_ref().err().map(|(_, failure)| failure)).map(|()| result)
         };
         let mut result = attempt(self)?;
@@ -256,8 +274,11 @@ impl Worker {
         now: Timestamp,
         ran_last: Option<AppVersion>,
         publish: &Publish,
-        stopwatch: Stopwatch,
     ) -> io::Result<Result<Accepted, (u32, Failure)>> {
+        if let Err(failure) = self.ensure_context(name)? {
+            return Ok(Err((0, failure)));
+        }
+        let stopwatch = Stopwatch::start();
         let Some(app) = self.apps.get(name) else { return Ok(Err((0, unloaded()))) };
         let (version, limits, is_private, upgrades) =
             (app.version, app.limits, app.about.is_private, app.about.upgrades);

@@ -1,6 +1,9 @@
 //! Apps that do what they should not. Each gets a clear error, to the client or to the app's author, and the worker serves the next
 //! room unharmed.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use futures::stream::{FuturesUnordered, StreamExt};
 use roomkeeper_sandbox::Program;
 use roomkeeper_types::Via;
@@ -248,12 +251,41 @@ async fn publish_of_many_slow_events_is_stopped() {
     clock_runs(&mut world, 1, "slow events").await;
 }
 
+/// The app needs a tenth of its time limit, whatever the machine's speed, and longer than an event may take.
+#[tokio::test]
+async fn slow_load_does_not_count_against_the_events_that_wait_for_it() {
+    let mut world = with_clocks().await;
+    let step = "for (let i = 0; i < 20000; i++);";
+    let source = format!(
+        "import {{ app }} from 'roomkeeper:app'; export default app({{ on: {{}}, views: {{ step() {{ {step} return 1; }} }} }});"
+    );
+    world.load("timed", 1, &source).await.unwrap();
+    let mut steps = 0;
+    let mut used = Duration::ZERO;
+    while used < Duration::from_millis(350) {
+        used += world.see_timed("timed:1", "step", Value::Null, "ann").await.1;
+        steps += 1;
+    }
+    let slow = format!("{} (() => {{ for (let n = 0; n < {steps}; n++) {step} }})();", app("for (;;);"));
+    world.load("slow", 1, &slow).await.unwrap();
+    // The stopped event spoils the context, so the next publish loads the app again.
+    let stopped = world.publish("slow:1", "eve", &[json!({ "type": "bad" })]).await;
+    assert!(
+        matches!(&stopped, Answer::Failed(fault) if fault.contains("ran longer than 50ms")),
+        "{stopped:?}"
+    );
+    let answer =
+        world.publish("slow:2", "ann", &[json!({ "type": "good" }), json!({ "type": "good" })]).await;
+    assert_eq!(answer, Answer::Ok(vec![json!([1, []]), json!([2, []])]));
+    assert_eq!(world.runner.workers_lost().load(Ordering::Relaxed), 0);
+}
+
 #[tokio::test]
 async fn hostile_files_do_not_load_and_the_app_before_stays() {
     let mut world = with_clocks().await;
     let mut wrong = Vec::new();
     for (at, (name, source, expected)) in (2..).zip(FILES) {
-        match world.load("clock", at, source).await {
+        match world.load("clock", 0, source).await {
             Err(error) if error.contains(expected) => {}
             loaded => wrong.push((name, loaded)),
         }

@@ -196,6 +196,16 @@ impl World {
     }
 
     pub(crate) async fn see(&mut self, room: &str, view: &str, args: Value, from: &str) -> Seen {
+        self.see_timed(room, view, args, from).await.0
+    }
+
+    pub(crate) async fn see_timed(
+        &mut self,
+        room: &str,
+        view: &str,
+        args: Value,
+        from: &str,
+    ) -> (Seen, std::time::Duration) {
         let view = View {
             app: room.split(':').next().unwrap().parse().unwrap(),
             room: room.parse().unwrap(),
@@ -205,7 +215,7 @@ impl World {
             ran_last: self.ran_last,
         };
         let rows = self.room(room);
-        self.runner.view(view, rows).await.unwrap().0
+        self.runner.view(view, rows).await.unwrap()
     }
 
     pub(crate) async fn value(&mut self, room: &str, view: &str, args: Value, from: &str) -> Value {
