@@ -27,7 +27,12 @@ pub(super) fn check(history: &History) -> Findings {
             ChatEvent::Final(log) => Some(log),
             _ => None,
         });
-        for (_, event) in events {
+        for (at, event) in events {
+            if let ChatEvent::DownloadedEarlierFile { user, file } = event {
+                findings.wrong(room, Some(*at), || {
+                    format!("{user} downloaded file {file} from before its grant")
+                });
+            }
             if let (ChatEvent::Member { user, since }, Some(log)) = (event, log) {
                 check_member(&mut findings, room, events, log, (user, *since));
             }

@@ -3,7 +3,7 @@
 
 use roomkeeper_client::LogItem;
 use roomkeeper_client::protocol::Data;
-use roomkeeper_types::{Epoch, ItemKind, MessageId, Offset, ShardId, Since, UserId};
+use roomkeeper_types::{Epoch, FileId, ItemKind, MessageId, Offset, ShardId, Since, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::event::{At, Id};
@@ -31,6 +31,8 @@ pub enum ChatEvent {
     /// `user`, who joined when the room's next offset was `joined`, received a signal. It was sent when `revoked` had no grant right
     /// after `offset`.
     Signalled { user: UserId, joined: Offset, revoked: UserId, offset: Offset },
+    /// `user` has downloaded a file that was attached before the start of the user's grant.
+    DownloadedEarlierFile { user: UserId, file: FileId },
     /// The room's only message is acked, in this `epoch` of its `shard`.
     Quiet { shard: ShardId, epoch: Epoch },
     /// The webhook's receiver accepted a request with these items.

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::users::User;
+use crate::history::chat::ChatEvent;
 
 /// No webhook covers it.
 pub(super) const ROOM: &str = "files";
@@ -53,9 +54,14 @@ impl Files {
         for (id, content) in sent {
             let stored = download(author, id).await.with_context(|| format!("cannot download file {id}"))?;
             ensure!(stored == content, "file {id} has other bytes than were sent");
-            let hidden = download(newcomer, id).await.map(|bytes| bytes.len());
-            let is_hidden = hidden.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotFound));
-            ensure!(is_hidden, "a later grant does not hide file {id}: {hidden:?}");
+            match download(newcomer, id).await {
+                Ok(_) => newcomer
+                    .record(ChatEvent::DownloadedEarlierFile { user: newcomer.name.clone(), file: id }),
+                Err(error) if error.code() == Some(ErrorCode::NotFound) => {}
+                Err(error) => {
+                    return Err(error).context(format!("cannot ask for file {id} with a later grant"));
+                }
+            }
         }
         Ok(())
     }
