@@ -77,7 +77,7 @@ export class Delivery {
       inLife: (group, request) => this.#inLife(group.room, [group], request),
       uploaded: (room) => this.pump(room),
       refused: async (group, error) => {
-        if (group.life !== undefined && (await this.#continues(group.room, group.life, error))) return;
+        if (await this.#continues([group], error)) return;
         if (isNoGrant(error)) host.noGrant(group.room);
         await this.#end([group], "refused", error);
       },
@@ -380,7 +380,7 @@ export class Delivery {
       } catch (error) {
         if (!(error instanceof RoomkeeperError)) throw error;
         if (!this.connection.isOnline) return;
-        if (life !== undefined && (await this.#continues(room, life, error))) return;
+        if (await this.#continues(groups, error)) return;
         if (isUnknown(error) || error.code === "rate_limited") {
           this.interrupted([room]);
           this.queue.mark(groups, true, error);
@@ -420,13 +420,15 @@ export class Delivery {
   }
 
   /** If the error shows that the room was restored, moves the waiting groups to its new life. They keep their ids, which it may know. */
-  async #continues(room: string, life: string, error: RoomkeeperError): Promise<boolean> {
-    const bound = (outbox: Transaction) => outbox.waiting(room).filter((group) => group.life === life);
-    const { current } = continuationOf({ life, created: bound(this.queue.view)[0]?.created }, currentOf(error)) ?? {};
+  async #continues(groups: readonly Group[], error: RoomkeeperError): Promise<boolean> {
+    const { room, life, created } = groups.find((group) => group.life !== undefined) ?? groups[0]!;
+    if (life === undefined) return false;
+    const { current } = continuationOf({ life, created }, currentOf(error)) ?? {};
     if (!current) return false;
     this.host.restored(room, life, current);
     await this.queue.disk.change((outbox) => {
-      for (const group of bound(outbox)) outbox.put({ ...group, life: current.life, created: current.created });
+      const bound = outbox.waiting(room).filter((group) => group.life === life);
+      for (const group of bound) outbox.put({ ...group, life: current.life, created: current.created });
     });
     await this.host.recover(room);
     return true;
