@@ -7,7 +7,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { rolldown } from "rolldown";
 import { startNodes } from "./support/cluster.js";
-import { launchChromium } from "./support/launch.js";
+import { launchChromiumProfile } from "./support/launch.js";
 
 const MESSAGES = 10_000;
 const [other, rounds = "5", tabs = "1"] = process.argv.slice(2);
@@ -36,8 +36,9 @@ const site = createServer(({ url = "" }, response) => {
   const bundle = bundles[url.slice(1)];
   response.setHeader("content-type", bundle ? "text/javascript" : "text/html").end(bundle ?? PAGE);
 }).listen(0, "127.0.0.1");
-const browser = await launchChromium();
-const devTools = await browser.newBrowserCDPSession();
+const context = await launchChromiumProfile();
+context.setDefaultTimeout(0);
+const devTools = await context.browser()!.newBrowserCDPSession();
 
 /** By process of the browser. */
 async function cpuMs(): Promise<Map<number, number>> {
@@ -46,7 +47,6 @@ async function cpuMs(): Promise<Map<number, number>> {
 }
 
 async function drain(sdk: string, name: string): Promise<Result> {
-  const context = await browser.newContext();
   const open = async () => {
     const page = await context.newPage();
     await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}/#${sdk}/${name}`);
@@ -72,7 +72,7 @@ async function drain(sdk: string, name: string): Promise<Result> {
   const counts = await Promise.all(pages.map((page) => page.evaluate(send)));
   const ms = performance.now() - start;
   const used = [...(await cpuMs())].map(([id, after]) => after - (before.get(id) ?? 0));
-  await context.close();
+  for (const page of context.pages().slice(1)) await page.close();
   const sum = (values: number[]) => values.reduce((a, b) => a + b);
   return { ms: Math.round(ms), cpuMs: Math.round(sum(used)), transactions: sum(counts) };
 }
@@ -91,7 +91,7 @@ try {
     console.log(`median ${figure}: other ${median(results.other)}, today ${median(results.today)}, ratio ${ratio.toFixed(2)}`);
   }
 } finally {
-  await browser.close();
+  await context.close();
   site.close();
   await node.stop();
 }

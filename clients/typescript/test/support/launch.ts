@@ -1,6 +1,6 @@
 /** Starts the browsers of all tests. They reach nothing but this machine. */
 import { existsSync } from "node:fs";
-import { type Browser, chromium } from "playwright-core";
+import { type Browser, type BrowserContext, chromium, type LaunchOptions } from "playwright-core";
 import { Firefox } from "./firefox.js";
 
 /** Firefox bypasses a proxy for loopback addresses. All other requests go to this one, whose socket cannot exist. */
@@ -32,12 +32,21 @@ function findProgram(variable: string, debianPackage: string): string {
  * @param hosts addresses to replace, as in `{ "127.0.0.1:7700": "127.0.0.1:12000" }`
  */
 export function launchChromium(hosts: Record<string, string> = {}): Promise<Browser> {
+  return chromium.launch(chromiumOptions(hosts));
+}
+
+/** With a temporary profile on disk. Other contexts keep IndexedDB in memory. */
+export function launchChromiumProfile(): Promise<BrowserContext> {
+  return chromium.launchPersistentContext("", chromiumOptions({}));
+}
+
+function chromiumOptions(hosts: Record<string, string>): LaunchOptions {
   // The first matching rule counts. An EXCLUDE would take precedence over `hosts`.
   const rules = Object.entries({ ...hosts, "127.0.0.1": "127.0.0.1", localhost: "localhost", "*": "~NOTFOUND" });
-  return chromium.launch({
+  return {
     executablePath: findProgram("CHROMIUM", "chromium"),
     args: ["--no-proxy-server", `--host-resolver-rules=${rules.map(([from, to]) => `MAP ${from} ${to}`).join(",")}`],
-  });
+  };
 }
 
 /** Debian's Firefox, or the one that FIREFOX names. */
