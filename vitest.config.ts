@@ -30,6 +30,7 @@ const SLOW = [
 const STANDALONE = [
   "clients/typescript/test/device-limits.test.ts",
   "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/schedules.test.ts",
   "clients/typescript/test/transport/*.test.ts",
   "comparison/users/test/*.test.ts",
   "console/test/sign-in/*.test.ts",

@@ -324,6 +324,22 @@ describe("failures", () => {
     expect([server.current, pending(client)[0]!.error?.code]).toEqual([undefined, "not_found"]);
   });
 
+  it("it follows a restore that a later publish has found first", async () => {
+    const { client, room } = await page();
+    client.disconnect();
+    room.send("video", { files: [video()] });
+    room.send("text");
+    server.replace({ life: "2-1-1", created: 1, access: "token", lineage: [] });
+    let answer = (): void => {};
+    const answered = new Promise<undefined>((resolve) => (answer = () => resolve(undefined)));
+    server.files.intercept = () => answered;
+    client.connect();
+    await until(() => log().length > 0);
+    answer();
+    await settled(client.outbox.drained());
+    expect(log()).toEqual(["text", "video holiday.mp4"]);
+  });
+
   it.each([
     ["invalid", 1],
     ["conflict", 2],
