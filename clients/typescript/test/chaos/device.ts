@@ -77,6 +77,11 @@ export class Device {
     last.mayBeLost = true;
   }
 
+  async sendAndPause(tab: Tab): Promise<void> {
+    await tab.chat.pauseInNextSend();
+    await this.#send(tab, this.random.pick(ROOMS));
+  }
+
   /** The index of the node that the tab is connected to. */
   async findNode(tab: Tab): Promise<number> {
     let index = -1;

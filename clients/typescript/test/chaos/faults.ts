@@ -60,7 +60,8 @@ export const CONNECTION_FAULTS = {
 } satisfies Record<string, Fault>;
 
 export const TAB_FAULTS = {
-  "pause tab": async ({ tab }) => ({ heal: await tab.pause() }),
+  "pause tab": async ({ tab }) => ({ heal: await tab.pause(() => tab.chat.pause()) }),
+  "pause write": async ({ device, tab }) => ({ heal: await tab.pause(() => device.sendAndPause(tab)) }),
   "freeze tab": async ({ tab }) => ({ heal: await tab.freeze() }),
   "reload tab": async ({ device, tab }) => {
     await device.prepareUnload(tab);

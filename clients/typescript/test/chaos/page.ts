@@ -24,6 +24,7 @@ export class Chat {
   readonly #client: Client;
   readonly #sightings: Sighting[] = [];
   #freezes = 0;
+  #pausesInNextSend = false;
 
   constructor(private readonly options: ChatOptions) {
     const { user, token, urls, nodeNames, transports, rooms } = options;
@@ -38,7 +39,17 @@ export class Chat {
 
   send({ room, text, fileBytes }: { room: string; text: string; fileBytes: number | undefined }): string {
     const files = fileBytes === undefined ? undefined : [new File([fileContent(text, fileBytes)], "notes.txt")];
+    if (this.#pausesInNextSend) pauseInNextWrite();
+    this.#pausesInNextSend = false;
     return this.#client.room(room).send(text, { files });
+  }
+
+  pause(): void {
+    setTimeout(showDialog);
+  }
+
+  pauseInNextSend(): void {
+    this.#pausesInNextSend = true;
   }
 
   /** Returns the former text. Like a user, the page changes only a message that it shows. */
@@ -130,6 +141,22 @@ export class Chat {
       known = new Set(sightings.map(keyOf));
     });
   }
+}
+
+/** Stops all of the page's scripts until the test accepts the dialog. */
+function showDialog(): void {
+  if (!confirm("Continue?")) throw new Error("the page did not stay paused");
+}
+
+/** The open transaction then blocks the database for the other tabs. */
+function pauseInNextWrite(): void {
+  const { put } = IDBObjectStore.prototype;
+  IDBObjectStore.prototype.put = function (...args) {
+    IDBObjectStore.prototype.put = put;
+    const request = put.apply(this, args);
+    request.addEventListener("success", showDialog);
+    return request;
+  };
 }
 
 function newestStored(items: readonly WindowItem<string>[]): Shown[] {

@@ -53,15 +53,12 @@ export class Tab {
     return view;
   }
 
-  /** Opens a dialog, which stops all of the page's scripts. Returns the function that closes it. */
-  async pause(): Promise<() => Promise<void>> {
-    const page = this.#page!;
+  /** Waits for the dialog that `cause` opens. Returns the function that closes it. */
+  async pause(cause: () => Promise<unknown>): Promise<() => Promise<void>> {
     this.isRunning = false;
-    const answer = page.evaluate(() => confirm("Continue?")).catch(String);
-    const dialog = await page.waitForEvent("dialog");
+    const [dialog] = await Promise.all([withTimeout(`the wait for a dialog in ${this.name}`, this.#page!.waitForEvent("dialog")), cause()]);
     return async () => {
       await dialog.accept();
-      assert.equal(await answer, true, `${this.name} did not stay paused`);
       this.isRunning = true;
     };
   }
