@@ -353,7 +353,7 @@ export class Delivery {
       const others = groups.filter((group) => !isBehindGap(group));
       return others.length > 0 ? this.#publish(room, others, checked) : undefined;
     }
-    const [life, user] = [known("life", groups), known("user", groups)];
+    const user = known("user", groups);
     const messages = groups.flatMap((group) => group.messages);
     const action = groups[0]!.action ?? "publish";
     const retry = this.connection.retrying({ kind: "write", room });
