@@ -40,10 +40,10 @@ export class Backend {
     return offsets.at(-1)!;
   }
 
-  async roomsOwnedBy(node: Node): Promise<Set<string>> {
+  async roomsOwnedBy(node: Node, prefix = "team:"): Promise<Set<string>> {
     const id: number = JSON.parse(await this.#cluster.get(`${node.url}/healthz`)).node;
     const owned = new Set<string>();
-    const query = new URLSearchParams({ prefix: "team:", limit: "1000" });
+    const query = new URLSearchParams({ prefix, limit: "1000" });
     for (;;) {
       const page: { rooms: { room: string; owner: number }[]; next?: string } = JSON.parse(
         await this.#cluster.get(`${node.url}/v1/rooms?${query}`),

@@ -1,86 +1,88 @@
-/** What users notice of a killed node, and of a rolling restart. */
+/** A killed node and a rolling restart. The users provide the load and the counts, and the observers the times. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ChatRoom, Company } from "./company.js";
 import { describeFrames, framesByKind } from "./counts.js";
 import { startTimedPhase } from "./driver.js";
+import type { Delivery } from "./observer.js";
+import { Observers } from "./observers.js";
 import { note, report } from "./report.js";
 import { everybodyWrites, write } from "./traffic.js";
 import { GENERAL, type User } from "./user.js";
 import { inParallel, percentile, range, sum, waitFor } from "./util.js";
 
-/** More messages at once would measure the probe instead of the failover. */
-const PROBED_ROOMS_MAX = 20;
+const POSTS_AT_ONCE = 20;
+/** How long the observers measure without a fault. */
+const CONTROL_MS = 5_000;
 
 export async function measureKill(company: Company): Promise<void> {
   const { cluster, backend, users, options } = company;
   await company.resize(options.users);
+  const observers = await Observers.start(company, "kill");
   const victim = cluster.nodes.at(-1)!;
   const owned = await backend.roomsOwnedBy(victim);
   const general: ChatRoom = { name: GENERAL, kind: "large", members: range(users.length) };
   const moving = [general, ...company.rooms].filter((room) => owned.has(room.name));
-  const probed = chooseProbed(moving);
-  if (probed.length === 0) throw new Error("the node to kill owns no small room; raise --users or --rooms");
-  const controlAt = performance.now();
-  const control = await probe(company, probed);
-  await company.rest();
+  const control = await observers.watch(() => sleep(CONTROL_MS));
 
   const staying = users.filter((user) => user.url !== victim.url);
   const requestsBefore = countRequests(staying);
   const framesBefore = framesByKind(staying);
   const readDriverPercent = startTimedPhase();
-  const killedAt = performance.now();
-  await victim.stop("SIGKILL");
-  const arrivals = await probe(company, probed);
+  const { deliveries, busyPercent } = await observers.watch(async () => {
+    const stopped = victim.stop("SIGKILL");
+    observers.probe(cluster.nodes.indexOf(victim));
+    await stopped;
+    await waitFor("the users to leave the killed node", () => users.every((user) => user.url !== victim.url));
+    await company.rest();
+  });
   const driverPercent = readDriverPercent();
-  await company.rest();
+  observers.stop();
   // An SDK may wait before it repeats a request. A message to every moved room shows that none is still waiting.
-  await probe(company, moving);
-  await company.rest();
+  await deliver(company, moving);
 
-  const secondsUntil = (times: readonly number[], start: number): number => (percentile(times, 100) - start) / 1_000;
-  const atOthers = staying.flatMap((user) => arrivals.get(user) ?? []);
-  const answers = users.map((user) => user.wire.answeredAt);
+  const atOthers = deliveries.filter(({ urls }) => !urls.includes(victim.url));
+  const atVictim = deliveries.filter(({ urls }) => urls.includes(victim.url));
   note(
     `A kill moved ${moving.length} rooms; frames of each user at another node: ${describeFrames(staying, framesBefore, staying.length)}`,
   );
+  reportSlowest("No fault", control.deliveries);
+  reportSlowest("A kill, at other nodes", atOthers);
+  reportSlowest("A kill, at that node", atVictim);
   report("A kill: requests that a user at another node repeats", (countRequests(staying) - requestsBefore) / staying.length);
-  report("A kill: seconds until users at other nodes get messages", secondsUntil(atOthers, killedAt));
-  report("A kill: seconds until all users are back", secondsUntil([...arrivals.values(), ...answers], killedAt));
-  report("A kill: seconds of the probe alone", secondsUntil([...control.values()], controlAt));
+  report("A kill: busy time of the observers' process, %", busyPercent);
   report("A kill: busy time of the users' process, %", driverPercent);
 
   victim.launch();
   await cluster.settle();
-  await probe(company, moving);
-  await company.rest();
+  await deliver(company, moving);
 }
 
-/** Small rooms, of which up to half are on somebody's screen. */
-function chooseProbed(rooms: readonly ChatRoom[]): ChatRoom[] {
-  const open = rooms.filter(({ kind }) => kind === "busy" || kind === "open").slice(0, PROBED_ROOMS_MAX / 2);
-  return [...open, ...rooms.filter(({ kind }) => kind === "listed")].slice(0, PROBED_ROOMS_MAX);
-}
-
-/** Posts a message to each room. Returns when each member had all of theirs on the screen. */
-async function probe(company: Company, rooms: readonly ChatRoom[]): Promise<Map<User, number>> {
+/** Posts a message to each room, and waits until all members have seen it and are at rest. */
+async function deliver(company: Company, rooms: readonly ChatRoom[]): Promise<void> {
   const offsets = new Map<ChatRoom, number>();
-  await inParallel(PROBED_ROOMS_MAX, rooms, async (room) => offsets.set(room, await company.backend.post(room.name)));
-  const arrivals = new Map<User, number>();
+  await inParallel(POSTS_AT_ONCE, rooms, async (room) => offsets.set(room, await company.backend.post(room.name)));
   for (const [room, offset] of offsets) {
     for (const user of company.membersOf(room)) {
       await waitFor(`${user.account.name} to get a message in ${room.name}`, () => user.sawAt(room.name, offset) !== undefined);
-      arrivals.set(user, Math.max(arrivals.get(user) ?? 0, user.sawAt(room.name, offset)!));
     }
   }
-  return arrivals;
+  await company.rest();
+}
+
+function reportSlowest(event: string, deliveries: readonly Delivery[]): void {
+  const timesIn = (place: Delivery["place"]): number[] => deliveries.filter((one) => one.place === place).map(({ ms }) => ms);
+  report(`${event}: slowest message in open rooms, ms`, percentile(timesIn("window"), 100));
+  report(`${event}: slowest message in inboxes, ms`, percentile(timesIn("inbox"), 100));
 }
 
 /**
  * Restarts each node in turn, as soon as all are ready, while one team writes.
- * With more users, this process would fall behind their reconnects, and the delays would be its own.
+ * With more users, this process would fall behind their reconnects.
  */
 export async function measureRollout(company: Company): Promise<void> {
   const { cluster, users, options } = company;
   await company.resize(options.team);
+  const observers = await Observers.start(company, "rollout");
   const countConnections = (): number => sum(users.map((user) => user.wire.connections));
   const before = { requests: countRequests(users), connections: countConnections(), frames: framesByKind(users) };
   let seconds: number | undefined;
@@ -97,8 +99,9 @@ export async function measureRollout(company: Company): Promise<void> {
   };
   const schedule = everybodyWrites(company, () => seconds !== undefined);
   const readDriverPercent = startTimedPhase();
-  const [{ windowMs, inboxMs }] = await Promise.all([write(company, schedule), restart()]);
+  const { deliveries, busyPercent } = await observers.watch(() => Promise.all([write(company, schedule), restart()]));
   const driverPercent = readDriverPercent();
+  observers.stop();
   await company.rest();
 
   const atNodes = cluster.nodes.map((node) => users.filter((user) => user.url === node.url).length);
@@ -108,8 +111,8 @@ export async function measureRollout(company: Company): Promise<void> {
   report("A rolling restart: busy time of the users' process, %", driverPercent);
   report("A rolling restart: requests that a user repeats", (countRequests(users) - before.requests) / users.length);
   report("A rolling restart: connection attempts of a user", (countConnections() - before.connections) / users.length);
-  report("A rolling restart: p99 in open rooms, ms", percentile(windowMs, 99));
-  report("A rolling restart: p99 in inboxes, ms", percentile(inboxMs, 99));
+  report("A rolling restart: busy time of the observers' process, %", busyPercent);
+  reportSlowest("A rolling restart", deliveries);
 }
 
 function countRequests(users: readonly User[]): number {

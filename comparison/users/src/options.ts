@@ -4,7 +4,9 @@ import { parseArgs } from "node:util";
 
 export const SMALL_ROOM = 10;
 
-const PHASES = ["messages", "reopen", "capacity", "kill", "rollout"] as const;
+/** The phases without a fault. A run with any of them first measures opening and idling. */
+export const HEALTHY_PHASES = ["messages", "reopen", "capacity"] as const;
+const PHASES = [...HEALTHY_PHASES, "kill", "rollout"] as const;
 export type Phase = (typeof PHASES)[number];
 
 export const HELP = `Puts the users of a team chat on a new cluster, and prints each figure as a line of JSON.
@@ -14,7 +16,7 @@ docs/benchmarks.md has the method.
   --team N           Users who share a large room, a multiple of ${SMALL_ROOM} [default: 200, or all if there are fewer]
   --rooms N          Rooms in each inbox, at least 4 [default: 20]
   --nodes N          Nodes, 3 to 20 [default: 5]
-  --phases A,B       What to measure after opening and idling: ${PHASES.join(", ")} [default: all]
+  --phases A,B       What to measure: ${PHASES.join(", ")} [default: ${HEALTHY_PHASES.join()}]
   --rate N           In "messages": messages a second to the small rooms; the large ones get a tenth [default: 20]
   --per-minute N     In "rollout" and "capacity": the messages that each user writes in a minute [default: 1]
   --users-max N      Where "capacity" stops adding users [default: 10000]
@@ -51,7 +53,7 @@ export function parseOptions(args: string[]): Options {
       team: { type: "string" },
       rooms: { type: "string", default: "20" },
       nodes: { type: "string", default: "5" },
-      phases: { type: "string", default: PHASES.join() },
+      phases: { type: "string", default: HEALTHY_PHASES.join() },
       rate: { type: "string", default: "20" },
       "per-minute": { type: "string", default: "1" },
       "users-max": { type: "string" },

@@ -5,7 +5,7 @@ import { Cluster, type Founding } from "./cluster.js";
 import { Company } from "./company.js";
 import { measureMessages, measureOpening, measureReopening } from "./costs.js";
 import { measureKill, measureRollout } from "./faults.js";
-import type { Options } from "./options.js";
+import { HEALTHY_PHASES, type Options } from "./options.js";
 import { fail, note } from "./report.js";
 import { loadSdk } from "./user.js";
 
@@ -17,11 +17,13 @@ try {
   note(`the nodes have the pids ${cluster.nodes.map((node) => node.pid).join()}`);
   const company = new Company(options, cluster, new Backend(cluster), await loadSdk(options.sdk, cluster.nodes[0]!.url));
   await company.createRooms(options.users);
-  const idle = await measureOpening(company);
-  if (options.phases.includes("messages")) await measureMessages(company, idle);
-  if (options.phases.includes("reopen")) await measureReopening(company, idle);
-  // It precedes the faults, because the nodes move users for ten minutes after a restart.
-  if (options.phases.includes("capacity")) await findCapacity(company);
+  if (HEALTHY_PHASES.some((phase) => options.phases.includes(phase))) {
+    const idle = await measureOpening(company);
+    if (options.phases.includes("messages")) await measureMessages(company, idle);
+    if (options.phases.includes("reopen")) await measureReopening(company, idle);
+    // It precedes the faults, because the nodes move users for ten minutes after a restart.
+    if (options.phases.includes("capacity")) await findCapacity(company);
+  }
   if (options.phases.includes("kill")) await measureKill(company);
   if (options.phases.includes("rollout")) await measureRollout(company);
   cluster.checkRunning();

@@ -164,6 +164,6 @@ export class User {
 }
 
 /** A fault or a closed app may fail a call. Any other error ends the run. */
-function expectTemporary(error: RoomkeeperError): void {
+export function expectTemporary(error: RoomkeeperError): void {
   if (!error.retry && error.code !== "client_closed") throw error;
 }

@@ -17,8 +17,6 @@ export class Wire {
   readonly frames = new Map<string, number>();
   /** Commands other than the routine ones. */
   requests = 0;
-  /** When the last of those was answered. */
-  answeredAt = 0;
   /** When the last frame passed that did not belong to a heartbeat. */
   activeAt = 0;
   readonly #sockets: Socket[] = [];
@@ -76,7 +74,6 @@ export class Wire {
     const [, id, result, push] = HEAD.exec(head) ?? [];
     const command = pending.get(Number(id));
     pending.delete(Number(id));
-    if (command !== undefined && !ROUTINE.has(command)) this.answeredAt = performance.now();
     const kind = result === "error" ? "error" : (command ?? push);
     if (kind === undefined) throw new Error(`a frame is neither a push nor the reply to a command: ${head}`);
     this.#count(kind);
