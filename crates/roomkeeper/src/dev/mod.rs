@@ -229,7 +229,10 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
     );
     // Fewer nodes would lose their majority.
     if let [_, _, .., victim] = children {
-        println!("  kill -9 {}        (a node dies; its rooms fail over)", victim.pid());
+        let pid = victim.pid();
+        println!("  kill -STOP {pid}     (node {} freezes; its rooms and clients move)", children.len());
+        println!("  kill -CONT {pid}     (it wakes up)");
+        println!("  kill -9 {pid}        (it dies; its rooms fail over)");
     }
     println!();
     if open {

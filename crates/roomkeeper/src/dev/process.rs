@@ -182,6 +182,10 @@ impl Child {
             // The watcher is gone only when the node is.
             let _ = stopping.send(());
         }
+        // The user may have frozen it.
+        if let Err(error) = kill(self.pid, Signal::SIGCONT) {
+            println!("cannot wake pid {}: {error}", self.pid);
+        }
         self.input.take();
         if tokio::time::timeout(STOP_TIMEOUT, &mut self.watcher).await.is_err() {
             println!("pid {} does not stop, killing it", self.pid);
