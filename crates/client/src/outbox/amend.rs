@@ -1,6 +1,6 @@
 //! Applies edits and redactions to messages that are still in the outbox, so that their former content never leaves the device.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Data, NewMessage};
@@ -17,6 +17,19 @@ impl State {
         for change in self.queue.of(room).filter(is_change).cloned().collect::<Vec<_>>() {
             self.amend(&change);
         }
+        self.discard_replaced_edits(room);
+    }
+
+    /// Discards the refused and uncertain edits of messages that have a newer edit, which their retry would overwrite.
+    pub(super) fn discard_replaced_edits(&mut self, room: &RoomName) {
+        let mut last_edits = HashMap::new();
+        let mut replaced = Vec::new();
+        for group in self.queue.of(room) {
+            let earlier = group.target_of(ItemKind::Edit).and_then(|target| last_edits.insert(target, group));
+            replaced.extend(earlier.filter(|edit| edit.ended.is_some()).cloned());
+        }
+        self.must_purge |= !replaced.is_empty();
+        self.delete(&replaced, &Error::Discarded);
     }
 
     /// Applies an untried edit or redaction to its message, if that is untried or refused.

@@ -74,6 +74,14 @@ impl State {
         self.forget_answers(groups);
     }
 
+    /// Deletes groups of one room with their edits and parts.
+    pub(super) fn discard(&mut self, groups: &[Arc<Group>]) {
+        self.delete(groups, &Error::Discarded);
+        self.queue.close_gaps(groups);
+        let ids = groups.iter().flat_map(|group| &group.messages).map(|message| message.id).collect();
+        self.delete_content_of(&groups[0].room, &ids, &Error::Discarded);
+    }
+
     /// Deletes the edits and parts of these messages, except those in flight.
     pub(super) fn delete_content_of(&mut self, room: &RoomName, targets: &HashSet<MessageId>, error: &Error) {
         let is_obsolete = |group: &&Arc<Group>| {

@@ -213,16 +213,20 @@ impl Outbox {
             let group = state.queue.revive(&groups, author, life);
             return Ok(Some(shared.queued(state, group)));
         }
-        drop(state);
-        let receipt = shared.send(&first.room, drafts, Kind::Again(life.clone()))?;
-        for (former, new) in messages().zip(receipt.ids()).filter(|(former, _)| former.attributes.is_some()) {
-            let groups = shared.state.lock().redraft_parts(&first.room, former.id, *new);
-            for parts in groups {
-                shared.send(&first.room, parts, Kind::Again(life.clone()))?;
+        // Under the same lock as the check, so that no other retry or discard succeeds, and one write replaces the groups.
+        let author = state.author(shared.client.config());
+        let add = |state: &mut State, drafts| {
+            state.queue.add(first.room.clone(), drafts, author.clone(), life.clone(), false, now())
+        };
+        let group = add(&mut state, drafts);
+        for (former, new) in messages().zip(&group.messages).filter(|(former, _)| former.attributes.is_some())
+        {
+            for parts in state.redraft_parts(&first.room, former.id, new.id) {
+                add(&mut state, parts);
             }
         }
-        shared.discard(id);
-        Ok(Some(receipt))
+        state.discard(&groups);
+        Ok(Some(shared.queued(state, group)))
     }
 
     /// Deletes a message with its edits and parts, its group and those that belong to it. `false`: there is no such message, or an attempt to

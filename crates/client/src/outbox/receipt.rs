@@ -118,6 +118,9 @@ impl Shared {
         state.receipts.insert(group.id(), vec![Waiter { group: current.clone(), outcome: resolve }]);
         state.answers.insert(group.id(), answer);
         state.amend(&group);
+        if group.kind() == ItemKind::Edit {
+            state.discard_replaced_edits(room);
+        }
         if group.kind() == ItemKind::Redaction || group.content_of().is_some() {
             state.discard_redacted_content(room);
         }

@@ -14,21 +14,19 @@ use super::identity::{Identity, Users};
 use super::queue::{Group, Queue};
 use super::receipt::{Receipt, Waiter};
 use super::timeline::Live;
-use super::{KnownLife, StorageError, now, sender};
+use super::{StorageError, now, sender};
 use crate::{Client, Draft, Error};
 
 /// Unsent messages are in memory too. With this many bytes of them `send` refuses more.
 const BYTES_MAX: usize = 256 << 20;
 
 /// How messages are sent.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// In the life of the room that its timeline shows.
     New,
     /// The same, with those that still wait for the room, or not at all.
     Together,
-    /// They were refused, and go to this life or its successor.
-    Again(Option<KnownLife>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,10 +121,7 @@ impl Shared {
         }
         let author = state.author(self.client.config());
         let together = kind == Kind::Together;
-        let life = match kind {
-            Kind::New | Kind::Together => state.timeline(room).and_then(|live| live.life()),
-            Kind::Again(life) => life,
-        };
+        let life = state.timeline(room).and_then(|live| live.life());
         let group = state.queue.add(room.clone(), drafts, author, life, together, now());
         Ok(self.queued(state, group))
     }
@@ -144,10 +139,7 @@ impl Shared {
             group.ended.is_none() && (group.tried.is_some() || state.queue.is_sending(group.id()))
         };
         let Some(first) = groups.first().filter(|_| !groups.iter().any(may_be_stored)) else { return false };
-        state.delete(&groups, &Error::Discarded);
-        state.queue.close_gaps(&groups);
-        let ids = groups.iter().flat_map(|group| &group.messages).map(|message| message.id).collect();
-        state.delete_content_of(&first.room, &ids, &Error::Discarded);
+        state.discard(&groups);
         self.changed(&mut state, &first.room);
         true
     }

@@ -273,6 +273,50 @@ async fn refused_edit_is_not_shown_and_goes_with_its_message() {
 }
 
 #[tokio::test]
+async fn newer_edit_replaces_a_refused_one() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let target = say(&cluster, "ann", "a");
+    let outbox = online(&cluster, folder.path()).await;
+    let edit = |content| outbox.edit(&room(), target, text(content)).unwrap();
+    edit(crate::support::REFUSED).await.unwrap_err();
+    outbox.disconnect();
+    let refused_later = edit(crate::support::REFUSED);
+    assert_eq!(outbox.view().messages.len(), 1);
+
+    let correction = edit("b");
+    outbox.connect();
+    assert_eq!(refused_later.await.unwrap_err().code(), Some(ErrorCode::Invalid));
+    correction.await.unwrap();
+    assert!(outbox.view().messages.is_empty());
+    shows(&outbox.timeline(&room()), "b*").await;
+}
+
+#[tokio::test]
+async fn only_one_of_concurrent_retries_and_discards_succeeds() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    // A large group takes long enough for the calls to overlap.
+    let send = |_| outbox.send_all(&room(), vec![text(crate::support::REFUSED); 500]).unwrap().ids()[0];
+    let ids: Vec<_> = (0..10).map(send).collect();
+    outbox.drained().await;
+    outbox.disconnect();
+    let runtime = tokio::runtime::Handle::current();
+    let start = std::sync::Barrier::new(3);
+    for id in ids {
+        let call = |is_retry| {
+            let _context = runtime.enter();
+            start.wait();
+            if is_retry { outbox.retry(id).unwrap().is_some() } else { outbox.discard(id) }
+        };
+        let results = std::thread::scope(|scope| {
+            let threads = [false, true, true].map(|is_retry| scope.spawn(move || call(is_retry)));
+            threads.map(|thread| thread.join().unwrap())
+        });
+        assert_eq!(results.iter().filter(|is_done| **is_done).count(), 1, "{results:?}");
+    }
+}
+
+#[tokio::test]
 async fn refused_message_is_retried_with_its_latest_edit() {
     let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
     let outbox = online(&cluster, folder.path()).await;
