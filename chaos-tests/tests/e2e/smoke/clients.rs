@@ -54,3 +54,4 @@ program!(release_324a01a, "../../releases/324a01a/client.rs");
 program!(release_89fa779, "../../releases/89fa779/client.rs");
 program!(release_62b355e, "../../releases/62b355e/client.rs");
 program!(release_c704809, "../../releases/c704809/client.rs");
+program!(release_ef52f7c, "../../releases/ef52f7c/client.rs");

@@ -16,6 +16,9 @@ use tokio::time::{Instant, sleep};
 
 /// Only ends a wait for something that is missing.
 const LIMIT: Duration = Duration::from_secs(120);
+/// The setting `files.place` needs these. No request is sent.
+const S3_VARIABLES: &str =
+    "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\nAWS_ENDPOINT_URL=http://127.0.28.1:28100";
 
 fn releases() -> Vec<PathBuf> {
     let listed = fs::read_dir("tests/releases").unwrap();
@@ -81,8 +84,8 @@ fn settings_are_accepted_in_a_file_and_in_the_environment() {
     let shell = Shell::new();
     for release in releases() {
         let (file, env) = (release.join("settings.toml"), release.join("settings.env"));
-        shell.run(["config", "check", "--config", file.to_str().unwrap()], "").unwrap();
-        let checked = shell.run(["config", "check"], &fs::read_to_string(&env).unwrap());
+        shell.run(["config", "check", "--config", file.to_str().unwrap()], S3_VARIABLES).unwrap();
+        let checked = shell.run(["config", "check"], &(fs::read_to_string(&env).unwrap() + S3_VARIABLES));
         assert!(checked.is_ok(), "{}: {checked:?}", env.display());
     }
 }

@@ -1,4 +1,5 @@
-//! The backend that an archive's webhook and service name. It receives the backlog and the call that the release left open.
+//! The backend that an archive's webhooks and services name. It receives the backlog, the notification and the call that the release
+//! left open, and answers the check.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -16,8 +17,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{LIMIT, Opened, PAUSE};
 
-const RESPONSE: &[u8] =
-    b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: 1\r\n\r\n1";
+const HEAD: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: application/json";
+const VERDICT: &str = r#"{"results":[{"refuse":"not here"}]}"#;
 
 #[derive(Deserialize)]
 pub(super) struct Pending {
@@ -32,6 +33,8 @@ pub(super) struct Pending {
     /// Whether the webhook's former secret still signs too.
     #[serde(default)]
     is_rotating: bool,
+    /// The next event of the notifying webhook, from format 5 on.
+    notification: Option<Value>,
 }
 
 /// The headers and the body of the first request to each path.
@@ -66,13 +69,18 @@ impl Backend {
     }
 
     pub(super) async fn check(&self, opened: &Opened) {
-        let Pending { webhook, backlog, call, is_rotating, .. } = &self.pending;
-        let expected = json!({
+        let Pending { webhook, backlog, call, is_rotating, notification, .. } = &self.pending;
+        let mut expected = json!({
             "/hook": { "body": { "data": { "room": "hooked", "items": backlog } } },
             "/bot": { "idempotency-key": call, "x-key": "not a secret", "body": { "question": "how much?" } },
         });
+        if let Some(event) = notification {
+            expected["/push"] = json!({ "body": event });
+        }
+        let paths = expected.as_object().unwrap();
+        let has_all = |requests: &Requests| paths.keys().all(|path| requests.contains_key(path));
         let mut requests = self.requests.clone();
-        let is_complete = timeout(LIMIT, requests.wait_for(|requests| requests.len() == 2)).await.is_ok();
+        let is_complete = timeout(LIMIT, requests.wait_for(has_all)).await.is_ok();
         let received = json!(*requests.borrow());
         assert!(is_complete, "{}: the backend received only {received}", opened.name);
         opened.expect(&received, &expected);
@@ -98,8 +106,10 @@ async fn answer(socket: TcpStream, requests: watch::Sender<Requests>) -> Option<
     let mut body = vec![0; request["content-length"].as_str()?.parse().unwrap()];
     socket.read_exact(&mut body).await.ok()?;
     request["body"] = serde_json::from_slice(&body).unwrap();
+    let reply = if path == "/check" { VERDICT } else { "1" };
+    let response = format!("{HEAD}\r\ncontent-length: {}\r\n\r\n{reply}", reply.len());
     requests.send_modify(|requests| {
         requests.entry(path).or_insert(request);
     });
-    socket.write_all(RESPONSE).await.ok()
+    socket.write_all(response.as_bytes()).await.ok()
 }

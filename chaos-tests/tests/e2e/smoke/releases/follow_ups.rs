@@ -1,6 +1,7 @@
-//! Requests that continue an archive's threads, streams, restored lives, tickets and sessions. Releases before format 4 have none.
+//! Requests that continue an archive's threads, streams, restored lives, tickets, sessions, conversations and uploads, and that meet
+//! its checks, limits and retired keys. Releases before format 4 have none.
 //!
-//! `scripts/release_format4.py` wrote them, and checked that the release gives these answers when it opens the same archive.
+//! `scripts/release_format*.py` wrote them, and checked that the release gives these answers when it opens the same archive.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,7 +56,7 @@ pub(super) async fn check(opened: &Opened) {
     }
 }
 
-/// Reads a JSON body, or an event stream up to its first item.
+/// Reads a body of JSON or text, or an event stream up to its first item.
 async fn read_answer(mut response: Response) -> Value {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.unwrap() {

@@ -8,6 +8,7 @@
 //! The nodes' clocks start shortly after the recording, whenever the test runs, because holds, tickets and open streams expire.
 
 mod backend;
+mod bucket;
 mod chat;
 mod follow_ups;
 mod setup;
@@ -36,7 +37,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
 /// The format of each release's cluster when today's code has opened it.
-const FORMATS: [(&str, u32); 4] = [("324a01a", 3), ("89fa779", 2), ("62b355e", 3), ("c704809", 4)];
+const FORMATS: [(&str, u32); 5] =
+    [("324a01a", 3), ("89fa779", 2), ("62b355e", 3), ("c704809", 4), ("ef52f7c", 5)];
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
 const TIMERS: [(&str, &str); 5] = [
@@ -117,15 +119,20 @@ struct Opened {
     admin: Http,
     launches: Vec<Launch>,
     processes: Vec<Process>,
+    _bucket: Option<bucket::Bucket>,
     folder: Scratch,
 }
 
 impl Opened {
-    fn unpack(archive: &Path, clock: &Path) -> Self {
+    async fn unpack(archive: &Path, clock: &Path) -> Self {
         let (folder, stored) = unpack::<Stored>(archive);
         let start_s = stored.time_s + stored.opened_after_s.unwrap_or(OPENED_AFTER_S);
         let mut env = environment(&folder, clock, start_s);
         env.extend(stored.settings.clone());
+        let objects = folder.path().join("s3");
+        let has_s3 = stored.settings.contains_key("ROOMKEEPER_FILES_PLACE");
+        let bucket = OptionFuture::from(has_s3.then(|| bucket::Bucket::serve(&objects))).await;
+        env.extend(bucket.iter().map(|bucket| ("AWS_ENDPOINT_URL_S3".to_owned(), bucket.url.clone())));
 
         let reserved: Vec<_> = (0..stored.nodes).map(|_| Reserved::new().unwrap()).collect();
         let addresses: Vec<_> = reserved.iter().map(|reserved| reserved.addresses).collect();
@@ -153,7 +160,17 @@ impl Opened {
         let name = archive.display().to_string();
         let admin = Http::new(format!("http://{}", addresses[0].admin)).unwrap();
         let admin = admin.with_text("roomkeeper-admin", "1");
-        Self { name, stored, addresses, clients, admin, launches, processes: Vec::new(), folder }
+        Self {
+            name,
+            stored,
+            addresses,
+            clients,
+            admin,
+            launches,
+            processes: Vec::new(),
+            _bucket: bucket,
+            folder,
+        }
     }
 
     /// Starts all nodes, after a `kill -9` of those that run.
@@ -450,13 +467,13 @@ fn ids(sent: &Sent) -> Value {
 
 /// `prepare` runs once the nodes are ready.
 async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Opened)) {
-    let mut opened = Opened::unpack(&archive, clock);
+    let mut opened = Opened::unpack(&archive, clock).await;
     let backend = OptionFuture::from(opened.stored.backend.take().map(backend::Backend::listen)).await;
     opened.start().await;
     prepare(&opened).await;
     opened.check_reads().await;
-    follow_ups::check(&opened).await;
     chat::check(&opened).await;
+    follow_ups::check(&opened).await;
     if let Some(backend) = &backend {
         backend.check(&opened).await;
     }

@@ -8,10 +8,11 @@ use chaos_tests::probe::Http;
 use chaos_tests::process::{Launch, Process};
 use chaos_tests::scratch::Scratch;
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{LIMIT, OPENED_AFTER_S, archives, await_ready, compile_clock, environment, unpack};
+use super::{LIMIT, OPENED_AFTER_S, archives, await_ready, compile_clock, contains, environment, unpack};
 
 pub(super) const ARCHIVE: &str = "setup.tar.gz";
 
@@ -22,6 +23,8 @@ struct Stored {
     folder: String,
     /// For clients, peers and operators.
     addresses: [String; 3],
+    /// The output of `token keys --json` after a rotation, from format 5 on.
+    token_keys: Option<Value>,
 }
 
 async fn check_setup(archive: &Path, clock: &Path) {
@@ -53,6 +56,10 @@ async fn check_setup(archive: &Path, clock: &Path) {
         String::from_utf8(output.stdout).unwrap()
     };
     assert!(run("room tail lobby --from beginning --count 1").await.contains("stored by the release"));
+    if let Some(recorded) = &stored.token_keys {
+        let listed: Value = serde_json::from_str(&run("token keys --json").await).unwrap();
+        assert!(contains(&listed, recorded), "{name}: {listed} lacks {recorded}");
+    }
     // These use the token key and the authority's key.
     fs::write(folder.path().join("ann.toml"), run("profile create --sub ann").await).unwrap();
     run("profile import ann.toml").await;
