@@ -47,7 +47,9 @@ impl Release {
     pub const FORMAT_3: Self = Self { commit: "62b355e", format: 3 };
     /// The release of format 4.
     pub const FORMAT_4: Self = Self { commit: "c704809", format: 4 };
-    const ALL: [Self; 3] = [Self::FORMAT_2, Self::FORMAT_3, Self::FORMAT_4];
+    /// The release of format 5.
+    pub const FORMAT_5: Self = Self { commit: "ef52f7c", format: 5 };
+    const ALL: [Self; 4] = [Self::FORMAT_2, Self::FORMAT_3, Self::FORMAT_4, Self::FORMAT_5];
 
     /// Identifies a binary by the format in its `--version`, which the release of format 2 omits.
     fn of_binary(binary: &Path) -> anyhow::Result<Self> {

@@ -539,19 +539,26 @@ pub const SUITE: &[Scenario] = &[
         steps: |_, machine| upgrade::steps(Release::FORMAT_3, machine),
         ..UPGRADE
     },
+    Scenario {
+        name: "upgrade-c704809",
+        about: "release c704809 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+        needs: &[Need::Release(Release::FORMAT_4)],
+        steps: |_, machine| upgrade::steps(Release::FORMAT_4, machine),
+        ..UPGRADE
+    },
     UPGRADE,
 ];
 
 /// The upgrade from the latest release.
 const UPGRADE: Scenario = Scenario {
     name: "upgrade",
-    about: "release c704809 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-    needs: &[Need::Release(Release::FORMAT_4)],
+    about: "release ef52f7c is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+    needs: &[Need::Release(Release::FORMAT_5)],
     nodes: 3,
     disk: DiskKind::Folder,
     timers: Timers::Relaxed,
     plan: |seed| through_restarts(light(seed)),
-    steps: |_, machine| upgrade::steps(Release::FORMAT_4, machine),
+    steps: |_, machine| upgrade::steps(Release::FORMAT_5, machine),
     at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
     at_most: &[("fails", 0), ("infos", 0)],
 };

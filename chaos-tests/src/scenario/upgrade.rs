@@ -2,7 +2,7 @@
 //!
 //! Nodes restart one at a time, and every room needs new acks after each step. Apps are deployed and a fourth node joins
 //! while versions are mixed. `upgrade finish` must refuse while a node is old or stopped. Afterwards the release must refuse
-//! the data without changing it, and must fail to join.
+//! the data without changing it, and must fail to join. A release that has today's format must instead still run on that data.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,6 +19,9 @@ use crate::machine::{Machine, Need, Release};
 use crate::nemesis::{Deploy, Field};
 use crate::process::log_tail;
 
+/// The newest format of today's code. The step `finish` fails if the nodes report another one.
+const NEWEST_FORMAT: u64 = 5;
+
 pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
     let upgrade = |k| Step::act("upgrade", move |field| Box::pin(restart(field, k, None)));
     let with_release = || {
@@ -30,7 +33,8 @@ pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
         Step::act("roll_back", move |field| Box::pin(restart(field, k, release())))
     };
     let (for_directory, for_join) = (with_release(), with_release());
-    vec![
+    let finish = Step::act("finish", |field| Box::pin(finish(field)));
+    let mut steps = vec![
         upgrade(0),
         upgrade(1),
         upgrade(2),
@@ -42,12 +46,20 @@ pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
         upgrade(2),
         Step::act("join", |field| Box::pin(join(field))),
         upgrade(0),
+    ];
+    if from.format == NEWEST_FORMAT {
+        steps.extend([upgrade(1), finish, roll_back(1), upgrade(1)]);
+        return steps;
+    }
+    steps.extend([
         Step::act("finish_too_early", move |field| Box::pin(refuse_finish(field, 1, from))),
         upgrade(1),
-        Step::act("finish", move |field| Box::pin(finish(field, from))),
+        Step::act("finish_without_a_node", move |field| Box::pin(refuse_finish_while_stopped(field, from))),
+        finish,
         Step::act("release_on_new_data", move |field| Box::pin(refuse_directory(field, 1, for_directory()))),
         Step::act("release_joins", move |field| Box::pin(refuse_join(field, for_join()))),
-    ]
+    ]);
+    steps
 }
 
 /// Stops a node with SIGTERM and starts it with the release, or with today's code.
@@ -95,19 +107,23 @@ async fn refuse_finish(field: &mut Field, k: usize, from: Release) -> Result<Str
     Ok(said)
 }
 
-/// Refused while a node is silent; then accepted, twice.
-async fn finish(field: &mut Field, from: Release) -> Result<String> {
+async fn refuse_finish_while_stopped(field: &mut Field, from: Release) -> Result<String> {
     field.cluster.stop(2).await?;
     let refusal = refuse_finish(field, 2, from).await?;
-    field.say(refusal);
     field.cluster.start_node(2).await?;
+    Ok(refusal)
+}
+
+/// `upgrade finish` has to succeed, also when it is repeated.
+async fn finish(field: &mut Field) -> Result<String> {
     field.cluster.wait_whole().await?;
     for _ in 0..2 {
         let (code, said) = upgrade_command(&field.cluster, &["finish"]).await?;
         ensure!(code == 0, "`upgrade finish`: exit code {code}: {said}");
     }
     let (format, newest) = formats(&field.cluster).await?;
-    ensure!(format == newest && format > from.format, "the cluster has format {format} of {newest}");
+    ensure!(newest == NEWEST_FORMAT, "the nodes read format {newest}: update NEWEST_FORMAT in {}", file!());
+    ensure!(format == newest, "the cluster has format {format} of {newest}");
     Ok(format!("format {format}"))
 }
 
