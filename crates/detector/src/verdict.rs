@@ -37,7 +37,7 @@ pub enum Verdict {
     Alive(ReplicaId),
     /// A higher term has begun: the suspected leader leads no more.
     Past(Epoch),
-    /// Too few voters have called it dead.
+    /// Too few voters have called it dead, or would elect a fit voter.
     NoMajority,
 }
 
@@ -64,7 +64,10 @@ pub fn judge(
     }
     // The greatest log must win: it holds everything committed, and no other could be elected by a quorum.
     let fit = accusers().filter(|report| report.fit);
-    match fit.max_by_key(|said| (said.last, !said.throttled, said.replica)) {
+    // A hopeless campaign would only depose a throttled leader, again and again.
+    let can_win =
+        |best: &&VoterReport| of_voters().filter(|it| it.last <= best.last).count() * 2 > voters.len();
+    match fit.max_by_key(|said| (said.last, !said.throttled, said.replica)).filter(can_win) {
         Some(best) if best.replica == me => Verdict::TakeOver,
         Some(best) => Verdict::LeaveTo(best.replica),
         None => Verdict::NoMajority,
@@ -129,10 +132,17 @@ mod tests {
 
     #[test]
     fn unfit_voter_counts_but_does_not_take_over() {
-        let mut both = [said(2, Opinion::Dead, (5, 9)), said(3, Opinion::Dead, (5, 12))];
+        let mut both = [said(2, Opinion::Dead, (5, 9)), said(3, Opinion::Dead, (5, 9))];
         both[1].1.fit = false;
         assert_eq!(judged(2, &both), Verdict::TakeOver);
         assert_eq!(judged(3, &both), Verdict::LeaveTo(member(2).replica));
+    }
+
+    #[test]
+    fn lagging_voter_does_not_take_over_though_it_alone_is_fit() {
+        let mut both = [said(2, Opinion::Dead, (5, 9)), said(3, Opinion::Dead, (5, 12))];
+        both[1].1.fit = false;
+        assert_eq!(judged(2, &both), Verdict::NoMajority);
     }
 
     #[test]
