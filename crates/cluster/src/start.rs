@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
 use roomkeeper_datadir::{DataDir, DataDirError, event_file, last_run};
@@ -32,12 +32,15 @@ use crate::config::NodeConfig;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
 use crate::failover::Failover;
+use crate::failover::leaderless::elect_missing_leaders;
 use crate::failover::leadership::Leadership;
 use crate::failover::offers::offer_shards;
 use crate::failover::pursue::pursue_suspects;
 use crate::membership::addresses::{Addresses, Trouble, keep_in_touch};
 use crate::membership::contacts::Contacts;
-use crate::membership::identify::{check_membership, follow_recovery, keep_addresses, settle_identity};
+use crate::membership::identify::{
+    answer_while_starting, check_membership, follow_recovery, keep_addresses, settle_identity,
+};
 use crate::meta::{Meta, MetaError};
 use crate::node::apps::DeployedApps;
 use crate::node::forward::Forwards;
@@ -119,9 +122,19 @@ async fn prepare(
         path: config.data_dir.clone(),
         source: std::io::Error::other(error),
     })??;
-    let identity = settle_identity(config, &dir, listener).await?;
-    let identity = reconsider(&dir, identity, &config.credentials()).await?;
-    let identity = check_membership(config, &dir, identity).await?;
+    let stored = StoredIdentity::load(dir.path())?;
+    // A node without an identity needs the listener to found or join a cluster.
+    let answering =
+        stored.as_ref().map(|it| answer_while_starting(listener, config.credentials(), it.cluster, it.node));
+    let checking = async {
+        let identity = settle_identity(config, &dir, stored, listener).await?;
+        let identity = reconsider(&dir, identity, &config.credentials()).await?;
+        check_membership(config, &dir, identity).await
+    };
+    let identity = tokio::select! {
+        identity = checking => identity?,
+        Some(error) = OptionFuture::from(answering) => return Err(error),
+    };
     tracing::info!(cluster = %identity.cluster, node = %identity.node, "starting");
     assemble(config.clone(), identity, dir, observer).await
 }
@@ -332,6 +345,7 @@ impl Shared {
         }
         self.tasks.spawn_loop(carry_out_plans(leadership.clone()));
         self.tasks.spawn_loop(restore_owners(leadership.clone(), tuning.clone()));
+        self.tasks.spawn_loop(elect_missing_leaders(leadership.clone()));
         self.tasks.spawn_loop(pursue_suspects(leadership.clone()));
         self.tasks.spawn_loop(announce(self.announcer.clone(), self.meta.clone(), self.consensus.clone()));
         self.tasks.spawn_loop(gossip(self.clone()));
@@ -526,6 +540,9 @@ async fn watch_meta(shared: Arc<Shared>) {
         let status = changes.borrow_and_update().clone();
         if let Some(why) = &status.stopped {
             return shared.failure.report(format!("the replica of meta stopped: {why}"));
+        }
+        if status.leader.is_none() {
+            shared.leadership.failover.leaderless.notify_one();
         }
         tokio::select! {
             changed = changes.changed() => if changed.is_err() { return },

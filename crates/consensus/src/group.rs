@@ -11,7 +11,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
-use openraft::raft::{ReadPolicy, TransferLeaderRequest};
+use openraft::raft::{ReadPolicy, TransferLeaderError, TransferLeaderRequest};
 use openraft::{Raft, ServerState};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId, ReplicaId, ShardId};
@@ -270,6 +270,12 @@ impl Group {
         }
         let request = TransferLeaderRequest::new(vote, self.replica.0, None);
         match self.raft.handle_transfer_leader(request).await {
+            // A restarted leader has resigned only in memory, which openraft takes for a changed vote. Its own lease does not hold it back.
+            Ok(Err(TransferLeaderError::VoteChanged { actual, .. }))
+                if actual == Vote::new_committed(epoch.0, self.replica.0) =>
+            {
+                self.campaign().await
+            }
             Ok(accepted) => accepted.map_err(GroupError::of),
             Err(fatal) => Err(GroupError::of(fatal)),
         }

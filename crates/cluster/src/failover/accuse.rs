@@ -16,9 +16,9 @@ use crate::peer::message::{Answer, Request};
 use crate::peer::payload::Accusation;
 
 /// Answers that come later than this are not waited for.
-const ROUND_MAX: Duration = Duration::from_millis(300);
+pub(super) const ROUND_MAX: Duration = Duration::from_millis(300);
 /// A replica that does not say in this time where its log ends has nothing to say: its disk may hang.
-const READ_TIMEOUT: Duration = Duration::from_millis(50);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A group that the suspect led, as this node's replica knows it.
 pub(crate) struct Led {
@@ -30,9 +30,7 @@ pub(crate) struct Led {
 impl Leadership {
     /// Groups that the node leads as far as this node's replicas know, and in which they vote.
     pub(crate) fn led_by(&self, suspect: NodeId) -> Vec<Led> {
-        let groups = self.shards.all().into_iter().map(|local| local.group.clone());
-        let groups = groups.chain(self.meta.group().cloned());
-        let led = groups.filter_map(|group| {
+        let led = self.groups().filter_map(|group| {
             let status = group.status();
             let led = status.leader.is_some_and(|leader| leader.node == suspect);
             let votes = status.voters.iter().any(|voter| voter.replica == group.replica());
@@ -44,7 +42,7 @@ impl Leadership {
     /// What this node's replicas say.
     pub(crate) async fn testify(&self, accusation: &Accusation) -> Vec<(GroupId, VoterReport)> {
         let opinion = self.pings.opinion(accusation.suspect);
-        let fit = !self.pings.is_unfit_here() && !self.pings.is_leaving_here();
+        let fit = self.pings.is_well(self.me);
         let groups = accusation.groups.iter().filter_map(|id| self.group(*id));
         let said = groups.map(|group| async move {
             let last = timeout(READ_TIMEOUT, group.last_position()).await.ok()?.ok()?;

@@ -28,6 +28,12 @@ pub(crate) struct Leadership {
 }
 
 impl Leadership {
+    /// This node's running replicas.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = Group> {
+        let shards = self.shards.all().into_iter().map(|local| local.group.clone());
+        shards.chain(self.meta.group().cloned())
+    }
+
     /// This node's replica of a group, if it runs.
     pub(crate) fn group(&self, id: GroupId) -> Option<Group> {
         match id {

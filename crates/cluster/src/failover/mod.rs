@@ -4,7 +4,7 @@
 //!    leads, in one message per node.
 //! 2. A majority of a group's voters must call the leader dead, and nobody may have heard it just now.
 //! 3. The voter with the greatest log campaigns at once, past the lease of the dead leader; the others leave it to
-//!    that one. While nobody leads this is repeated a few times; after that Raft's own timers decide.
+//!    that one. If its campaign fails, or the leader has restarted unnoticed, [`leaderless`] goes on.
 //! 4. A voter that hears the suspect ends the accusation, and the accuser waits longer each time, so that a bad
 //!    link between two nodes does not flap owners.
 //! 5. A leader that says that it gets too little CPU is replaced in the same way, by a voter that gets enough.
@@ -14,7 +14,9 @@
 
 pub(crate) mod accuse;
 pub(crate) mod handover;
+pub(crate) mod leaderless;
 pub(crate) mod leadership;
+mod nomination;
 pub(crate) mod offers;
 pub(crate) mod pursue;
 
@@ -35,6 +37,8 @@ const REASON_VALID: Duration = Duration::from_secs(5);
 pub(crate) struct Failover {
     /// Woken when another node accuses a leader: two that suspect the same should not wait for each other.
     accused: Notify,
+    /// Notified when a replica of this node knows no leader.
+    pub(crate) leaderless: Notify,
     reasons: Mutex<HashMap<ShardId, Reason>>,
     /// How often this node became an owner without a hand-over.
     unplanned: AtomicU64,

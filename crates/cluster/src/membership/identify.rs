@@ -76,10 +76,11 @@ pub(crate) async fn check_founding(config: &NodeConfig, listener: &TcpListener) 
 pub(crate) async fn settle_identity(
     config: &NodeConfig,
     dir: &DataDir,
+    stored: Option<StoredIdentity>,
     listener: &TcpListener,
 ) -> Result<StoredIdentity, StartError> {
     let credentials = config.credentials();
-    if let Some(identity) = StoredIdentity::load(dir.path())? {
+    if let Some(identity) = stored {
         let other =
             config.seeds(&credentials).clusters().await.into_iter().find(|seed| *seed != identity.cluster);
         return match other {
@@ -115,10 +116,7 @@ pub(crate) async fn settle_identity(
             let grant = tokio::select! {
                 grant = seeds.join(request, config.checked_client_url(), config.tuning.join_timeout) => grant?,
                 // Before this node is admitted, it is dialled back.
-                answered = answer_non_members(listener, credentials.clone(), Arc::new(joining)) => {
-                    let why = answered.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
-                    return Err(StartError::PeerPort(std::io::Error::other(why)));
-                }
+                error = answer_until_failure(listener, credentials.clone(), Arc::new(joining)) => return Err(error),
             };
             StoredIdentity {
                 cluster: grant.joined.cluster,
@@ -139,6 +137,47 @@ pub(crate) async fn settle_identity(
             .map_err(|source| StartError::DataDir { path: dir.path().to_owned(), source })?;
     }
     Ok(identity)
+}
+
+async fn answer_until_failure(
+    listener: &TcpListener,
+    credentials: Credentials,
+    handler: Arc<dyn PeerHandler>,
+) -> StartError {
+    let answered = answer_non_members(listener, credentials, handler).await;
+    let why = answered.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
+    StartError::PeerPort(std::io::Error::other(why))
+}
+
+/// Answers while this node questions the others. Nodes that start together would otherwise wait for each other's timeouts.
+pub(crate) async fn answer_while_starting(
+    listener: &TcpListener,
+    credentials: Credentials,
+    cluster: ClusterId,
+    node: NodeId,
+) -> StartError {
+    answer_until_failure(listener, credentials, Arc::new(Starting { cluster, node })).await
+}
+
+/// Answers for a node that knows only its identity.
+struct Starting {
+    cluster: ClusterId,
+    node: NodeId,
+}
+
+impl PeerHandler for Starting {
+    fn handle(&self, _: Option<NodeId>, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let answer = match Request::decode(&body) {
+            // Without this answer, a recovery could take the node for lost.
+            Ok(Request::WhoAreYou) => Answer::Me { cluster: self.cluster, node: self.node },
+            Ok(_) | Err(_) => Answer::Later("the node is starting".to_owned()),
+        };
+        Box::pin(async move { Ok(answer.encode()) })
+    }
+
+    fn address(&self, _: NodeId) -> Option<String> {
+        None
+    }
 }
 
 /// Answers for a node that has no identity yet.

@@ -133,7 +133,10 @@ fn tell_router(shared: &Shared, local: &LocalShard, status: &Status) {
     let (shard, epoch) = (local.shard, status.epoch);
     match status.leader {
         Some(leader) => shared.table.learn(Fact { shard, epoch, owner: leader.node }),
-        None => shared.table.leaderless(shard, epoch),
+        None => {
+            shared.leadership.failover.leaderless.notify_one();
+            shared.table.leaderless(shard, epoch)
+        }
     };
 }
 

@@ -1,9 +1,19 @@
-//! The verdicts behind `/readyz`, which covers the whole cluster, and `/routez`, which covers only this node.
+//! The verdicts behind `/readyz`, which covers the whole cluster, and `/routez`, which covers only this node, and whether this node
+//! should give up clients.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::join_all;
 use roomkeeper_meta::{MetaState, NodeState};
+use roomkeeper_types::NodeId;
 
 use crate::node::{Node, Shared};
+use crate::peer::message::{Answer, Request};
 use crate::placement::bootstrap::why_unowned;
+
+/// A link with a longer round trip cannot keep a mirror's lease.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Ready: meta has a quorum, and this node knows the time and an owner of every shard.
@@ -32,19 +42,54 @@ impl Node {
         let shared = &self.shared;
         let state = shared.meta.state();
         shared.check_reachable()?;
-        // Shards keep serving without meta, whose few voters can fail while most nodes run.
-        let heard = state.nodes.keys().filter(|node| shared.pings.is_alive(**node)).count();
-        if heard * 2 <= state.nodes.len() {
-            shared.contacts.check_quorum()?;
-        }
+        shared.check_majority(&state)?;
         match shared.check_started(&state)? {
             NodeState::Draining => Err("an operator has drained this node".to_owned()),
             NodeState::Active | NodeState::Lost => Ok(()),
         }
     }
+
+    /// Isolated: this node is cut off from the majority, or does not reach a running owner in time. Another node may serve its clients
+    /// better. May ask all other nodes, for up to a second.
+    pub async fn is_isolated(&self) -> bool {
+        let shared = &self.shared;
+        if shared.check_majority(&shared.meta.state()).is_err() {
+            return true;
+        }
+        let asked = shared
+            .meta
+            .other_nodes()
+            .into_iter()
+            .map(|node| async move { Some((node, shared.ask_heard(node).await?)) });
+        let mut heard: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
+        heard.insert(shared.identity.node, shared.heard_nodes());
+        shared.table.facts().iter().any(|fact| is_out_of_reach(fact.owner, &heard))
+    }
+}
+
+/// Whether a node runs but has not answered. `heard` has the nodes that have answered, with the nodes that each hears.
+fn is_out_of_reach(node: NodeId, heard: &BTreeMap<NodeId, BTreeSet<NodeId>>) -> bool {
+    !heard.contains_key(&node) && heard.values().any(|nodes| nodes.contains(&node))
 }
 
 impl Shared {
+    /// The nodes that this one hears, itself included.
+    pub(crate) fn heard_nodes(&self) -> BTreeSet<NodeId> {
+        self.meta.state().nodes.keys().copied().filter(|node| self.pings.is_alive(*node)).collect()
+    }
+
+    /// The nodes that another one hears. `None`: it does not say so in time.
+    async fn ask_heard(&self, node: NodeId) -> Option<BTreeSet<NodeId>> {
+        let answer = self.consensus.ask(node, Request::Heard.encode(), ROUND_TRIP_MAX).await.ok()?;
+        let Ok(Answer::Heard { nodes, .. }) = Answer::decode(&answer) else { return None };
+        Some(nodes)
+    }
+
+    fn check_majority(&self, state: &MetaState) -> Result<(), String> {
+        // Shards keep serving without meta, whose few voters can fail while most nodes run.
+        if self.heard_nodes().len() * 2 > state.nodes.len() { Ok(()) } else { self.contacts.check_quorum() }
+    }
+
     fn check_reachable(&self) -> Result<(), String> {
         self.failure.known().or_else(|| self.contacts.addresses.why_unreached()).map_or(Ok(()), Err)
     }
@@ -62,5 +107,18 @@ impl Shared {
             Some(record) => Ok(record.state),
             None => Err("this node's copy of the cluster's state does not list it".to_owned()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silent_node_is_out_of_reach_only_while_some_node_hears_it() {
+        let [me, witness, slow, cut_off, dead] = [1, 2, 3, 4, 5].map(NodeId);
+        let heard = [(me, [me, witness, slow].into()), (witness, [me, witness, cut_off].into())].into();
+        let nodes = [me, witness, slow, cut_off, dead].into_iter();
+        assert_eq!(nodes.filter(|node| is_out_of_reach(*node, &heard)).collect::<Vec<_>>(), [slow, cut_off]);
     }
 }

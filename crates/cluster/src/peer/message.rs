@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::peer::checks::LeaderChecks;
 use crate::peer::payload::{
-    Accusation, Found, LargestRooms, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck,
-    Version,
+    Accusation, Found, LargestRooms, LocateRequest, LoggedMembers, Operation, RememberedPositions, Standing,
+    UrlCheck, Version,
 };
 
 const VERSION: u8 = 1;
@@ -108,6 +108,10 @@ pub(crate) enum Request {
     Usage(Bytes),
     /// Do you read the streamed answer of this call? `Done` means yes, and `Later` no. From format 5 on.
     Stream { id: [u8; 16], cancels: bool },
+    /// I know no leader of these groups: do your replicas? Releases up to ef52f7c refuse it.
+    Standings(Vec<GroupId>),
+    /// A majority knows no leader, so this replica should campaign, if it is still in this epoch. Only follows `Standings`.
+    Campaign { group: GroupId, replica: ReplicaId, epoch: Epoch },
 }
 
 /// A node that wants in.
@@ -187,6 +191,8 @@ pub(crate) enum Answer {
     LargestRooms(LargestRooms),
     /// To `FreshState`, from format 5 on: meta's encoded state, and the checks.
     StateAndChecks { state: Bytes, checks: LeaderChecks },
+    /// To `Standings`: of every group that this node has a replica of.
+    Standings(Vec<(GroupId, Standing)>),
 }
 
 impl Request {

@@ -5,7 +5,7 @@ use roomkeeper_consensus::{DurablePosition, GroupId, Members};
 pub(crate) use roomkeeper_datadir::RememberedPositions;
 use roomkeeper_meta::ProofKey;
 pub(crate) use roomkeeper_protocol::admin::NodeVersion as Version;
-use roomkeeper_types::{ClusterId, LifeId, LogPosition, NodeId, ReplicaId, RoomName, ShardId};
+use roomkeeper_types::{ClusterId, Epoch, LifeId, LogPosition, NodeId, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 
 /// What an operator wants of the cluster.
@@ -75,6 +75,21 @@ pub(crate) struct LocateRequest {
 pub(crate) struct Accusation {
     pub(crate) suspect: NodeId,
     pub(crate) groups: Vec<GroupId>,
+}
+
+/// A replica's view of a group that may have no leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub(crate) replica: ReplicaId,
+    pub(crate) epoch: Epoch,
+    /// The last entry of its log.
+    pub(crate) last: Option<LogPosition>,
+    /// The leader of its epoch, unless that node seems to have failed. A restarted follower still names its former leader.
+    pub(crate) leader: Option<NodeId>,
+    /// Whether it may lead.
+    pub(crate) is_fit: bool,
+    /// Whether placement wants it to lead, and its node has the CPU and the space for that.
+    pub(crate) is_preferred: bool,
 }
 
 /// The members of a group according to one log.

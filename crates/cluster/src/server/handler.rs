@@ -86,7 +86,9 @@ impl Shared {
             Request::AreYou(_) => Ok(self.me()),
             Request::AmIIn { node, meta } => Ok(self.membership(node, meta)),
             Request::Visit(url) => Ok(Answer::Visited(visit(&url, &self.contacts.roots, URL_TIMEOUT).await)),
-            Request::Heard => Ok(self.heard()),
+            Request::Heard => {
+                Ok(Answer::Heard { nodes: self.heard_nodes(), leader: self.contacts.meta_leader() })
+            }
             Request::Version => Ok(Answer::Version(self.version())),
             other => answer_probe(&other).ok_or_else(|| "only members may ask this".to_owned()),
         }
@@ -145,6 +147,11 @@ impl Shared {
             }
             Request::TakeOver { group, replica, epoch } => {
                 Ok(self.leadership.take_over_for(from, (group, replica, epoch)).await)
+            }
+            Request::Standings(groups) => Ok(Answer::Standings(self.leadership.standings(&groups).await)),
+            Request::Campaign { group, replica, epoch } => {
+                self.leadership.campaign(group, replica, epoch).await;
+                Ok(Answer::Done)
             }
             Request::Positions(positions) => {
                 self.quarantine.memory.remember(&positions);
@@ -217,12 +224,6 @@ impl Shared {
             state: state.encode(),
             checks: LeaderChecks::new(&records, self.meta.applied()),
         }
-    }
-
-    fn heard(&self) -> Answer {
-        let nodes =
-            self.meta.state().nodes.keys().copied().filter(|node| self.pings.is_alive(*node)).collect();
-        Answer::Heard { nodes, leader: self.contacts.meta_leader() }
     }
 
     fn membership(&self, node: NodeId, meta: ReplicaId) -> Answer {

@@ -146,12 +146,9 @@ impl Site {
             bootstrap_wait: Duration::ZERO,
             ..Tuning::default()
         };
-        // A cluster that restarts needs Raft's election timers to find its leaders. A new cluster does not.
-        if !self.data_dir().join("identity").exists() {
-            let (election_min, election_max) = (Duration::from_secs(4), Duration::from_secs(5));
-            tuning.meta = Timing { election_min, election_max, ..tuning.meta };
-            tuning.shard = Timing { election_min, election_max, ..tuning.shard };
-        }
+        let (election_min, election_max) = (Duration::from_secs(4), Duration::from_secs(5));
+        tuning.meta = Timing { election_min, election_max, ..tuning.meta };
+        tuning.shard = Timing { election_min, election_max, ..tuning.shard };
         (self.tune)(&mut tuning);
         tuning
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use roomkeeper_cluster::{Node, OperateError, Operation, Start, StartError, recover_meta};
 use roomkeeper_types::{Epoch, NodeId, Offset, ReplicaId, RoomName};
 
@@ -189,5 +190,24 @@ async fn node_that_was_not_lost_takes_part_in_the_recovered_meta_after_a_restart
     until_owned(&nodes).await;
     publish_to_all(&nodes, &rooms, 2).await;
     fourth.stop().await;
+    stop_all(sites).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_cluster_has_owners_before_any_election_timer() {
+    let mut sites = three_tuned(SHARDS, |tuning| {
+        for timing in [&mut tuning.meta, &mut tuning.shard] {
+            timing.election_min = PATIENCE - Duration::from_secs(1);
+            timing.election_max = PATIENCE;
+        }
+    })
+    .await;
+    let room = &rooms(1)[0];
+    assert_eq!(publish_for_sure(&sites.each_ref().map(Site::node), room, "before").await, Offset(1));
+    join_all(sites.iter_mut().map(Site::stop)).await;
+    join_all(sites.iter_mut().map(|site| site.start(Start::Existing))).await;
+    let nodes = sites.each_ref().map(Site::node);
+    until(|| nodes[0].shards().iter().try_for_each(|shard| owner(&nodes, shard).map(drop))).await;
+    assert_eq!(publish_for_sure(&nodes, room, "after").await, Offset(2));
     stop_all(sites).await;
 }

@@ -70,6 +70,7 @@ async fn shard_without_owner_leaves_nodes_routable_unless_they_are_cut_off() {
     sites[0].stop().await;
     for site in &sites[1..] {
         until(|| fails_with(site.node().routable(), "meta")).await;
+        assert!(site.node().is_isolated().await);
     }
 
     // This process is never ready.
