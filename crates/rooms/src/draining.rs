@@ -68,10 +68,14 @@ impl Draining {
 
     /// Sends all clients away at a steady rate, or faster if that would take more than `longest`. Returns when all have been told.
     pub async fn dismiss(&self, longest: Duration) {
-        let clients = self.movable_clients() + self.fixed.load(Ordering::Relaxed);
-        let within = *self.within.get_or_init(|| longest.min(DISMISS_SPACING * clients));
+        let within = *self.within.get_or_init(|| longest.min(self.spread()));
         self.dismissed.cancel();
         tokio::time::sleep(within).await;
+    }
+
+    /// The time that all clients need to leave at a steady rate.
+    pub(crate) fn spread(&self) -> Duration {
+        DISMISS_SPACING * (self.movable_clients() + self.fixed.load(Ordering::Relaxed))
     }
 
     pub(crate) fn movable_clients(&self) -> u32 {

@@ -1,10 +1,12 @@
 //! The owner's end of a [mirror](crate::mirrors)'s stream: answers the joins of that node's clients, and sends each of its rooms once.
 //!
-//! A mirrored room is one subscription here, with the number of its subscribers and the members among them. All of that ends with the stream.
+//! A mirrored room is one subscription here, with the number of its subscribers and the members among them. All of that ends with the stream,
+//! but the members of another node stay for a moment, because that node may open a new stream.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
@@ -15,6 +17,7 @@ use roomkeeper_types::{Access, LifeId, RoomName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
+use tokio::time::sleep;
 
 use crate::errors;
 use crate::fanout::{Membership, Ready, SharedPush};
@@ -29,6 +32,8 @@ use crate::subscription::{
 
 /// Most frames that wait for the stream to another node.
 const FRAMES_MAX: usize = 16;
+/// How long the members of another node outlast its stream.
+const RECONNECT_GRACE: Duration = Duration::from_secs(2);
 
 impl Rooms {
     /// Answers the frames of another node that mirrors a shard. The result ends with this node's ownership.
@@ -37,19 +42,32 @@ impl Rooms {
         owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxStream<'static, Bytes> {
-        let reports = feed(self.clone(), owned, wire::decode(requests, Request::decode), Whose::OtherNode);
-        let mut frames = reports.map(Report::encode).take_until(self.stop.clone().cancelled_owned()).boxed();
+        let mut feeder =
+            Feeder::new(self.clone(), owned, wire::decode(requests, Request::decode), Whose::OtherNode);
+        let lost = feeder.owned.lost();
+        let stop = self.stop.clone();
         let (sender, mut receiver) = mpsc::channel(FRAMES_MAX);
-        // A task, because a body that is not read stops anywhere, also in a read of anchors that other mirrors wait for.
-        self.spawn_for_client(async move {
+        let serving = async move {
             let sending = async {
-                while let Some(frame) = frames.next().await
-                    && sender.send(frame).await.is_ok()
+                while let Some(report) = feeder.next().await
+                    && sender.send(report.encode()).await.is_ok()
                 {}
             };
             tokio::select! {
                 () = sending => {}
                 () = sender.closed() => {}
+            }
+            drop(sender);
+            let _members = feeder.into_members();
+            sleep(RECONNECT_GRACE).await;
+        };
+        // A task, because a body that is not read stops anywhere, also in a read of anchors that other mirrors wait for.
+        self.spawn_for_client(async move {
+            tokio::select! {
+                biased;
+                () = lost => {}
+                () = stop.cancelled() => {}
+                () = serving => {}
             }
         });
         stream::poll_fn(move |context| receiver.poll_recv(context)).boxed()
@@ -58,7 +76,12 @@ impl Rooms {
     /// Serves this node's own mirror of a shard.
     pub(crate) fn local_feeder(self: &Arc<Self>) -> LocalFeeder {
         let rooms = self.clone();
-        Box::new(move |owned, requests| feed(rooms.clone(), owned, requests, Whose::ThisNode))
+        Box::new(move |owned, requests| {
+            let lost = owned.lost();
+            let feeder = Box::new(Feeder::new(rooms.clone(), owned, requests, Whose::ThisNode));
+            let next = |mut feeder: Box<Feeder>| async move { Some((feeder.next().await?, feeder)) };
+            stream::unfold(feeder, next).take_until(lost).boxed()
+        })
     }
 }
 
@@ -67,30 +90,6 @@ impl Rooms {
 enum Whose {
     ThisNode,
     OtherNode,
-}
-
-fn feed(
-    rooms: Arc<Rooms>,
-    owned: Owned,
-    requests: BoxStream<'static, Request>,
-    mirror: Whose,
-) -> BoxStream<'static, Report> {
-    let lost = owned.lost();
-    let ready = Arc::<Ready>::default();
-    let feeder = Feeder {
-        rooms,
-        owned,
-        mirror,
-        is_confirmed: false,
-        inputs: Inputs { requests, reads: JoinSet::new() },
-        subscriptions: Subscriptions::new(ready.clone()),
-        ready,
-        feeds: HashMap::new(),
-        lives: HashMap::new(),
-        reports: VecDeque::new(),
-    };
-    let next = |mut feeder: Box<Feeder>| async move { Some((feeder.next().await?, feeder)) };
-    stream::unfold(Box::new(feeder), next).take_until(lost).boxed()
 }
 
 struct Feeder {
@@ -137,7 +136,6 @@ struct Feed {
     life: LifeId,
     access: Access,
     retain_ms: Option<u64>,
-    /// As the last join has read them.
     presence: Option<PresenceRules>,
     subscribers: u64,
     /// How many joins to it this stream has answered.
@@ -156,6 +154,33 @@ impl Inputs {
 }
 
 impl Feeder {
+    fn new(rooms: Arc<Rooms>, owned: Owned, requests: BoxStream<'static, Request>, mirror: Whose) -> Self {
+        let ready = Arc::<Ready>::default();
+        Self {
+            rooms,
+            owned,
+            mirror,
+            is_confirmed: false,
+            inputs: Inputs { requests, reads: JoinSet::new() },
+            subscriptions: Subscriptions::new(ready.clone()),
+            ready,
+            feeds: HashMap::new(),
+            lives: HashMap::new(),
+            reports: VecDeque::new(),
+        }
+    }
+
+    /// Keeps only the feeds with members. Their subscriptions stay too, because the hub forgets the members of a room without any.
+    fn into_members(mut self) -> (HashMap<FeedId, Feed>, Subscriptions) {
+        for id in self.feeds.keys().copied().collect::<Vec<_>>() {
+            match self.feeds[&id].members.is_empty() {
+                true => self.end(id, End::Dropped),
+                false => self.count(id, 0),
+            }
+        }
+        (self.feeds, self.subscriptions)
+    }
+
     /// The next report. Inputs and the turns of feeds alternate. `None` ends the stream.
     async fn next(&mut self) -> Option<Report> {
         loop {
@@ -183,7 +208,7 @@ impl Feeder {
                     }
                 }
                 Some(Input::Request(Request::Join(join, ask))) => self.join(join, *ask),
-                Some(Input::Request(Request::Change(change))) => self.change(change),
+                Some(Input::Request(Request::Change(change))) => self.change(change).await,
                 Some(Input::Request(Request::Page(number, ask))) => self.page(number, ask),
                 Some(Input::Request(Request::Ping)) => self.reports.push_back(Report::Pong),
                 Some(Input::Joined(join, Ok(admitted))) => self.admit(join, *admitted),
@@ -268,14 +293,12 @@ impl Feeder {
         if let Some(outdated) = known.filter(|id| self.feeds[id].retain_ms != ok.retain_ms) {
             self.end(outdated, End::Dropped);
         }
-        let presence = opened.presence();
         if !self.lives.contains_key(&ok.life) {
             self.begin(FeedId(join.0), Feed::of(&opened), opened.serve_mirror(ok.next));
         }
         let id = self.lives[&ok.life];
         let feed = self.feeds.get_mut(&id).expect("each life has its feed");
         let is_member = membership.is_some();
-        feed.presence = presence;
         feed.joins += 1;
         feed.members.extend(membership.map(|membership| (join, membership)));
         let subscribers = feed.subscribers + 1;
@@ -283,12 +306,15 @@ impl Feeder {
         self.reports.push_back(Report::Joined { join, feed: id, ok: Box::new(ok), is_member });
     }
 
-    fn change(&mut self, Change { feed: id, subscribers, joins, entered, left }: Change) {
+    async fn change(&mut self, Change { feed: id, subscribers, joins, entered, left }: Change) {
         // The mirror may not have heard of the feed's end yet.
         let Some((feed, subscription)) = self.feeds.get_mut(&id).zip(self.subscriptions.get_mut(id.0)) else {
             return;
         };
         left.iter().for_each(|join| drop(feed.members.remove(join)));
+        if let Some(rules) = feed.presence.as_mut().filter(|_| !entered.is_empty()) {
+            rules.refresh(&self.rooms, &self.owned, feed.life).await;
+        }
         for (join, member) in entered {
             let Some(rules) = feed.presence else { break };
             match rules.enter(subscription.subscriber(), member, self.rooms.access.now()) {

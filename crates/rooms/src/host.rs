@@ -133,6 +133,9 @@ pub trait Host: Send + Sync + 'static {
     /// The reason against it, for operators.
     fn routable(&self) -> Result<(), String>;
 
+    /// Whether other nodes may reach owners that this node does not.
+    fn is_isolated(&self) -> BoxFuture<'_, bool>;
+
     /// The shard that holds the room or would hold it, according to the owner of its name's hash shard.
     fn locate<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a>;
 
@@ -373,6 +376,10 @@ impl Host for cluster::Node {
 
     fn routable(&self) -> Result<(), String> {
         self.routable()
+    }
+
+    fn is_isolated(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.is_isolated())
     }
 
     fn locate<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a> {

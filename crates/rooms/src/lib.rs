@@ -40,6 +40,7 @@ mod export_files;
 mod fanout;
 mod files;
 pub mod host;
+mod isolation;
 pub mod limits;
 pub mod metrics;
 mod mirrors;

@@ -30,6 +30,7 @@ use crate::errors;
 use crate::fanout::Hub;
 use crate::files::{FilePlace, folder_prefix};
 use crate::host::{Host, Owned, Route, Tenure};
+use crate::isolation::Isolation;
 use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
 use crate::mirrors::{Mirrors, Node};
@@ -58,7 +59,7 @@ pub struct Rooms {
     pub customers: Customers,
     /// The backends that may refuse a message.
     pub checks: Arc<Checks>,
-    pub(crate) admission: Admission,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) publishes: PublishBudget,
     /// Verifies clients.
     pub access: Arc<Access>,
@@ -72,6 +73,7 @@ pub struct Rooms {
     pub tasks: TaskTracker,
     /// The progress of a planned stop.
     pub draining: Draining,
+    pub(crate) isolation: Isolation,
     /// Cancelled when the node stops.
     pub stop: CancellationToken,
     /// Reads rows on threads that may block.
@@ -128,7 +130,14 @@ impl Rooms {
             connections.clone(),
             tasks.clone(),
         ));
+        let cluster = host.clone();
+        let isolation = Isolation::new(move || {
+            let cluster = cluster.clone();
+            Box::pin(async move { cluster.is_isolated().await })
+        });
+        let admission = Arc::new(Admission::new(&config, metrics.limited.clone()));
         let parts = Node {
+            admission: admission.clone(),
             host: host.clone(),
             router: router.clone(),
             peers: peers.clone(),
@@ -140,13 +149,13 @@ impl Rooms {
             Mirrors::new(parts.clone(), metrics.resumptions_failed.clone(), metrics.limited.clone());
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
-            summaries: Summaries::new(parts, reads.clone(), limiter.work.clone()),
+            summaries: Summaries::new(parts, mirrors.probes.clone(), reads.clone(), limiter.work.clone()),
             searches: Searches::new(&hub, metrics.limited.clone()),
             customers: Customers::new(&hub),
             checks: Checks::new(reads.clone()),
             tenures: Tenures::new(host.clone()),
             host,
-            admission: Admission::new(&config, metrics.limited.clone()),
+            admission,
             publishes: PublishBudget::new(config.max_pipelined_publishes),
             config: ArcSwap::from_pointee(config),
             tracer: Tracer::default(),
@@ -159,6 +168,7 @@ impl Rooms {
             audit,
             tasks,
             draining: Draining::default(),
+            isolation,
             stop,
             reads,
             hub,

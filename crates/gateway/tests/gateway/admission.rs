@@ -157,3 +157,37 @@ async fn false_ticket_waits_behind_joins_and_needs_no_quorum() {
     assert!(asked.elapsed() > Duration::from_secs(3));
     assert!(cluster.is_owned_by(cluster.shard_of(room), node.id()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn presence_and_signals_of_a_large_room_give_way_while_joins_wait() {
+    let (cluster, node, mut crowd, rooms) = busy_node(0).await;
+    let [large, small, ..] = &rooms[..] else { panic!("too few rooms") };
+    let mut members = Vec::new();
+    for number in 0..103 {
+        let mut member = node.client(&format!("/v1/ws?user=user{number}")).await;
+        member.ok("join", json!({ "room": large })).await;
+        members.push(member);
+    }
+    let mut ann = node.client("/v1/ws").await;
+    ann.ok("join", json!({ "room": small })).await;
+    ann.ok("join", json!({ "room": large, "presence": true })).await;
+    let names = (0..1_000).map(|number| format!("room{number}"));
+    for room in names.filter(|room| cluster.shard_of(room) == cluster.shard_of("slow")).take(3) {
+        crowd.send("join", json!({ "room": room })).await;
+    }
+    sleep(Duration::from_millis(1_200)).await;
+    ann.ok("heartbeat", json!({ "rooms": {} })).await;
+    ann.so_far();
+
+    for room in [large, small] {
+        members.pop();
+        sleep(Duration::from_millis(300)).await;
+        ann.ok("signal", json!({ "room": room, "data": "typing" })).await;
+    }
+    assert_eq!(ann.push().await.unwrap()["signal"]["room"], *small);
+    ann.publish(Some(large), json!(1)).await;
+    assert_eq!(ann.offsets(1).await, [1]);
+    assert_eq!(ann.push().await.unwrap()["presence"]["count"], 102);
+    ann.ok("signal", json!({ "room": large, "data": "typing" })).await;
+    assert_eq!(ann.push().await.unwrap()["signal"]["room"], *large);
+}

@@ -182,7 +182,8 @@ async fn members_of_a_node_that_is_cut_off_leave() {
     sleep(Duration::from_secs(20)).await;
     assert_eq!(members().await, 1, "an idle link stays");
     gate.close();
-    sleep(Duration::from_secs(6)).await;
+    // The owner gives the link up within 6 s, and then waits 2 s for a new one.
+    sleep(Duration::from_secs(8)).await;
     assert_eq!(members().await, 0);
 }
 

@@ -38,6 +38,7 @@ mod grants;
 mod handover;
 mod heartbeat;
 mod holds;
+mod isolation;
 mod lagging;
 mod limits;
 mod links;

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use http::Method;
 use roomkeeper_room::RoomOptions;
 use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::common::{Client, Cluster, Served, Way, config, two_nodes};
+use crate::common::{Client, Cluster, Gate, Served, Way, config, two_nodes};
 
 const QUIET: Duration = Duration::from_millis(450);
 
@@ -338,6 +339,46 @@ async fn member_leaves_when_its_range_is_complete() {
         assert_eq!(ann.offsets(1).await, [1]);
         assert!(ann.is_quiet_for(QUIET).await);
         assert_eq!(names(&members(&mut bob).await), set([]), "{way:?}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_link_reports_no_member_as_gone() {
+    let (cluster, owner, other) = two_nodes().await;
+    let gate = Gate::before(&owner.url).await;
+    cluster.set_url(owner.id(), gate.url.clone());
+    let (mut bob, _) = Way::FarSession.join((&owner, &other), "a", "bob", json!({})).await;
+    let (mut ann, _) = Way::Session.join((&owner, &other), "a", "ann", told()).await;
+    assert_eq!(presence(&mut ann).await["count"], 2);
+    gate.there.hold();
+    gate.reset();
+    assert!(ann.is_quiet_for(QUIET).await);
+    gate.there.let_go();
+    bob.resumed("a").await;
+    assert!(ann.is_quiet_for(Duration::from_secs(3)).await);
+    drop(bob);
+    assert_eq!(changes(&mut ann, 1).await.1, set(["bob"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn returning_member_gets_a_place_once_the_limit_is_raised() {
+    Way::each(async |way| {
+        let (cluster, owner, other) = two_nodes().await;
+        cluster.create("a", RoomOptions { max_members: Some(1), ..RoomOptions::default() });
+        let beat = |here: bool| json!({ "rooms": { "a": { "here": here } } });
+        let (mut bob, _) = way.join((&owner, &other), "a", "bob", json!({})).await;
+        bob.ok("heartbeat", beat(false)).await;
+        tokio::time::sleep(QUIET).await;
+        let (mut ann, _) = Way::Session.join((&owner, &other), "a", "ann", told()).await;
+        presence(&mut ann).await;
+        bob.ok("heartbeat", beat(true)).await;
+        assert!(ann.is_quiet_for(QUIET).await, "{way:?}");
+
+        let raise = json!({ "options": { "max_members": 2 } }).to_string();
+        assert_eq!(owner.rest().send(Method::PATCH, "/v1/rooms/a", &raise).await.status, 200);
+        bob.ok("heartbeat", beat(true)).await;
+        assert_eq!(changes(&mut ann, 2).await.0, set(["bob"]), "{way:?}");
     })
     .await;
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_identity::Principal;
-use roomkeeper_protocol::{Codec, Command, From, Join, Push, Request, RoomRef};
+use roomkeeper_protocol::{Codec, Command, From, Join, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch};
 use roomkeeper_rooms::{Delivery, Received, Rooms, Scope, Setup};
 use roomkeeper_types::RoomName;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -107,5 +107,47 @@ async fn owner_gets_only_the_time_left_of_a_relayed_publish() {
             sleep(Duration::from_millis(10)).await;
         }
         assert!(begun.elapsed() < Duration::from_millis(1_300), "socket: {is_socket}, relayed: {is_relayed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
+    const PAUSE: Duration = Duration::from_millis(500);
+    // Before format 5, the watch is relayed like that of an app's view.
+    for has_format_4 in [false, true] {
+        let (cluster, owner, other) = two_nodes().await;
+        cluster.set_format_4(has_format_4);
+        let mut publisher = owner.room("a").await;
+        publisher.publish(None, json!("first")).await;
+        let principal = Principal::unverified("ann".parse().unwrap());
+        let (connection, mut deliveries) =
+            other.rooms.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+        let (requests, received) = futures::channel::mpsc::unbounded();
+        tokio::spawn(connection.serve(received));
+        for id in 1..=2 {
+            let room = RoomRef { room: Some("a".parse().unwrap()), life: None };
+            let command = Command::Watch(Watch { room, view: SUMMARY_VIEW.into(), args: None });
+            let request = Ok(Request { id, command });
+            requests.unbounded_send(Ok(Received { request, bytes: 0, is_metered: true })).unwrap();
+            sleep(PAUSE).await;
+            publisher.publish(None, json!("next")).await;
+            sleep(PAUSE).await;
+        }
+        let mut heads = Vec::new();
+        while let Some(delivery) = deliveries.next().await {
+            let value = match delivery {
+                Delivery::Reply(_, reply, _) => match reply.unwrap() {
+                    Reply::Watch(ok) => ok.value,
+                    other => panic!("{other:?}"),
+                },
+                Delivery::Push(push) => match push.push() {
+                    Push::View(view) => view.value.clone().unwrap(),
+                    other => panic!("{other:?}"),
+                },
+                Delivery::Close(_, reason) => panic!("{reason}"),
+            };
+            heads.push(serde_json::from_slice::<Value>(&value).unwrap()["head"].take());
+        }
+        assert_eq!(heads, [1, 2, 3]);
     }
 }

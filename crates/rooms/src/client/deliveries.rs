@@ -152,7 +152,7 @@ impl Deliveries {
                 let is_unchecked = subscription.is_some_and(|it| it.has_lost_exemption());
                 return (may_receive(&room) && !is_unchecked).then_some(Delivery::Push(push));
             }
-            Outgoing::View(view) => match client.watches.take(&view) {
+            Outgoing::View(view, ticket) => match client.watches.take(&view, ticket) {
                 Unwritten::Value(push) => return may_receive(&view.room).then_some(Delivery::Push(push)),
                 Unwritten::Nothing => {}
                 Unwritten::Doubtful => {
@@ -160,7 +160,7 @@ impl Deliveries {
                     tokio::spawn(async move {
                         sleep(SUSPENDED_CHECK).await;
                         if let Some(client) = client.upgrade() {
-                            client.send(Outgoing::View(view));
+                            client.send(Outgoing::View(view, ticket));
                         }
                     });
                 }
@@ -234,6 +234,7 @@ impl Deliveries {
             Ok(Turn::Dropped) => self.end(id, |client, room, life| {
                 // `moved` ends these too.
                 client.watches.end_lines(&room);
+                client.unserved.notify_one();
                 let route = client.rooms.host.route(life.shard);
                 Some(send_away(client, client.rooms.owner_hint(&room, &route)))
             }),

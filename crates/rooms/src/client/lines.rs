@@ -71,6 +71,7 @@ impl Client {
         if self.watches.end_lines(room) {
             self.send(Outgoing::Unsubscribe(room.clone()));
             self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host.route(shard))));
+            self.unserved.notify_one();
         }
     }
 }

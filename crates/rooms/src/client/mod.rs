@@ -43,7 +43,7 @@ use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Recipient, Subscription};
 use crate::visibility::Reader;
-use watches::Watches;
+use watches::{Ticket, Watches};
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use responder::Responder;
@@ -70,7 +70,7 @@ pub(crate) enum Outgoing {
     /// A push of another node to this client alone, and its room. The permit bounds how many wait.
     Relayed(RoomName, Arc<SharedPush>, OwnedSemaphorePermit),
     /// A view that the client watches has a new value, which is in [`Watches`].
-    View(Arc<ViewId>),
+    View(Arc<ViewId>, Ticket),
     /// Serves a subscription, in place of an earlier one to the same room.
     Subscribe(Box<Subscription>),
     /// Ends the room's subscription.
@@ -208,6 +208,8 @@ pub struct Client {
     deleted: Mutex<HashSet<RoomName>>,
     /// Notified by each successful `hello`.
     renewed: Notify,
+    /// Notified when a command, a subscription or a line has found no owner.
+    unserved: Notify,
     /// Why the connection ends, unless the node stops.
     end_reason: OnceLock<(CloseCode, &'static str)>,
     /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
@@ -247,6 +249,7 @@ impl Client {
             who: Arc::new(Mutex::new(principal)),
             deleted: Mutex::default(),
             renewed: Notify::new(),
+            unserved: Notify::new(),
             end_reason: OnceLock::new(),
             resumed: OnceLock::new(),
             out,
@@ -286,10 +289,31 @@ impl Client {
         self.check_rates(bytes, now).inspect_err(|exceeded| self.note_error(&(*exceeded).into()))
     }
 
-    /// Names the client to the operator if a limit has refused it. A relay's client is named at its own node.
+    /// Names the client to the operator if a limit has refused it. A relay's client is noted at its own node.
     pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
         if !self.is_relay {
             self.rooms.customers.note_error(&self.user(), error);
+            if error.code.is_unknown() {
+                self.unserved.notify_one();
+            }
+        }
+    }
+
+    /// Resolves when this node has failed the client, and the client should try another node.
+    pub(crate) async fn stranded(&self) {
+        let rooms = &self.rooms;
+        loop {
+            self.unserved.notified().await;
+            // Boxed: a connection's task is as large as its largest future.
+            let must_leave = Box::pin(async {
+                // A client that finds no better node reconnects at most once in this time.
+                let earliest = self.opened + rooms.config().hold;
+                tokio::time::sleep_until(earliest).await;
+                rooms.isolation.must_leave(self.opened, rooms.draining.spread()).await
+            });
+            if must_leave.await {
+                return;
+            }
         }
     }
 
@@ -543,8 +567,8 @@ impl Client {
 
     /// Queues a view's new value in place of an older one that is not delivered yet.
     pub(crate) fn show(&self, view: &Arc<ViewId>, value: NewValue) {
-        if self.watches.put(view, value, |bytes| self.charge(bytes)) {
-            self.send(Outgoing::View(view.clone()));
+        if let Some(ticket) = self.watches.put(view, value, |bytes| self.charge(bytes)) {
+            self.send(Outgoing::View(view.clone(), ticket));
         }
     }
 

@@ -9,6 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Claim, Client, Outgoing};
+use crate::app_runtime::ViewId;
 use crate::limits::{CheckedUnits, Slot, reply_size};
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
@@ -124,6 +125,13 @@ impl Responder {
     pub(crate) fn charge_value(&mut self, reply: Reply) -> Result<Reply, Error> {
         self.claim.add_charge(self.client.charge(reply_size(&reply))?);
         Ok(reply)
+    }
+
+    /// Keeps later values of a view behind this reply to its `watch`. An internal reply becomes a push, which keeps the order by itself.
+    pub(crate) fn supersede(&self, view: &ViewId) {
+        if self.internal.is_none() {
+            self.client.watches.supersede(view);
+        }
     }
 
     /// Queues the reply.

@@ -31,7 +31,12 @@ struct State {
     bytes: usize,
     /// Counts the calls of [`Watches::begin`].
     attempts: u64,
+    tickets: u64,
 }
+
+/// An unwritten value's place in the client's queue.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Ticket(u64);
 
 /// One `watch` command among all of a client.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -42,6 +47,8 @@ struct Watch {
     /// The last one for this view.
     attempt: Attempt,
     unwritten: Option<NewValue>,
+    /// The place of `unwritten`. The view's earlier places may precede the reply to a `watch`, and stay empty.
+    ticket: Ticket,
     /// Whether a push was queued for it, under any attempt.
     has_pushed: bool,
     /// `None`: at another node, or not yet.
@@ -65,7 +72,7 @@ pub(crate) enum Unwritten {
     Value(Arc<SharedPush>),
     /// Perhaps soon: the ownership is in doubt.
     Doubtful,
-    /// Nothing: it is not watched any more.
+    /// Nothing: it is not watched any more, or a reply has superseded the value.
     Nothing,
 }
 
@@ -187,15 +194,22 @@ impl Watches {
         self.0.lock().views.get(view).is_some_and(|watch| watch.has_pushed)
     }
 
-    /// Puts a new value in the place of what is unwritten of the view. Returns whether the deliveries have to be told.
+    /// Drops the view's unwritten value before the reply to a `watch` is queued. A later value would take its place, ahead of that reply.
+    pub(super) fn supersede(&self, view: &ViewId) {
+        let mut state = self.0.lock();
+        let dropped = state.views.get_mut(view).and_then(|watch| watch.unwritten.take());
+        state.bytes -= dropped.map_or(0, |value| value.event.bytes());
+    }
+
+    /// Replaces the view's unwritten value. If there was none, returns a ticket for the client's queue.
     pub(super) fn put(
         &self,
         view: &ViewId,
         mut value: NewValue,
         charge: impl FnOnce(usize) -> Result<Option<Charge>, Exceeded>,
-    ) -> bool {
-        let State { views, bytes, .. } = &mut *self.0.lock();
-        let Some(watch) = views.get_mut(view) else { return false };
+    ) -> Option<Ticket> {
+        let State { views, bytes, tickets, .. } = &mut *self.0.lock();
+        let watch = views.get_mut(view)?;
         let former = watch.unwritten.take();
         let was_queued = former.is_some();
         // Dropping it frees its share of the budget for the new value.
@@ -208,13 +222,19 @@ impl Watches {
         *bytes += value.event.bytes();
         watch.unwritten = Some(value);
         watch.has_pushed = true;
-        !was_queued
+        if was_queued {
+            return None;
+        }
+        *tickets += 1;
+        watch.ticket = Ticket(*tickets);
+        Some(watch.ticket)
     }
 
     /// Takes what is to be written of a view.
-    pub(crate) fn take(&self, view: &ViewId) -> Unwritten {
+    pub(crate) fn take(&self, view: &ViewId, ticket: Ticket) -> Unwritten {
         let State { views, bytes, .. } = &mut *self.0.lock();
-        let unwritten = views.get_mut(view).map(|watch| &mut watch.unwritten);
+        let unwritten =
+            views.get_mut(view).filter(|watch| watch.ticket == ticket).map(|watch| &mut watch.unwritten);
         let Some(Some(value)) = unwritten.as_deref() else { return Unwritten::Nothing };
         if value.owned.as_ref().is_some_and(|owned| !owned.is_current()) {
             return Unwritten::Doubtful;
@@ -252,7 +272,8 @@ mod tests {
 
     /// Bytes of the value that is written next, or the error's code.
     fn written(watches: &Watches, view: &ViewId) -> Option<Result<usize, ErrorCode>> {
-        let Unwritten::Value(event) = watches.take(view) else { return None };
+        let ticket = watches.0.lock().views.get(view)?.ticket;
+        let Unwritten::Value(event) = watches.take(view, ticket) else { return None };
         let Push::View(push) = event.push() else { panic!() };
         Some(push.value.as_ref().map(Bytes::len).ok_or_else(|| push.error.as_ref().unwrap().code))
     }
@@ -264,12 +285,12 @@ mod tests {
             [&a, &a, &view("2")].map(|view| watches.begin(view, 1, None).is_some()),
             [true, true, false]
         );
-        assert!(watches.put(&a, value(&a, 1), |_| Ok(None)));
-        assert!(!watches.put(&a, value(&a, 2), |_| Ok(None)), "it is queued already");
+        assert!(watches.put(&a, value(&a, 1), |_| Ok(None)).is_some());
+        assert!(watches.put(&a, value(&a, 2), |_| Ok(None)).is_none(), "it is queued already");
         assert_eq!((written(&watches, &a), written(&watches, &a)), (Some(Ok(2)), None));
-        assert!(watches.put(&a, value(&a, 3), |_| Ok(None)));
+        assert!(watches.put(&a, value(&a, 3), |_| Ok(None)).is_some());
         assert_eq!(watches.end_all(&a.room), vec![a.clone()]);
-        assert!(!watches.has(&a.room) && !watches.put(&a, value(&a, 4), |_| Ok(None)));
+        assert!(!watches.has(&a.room) && watches.put(&a, value(&a, 4), |_| Ok(None)).is_none());
         assert_eq!((written(&watches, &a), watches.0.lock().bytes), (None, 0));
     }
 

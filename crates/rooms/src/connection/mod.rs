@@ -149,6 +149,7 @@ impl Connection {
                     Dismissal::Stopping => client.stop.cancel(),
                     Dismissal::Crowded => client.end(CloseCode::Draining, "other nodes have fewer clients"),
                 },
+                () = client.stranded() => client.end(CloseCode::Draining, "this node does not reach the cluster"),
                 // Boxed: a connection's task is as large as its largest future.
                 reason = Box::pin(client.expired()) => client.end(CloseCode::Unauthorized, reason),
             }

@@ -18,7 +18,7 @@ use super::event::SharedPush;
 use crate::limits::{REPLY_BYTES, member_size};
 
 /// Above this many members, only their number is sent.
-pub(super) const SHOWN_MAX: usize = 100;
+pub(crate) const SHOWN_MAX: usize = 100;
 /// Most changes that are kept. Subscribers that lag further get the full list.
 const CHANGES_MAX: usize = 1024;
 

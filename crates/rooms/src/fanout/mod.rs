@@ -44,7 +44,7 @@ pub(crate) use event::{Batch, EventNumber, Found, current_to_protocol};
 pub use event::{SharedPush, to_protocol};
 pub(crate) use feed::{EventKind, Step};
 pub(crate) use grants::{GrantWatch, changes as grant_changes};
-pub(crate) use members::{Full, MemberId, Told};
+pub(crate) use members::{Full, MemberId, SHOWN_MAX, Told};
 pub(crate) use presence::{Counting, Membership};
 pub(crate) use recent::Entry;
 pub(crate) use roster::{Newcomer, Roster};

@@ -29,6 +29,10 @@ const LISTS_PER_SLOT: usize = 16;
 /// A slot is freed after this long, even if its request has no reply. That request waits for an election, a disk or a stalled client,
 /// and must not keep other requests from the CPU.
 const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
+/// A join that waits this long shows a backlog. The joins of one client that opens its rooms pass sooner.
+const BACKLOG_WAIT_MIN: Duration = Duration::from_millis(100);
+/// How long such a join counts. Above [`SLOT_TIME_MAX`], so that the next one follows in time.
+const BACKLOG_LASTS: Duration = Duration::from_millis(1_500);
 /// One turn in this many goes to the oldest request, so that no priority starves.
 const OLDEST_EVERY: u64 = 8;
 /// The last request makes up this part of the average time in a slot.
@@ -60,7 +64,7 @@ pub(crate) struct Admission {
     reads: Mutex<HashMap<NodeId, Arc<Queue>>>,
     reads_max: u32,
     lists: Arc<Queue>,
-    limited: Limited,
+    pub(crate) limited: Limited,
 }
 
 /// The right to run one request, until this is dropped.
@@ -121,6 +125,7 @@ struct State {
     slot_time: Duration,
     /// Refused requests that are expected back. Each request that ends takes one off, and an empty queue all.
     refused: u32,
+    backlogged_until: Option<Instant>,
 }
 
 impl State {
@@ -164,6 +169,7 @@ impl Queue {
             turns: 0,
             slot_time: Duration::ZERO,
             refused: 0,
+            backlogged_until: None,
         };
         Arc::new(Self { bound, slots_min, slots_max, limited, state: Mutex::new(state) })
     }
@@ -181,7 +187,17 @@ impl Queue {
             state.waiters[priority as usize].insert(number, waiter);
             Ticket { queue: self, priority, number }
         };
-        slot.await.expect("only the ticket removes a waiter without a slot")
+        let queued = Instant::now();
+        let slot = slot.await.expect("only the ticket removes a waiter without a slot");
+        if priority == Priority::Normal && queued.elapsed() >= BACKLOG_WAIT_MIN {
+            self.state.lock().backlogged_until = Some(Instant::now() + BACKLOG_LASTS);
+        }
+        slot
+    }
+
+    /// While joins wait: the earliest time at which that counts as over.
+    pub(crate) fn backlogged_until(&self) -> Option<Instant> {
+        self.state.lock().backlogged_until.filter(|until| Instant::now() < *until)
     }
 
     /// Counts a request that has waited too long, and tells it when to come back.

@@ -79,7 +79,7 @@ label! {
         SocketRooms = "socket_rooms",
         /// `max_watches_per_socket`.
         SocketWatches = "socket_watches",
-        /// `rates.signal_deliveries_per_room`: the signal was dropped.
+        /// `rates.signal_deliveries_per_room`, or joins were waiting: the signal was dropped.
         RoomSignals = "room_signals",
         /// `max_watches_per_room`.
         RoomWatches = "room_watches",

@@ -2,9 +2,8 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
-use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -13,19 +12,19 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use roomkeeper_protocol::JoinOk;
 use roomkeeper_relay::link::MIRRORS_PATH;
-use roomkeeper_types::ShardId;
+use roomkeeper_types::{NodeId, ShardId};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::lease::{Lease, Probes, Watch};
 use super::rooms::{Accepted, Answer, IsCurrent, MirroredRooms};
+use super::shedding::Shedder;
 use super::wire::{self, JoinId, Refusal, Report, Request};
-use super::{Followed, NewJoin, Node, OPEN_TIMEOUT};
+use super::{Followed, NewJoin, Node, Probes, Recency, StreamEnd};
 use crate::fanout::{Hub, Subscriber};
 use crate::host::{Owned, Owner, Route};
-use crate::router::{next_route, route_after};
+use crate::router::next_route;
 
 /// How often the task checks whether it still has subscribers.
 const UNUSED_CHECK: Duration = Duration::from_secs(10);
@@ -95,22 +94,6 @@ impl State {
 struct Waiting {
     reply: oneshot::Sender<JoinReply>,
     is_bound: bool,
-}
-
-/// Whether a stream from another node is recent. It is while that node's lease lasts. After a lapse the stream may hold outdated
-/// reports, so it has to answer a ping of its own first.
-struct Recency {
-    watch: Watch,
-    /// The term of the node's lease in which the stream was opened or pinged.
-    term: AtomicU64,
-    /// From the stream's own pings.
-    lease: Lease,
-}
-
-impl Recency {
-    fn is_recent(&self) -> bool {
-        self.watch.term() == Some(self.term.load(Ordering::Acquire)) || self.lease.is_valid()
-    }
 }
 
 impl Follower {
@@ -210,20 +193,21 @@ impl Follower {
             let owner_due = unserved_since + self.state.lock().hold;
             let route = next_route(self.node.host.as_ref(), self.shard, stale, owner_due).await;
             stale = Some(route.tenure().epoch);
-            let has_reported = match route {
+            let end = match route {
                 Route::Owned(owned) => {
                     let reports = feeder(owned.clone(), self.requests());
-                    self.serve(reports, Arc::new(move || owned.is_current()), Place::Here).await
+                    self.serve(reports, Arc::new(move || owned.is_current()), self.node.host.identity().node)
+                        .await
                 }
-                Route::Elsewhere(owner) => self.follow_other(&owner, probes.watch(&owner), owner_due).await,
-                Route::Electing(_) => false,
+                Route::Elsewhere(owner) => self.follow_other(&owner, probes, owner_due).await,
+                Route::Electing(_) => StreamEnd::Unserved,
             };
             self.interrupt();
-            if has_reported {
+            if end == StreamEnd::Served {
                 unserved_since = Instant::now();
                 continue;
             }
-            if Instant::now() >= owner_due {
+            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
                 self.state.lock().rooms.orphan();
                 unserved_since = Instant::now();
             }
@@ -231,44 +215,18 @@ impl Follower {
         }
     }
 
-    /// Runs until the stream to another node ends. Returns whether that node has sent a report.
-    async fn follow_other(self: &Arc<Self>, owner: &Owner, watch: Watch, due: Instant) -> bool {
+    /// Runs until the stream to another node ends.
+    async fn follow_other(self: &Arc<Self>, owner: &Owner, probes: &Arc<Probes>, due: Instant) -> StreamEnd {
         let requests = self.requests().map(Request::encode).boxed();
-        let opening = async {
-            let frames = self.node.open_stream(owner, MIRRORS_PATH, requests).await?;
-            // The stream has no report before its first request, which follows this term's beginning.
-            Some((frames, watch.term_after(0).await))
-        };
-        let opened = tokio::select! {
-            opened = opening => opened,
-            () = watch.ended() => return false,
-            () = sleep_until(due.max(Instant::now() + OPEN_TIMEOUT)) => return false,
-            () = route_after(self.node.host.as_ref(), owner.shard, owner.epoch) => return false,
-        };
-        let Some((frames, term)) = opened else { return false };
-        let recency = Arc::new(Recency { watch, term: AtomicU64::new(term), lease: Lease::default() });
-        let confirming = self.clone().confirm(recency.clone());
-        let reports = wire::decode(frames, Report::decode).take_until(confirming).boxed();
-        self.serve(reports, Arc::new(move || recency.is_recent()), Place::Elsewhere).await
-    }
-
-    /// Pings after each lapse of the owner's lease, until the owner gives no sign of life.
-    async fn confirm(self: Arc<Self>, recency: Arc<Recency>) {
-        let pinging = async {
-            loop {
-                let term = recency.watch.term_after(recency.term.load(Ordering::Acquire)).await;
-                let sent = Instant::now();
-                if !self.ping().await {
-                    return pending().await;
-                }
-                recency.lease.answered(sent);
-                recency.term.store(term, Ordering::Release);
-            }
-        };
-        tokio::select! {
-            () = pinging => {}
-            () = recency.watch.ended() => {}
-        }
+        let opened = Recency::open(probes, owner, MIRRORS_PATH, requests, due).await;
+        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
+        let reports =
+            wire::decode(frames, Report::decode).take_until(recency.confirm(|| self.ping())).boxed();
+        let shared = recency.clone();
+        let hold = self.state.lock().hold;
+        recency
+            .unless_stalled(hold, self.serve(reports, Arc::new(move || shared.is_recent()), owner.node))
+            .await
     }
 
     /// Takes the next request only when the stream can carry it, so that changes merge meanwhile.
@@ -285,30 +243,38 @@ impl Follower {
         stream::unfold(self.clone(), next).boxed()
     }
 
-    /// Applies reports until they end. Returns whether there was one.
+    /// Applies reports until they end.
     async fn serve(
         self: &Arc<Self>,
-        mut reports: BoxStream<'static, Report>,
+        mut reports: BoxStream<'_, Report>,
         is_current: IsCurrent,
-        owner: Place,
-    ) -> bool {
+        owner: NodeId,
+    ) -> StreamEnd {
         self.state.lock().rooms.begin(is_current);
         self.changed.notify_one();
-        let mut has_reported = false;
-        while let Some(report) = reports.next().await {
-            has_reported = true;
-            self.apply(report, owner);
+        let mut shedder = Shedder::new(self.node.admission.reads(owner), self.node.admission.limited.clone());
+        let mut end = StreamEnd::Unserved;
+        loop {
+            tokio::select! {
+                report = reports.next() => {
+                    let Some(report) = report else { return end };
+                    end = StreamEnd::Served;
+                    if let Some(report) = shedder.filter(report, |feed| self.state.lock().rooms.subscribers(feed)) {
+                        self.apply(report, owner);
+                    }
+                }
+                deferred = shedder.release() => deferred.into_iter().for_each(|report| self.apply(report, owner)),
+            }
             consume_budget().await;
         }
-        has_reported
     }
 
-    fn apply(self: &Arc<Self>, report: Report, owner: Place) {
+    fn apply(self: &Arc<Self>, report: Report, owner: NodeId) {
         // A page makes room for the next one, and a revocation ends memberships.
         self.changed.notify_one();
         let mut state = self.state.lock();
         let answer = state.rooms.apply(report);
-        let feeds = if owner == Place::Here { 0 } else { state.rooms.feeds() };
+        let feeds = if owner == self.node.host.identity().node { 0 } else { state.rooms.feeds() };
         self.count_feeds(&mut state, feeds);
         match answer {
             None => {}
@@ -346,11 +312,4 @@ impl Follower {
             self.node.hub.counts.feeds.inc_by(feeds - former);
         }
     }
-}
-
-/// Where a shard's owner is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
-    Here,
-    Elsewhere,
 }

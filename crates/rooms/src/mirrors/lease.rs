@@ -48,13 +48,17 @@ impl Lease {
 
     /// Whether the node counts as alive now.
     pub(super) fn is_valid(&self) -> bool {
-        self.base.elapsed() < Duration::from_micros(self.until.load(Ordering::Acquire))
+        Instant::now() < self.expiry()
+    }
+
+    pub(super) fn expiry(&self) -> Instant {
+        self.base + Duration::from_micros(self.until.load(Ordering::Acquire))
     }
 }
 
 /// The probes of other nodes.
-pub(super) struct Probes {
-    node: Node,
+pub(crate) struct Probes {
+    pub(super) node: Node,
     nodes: Mutex<HashMap<NodeId, Arc<Probe>>>,
 }
 
@@ -145,6 +149,11 @@ impl Watch {
     /// The number of the lease's present term, during which it has not lapsed. `None`: it is not valid now.
     pub(super) fn term(&self) -> Option<u64> {
         self.0.lease.is_valid().then(|| self.0.terms.load(Ordering::Acquire))
+    }
+
+    /// When the lease lapses, unless it is renewed.
+    pub(super) fn expiry(&self) -> Instant {
+        self.0.lease.expiry()
     }
 
     /// Waits until the lease is valid in a term after this one. The first term is 1.

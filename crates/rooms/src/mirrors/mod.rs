@@ -11,16 +11,20 @@
 //! - `follower` keeps the stream, and `rooms` decides what to ask and what a report means.
 //! - `followed`: one subscription's access to its room. `pages`: the pages that subscriptions wait for.
 //! - `lease`: whether an owner has answered recently. A node that was paused finds outdated messages in its sockets.
+//! - `recency`: the same for one stream, also of summaries.
+//! - `shedding`: the events that give way while joins wait.
 //! - `released`: the mirrors of a cluster that does not have format 5 yet.
 
 mod followed;
 mod follower;
 mod lease;
 mod pages;
+mod recency;
 pub(crate) mod released;
 mod rooms;
 #[cfg(test)]
 mod rooms_test;
+mod shedding;
 pub(crate) mod wire;
 
 use std::collections::HashMap;
@@ -41,17 +45,18 @@ use tokio_util::task::TaskTracker;
 
 use crate::fanout::{Hub, Waiter};
 use crate::host::{Host, Owner, Tenure};
-use crate::limits::refuse_mirror_join;
+use crate::limits::{Admission, refuse_mirror_join};
 use crate::metrics::Limited;
 use crate::router::{Router, route_after};
 use follower::{Follower, Unqueued};
-use lease::Probes;
 use rooms::JOINS_MAX;
 use wire::{JoinAsk, Refusal};
 
 pub(crate) use followed::Followed;
 pub(crate) use follower::{Joined, LocalFeeder};
+pub(crate) use lease::Probes;
 pub(crate) use pages::{Page, PageAsk, Reading};
+pub(crate) use recency::{DOUBT_CHECK, Recency, StreamEnd};
 
 /// A node of the cluster accepts a stream at once or is not there.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,6 +67,7 @@ pub(crate) struct Node {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) router: Arc<Router>,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) admission: Arc<Admission>,
     /// Counts what the mirrors deliver.
     pub(crate) hub: Arc<Hub>,
     pub(crate) tasks: TaskTracker,
@@ -72,7 +78,7 @@ pub(crate) struct Node {
 impl Node {
     /// Exchanges frames with a shard's owner under `path`. They end when the shard has a newer owner, as this one may have died
     /// silently. `None`: it cannot be reached, or is not the owner.
-    pub(crate) async fn open_stream(
+    async fn open_stream(
         &self,
         owner: &Owner,
         path: &str,
@@ -126,7 +132,7 @@ pub(crate) struct NewJoin {
 pub(crate) struct Mirrors {
     node: Node,
     shards: Mutex<HashMap<ShardId, Arc<Follower>>>,
-    probes: Arc<Probes>,
+    pub(crate) probes: Arc<Probes>,
     /// Counts the subscriptions that could not be continued under a new owner.
     failures: Counter,
     limited: Limited,

@@ -141,6 +141,10 @@ impl MirroredRooms {
         self.rooms.len()
     }
 
+    pub(super) fn subscribers(&self, feed: FeedId) -> u64 {
+        self.rooms.get(&feed).map_or(0, |room| room.subscribers)
+    }
+
     /// Whether further joins must be refused.
     pub(super) fn is_full(&self) -> bool {
         self.joining.len() >= JOINS_MAX as usize

@@ -238,7 +238,9 @@ impl RemoteUpstream {
             let _asked = asked;
             let is_watched = reply.is_ok();
             let reply = reply.and_then(|reply| responder.charge_value(reply));
-            if reply.is_err() && client.watches.fail(&view, attempt) && is_watched {
+            if reply.is_ok() {
+                responder.supersede(&view);
+            } else if client.watches.fail(&view, attempt) && is_watched {
                 let ViewId { view, args, .. } = ViewId::clone(&view);
                 if let Some(relay) = relay.upgrade() {
                     relay.channel.tell(Command::Unwatch(Watch { room, view, args }));

@@ -156,8 +156,9 @@ pub(super) fn first_value(
             Err(error) if error.code == ErrorCode::Unavailable => Some((error, responder)),
             value => {
                 let reply = value.and_then(|value| responder.charge_value(Reply::Watch(WatchOk { value })));
-                if reply.is_err() {
-                    client.watches.end(&view);
+                match reply {
+                    Ok(_) => responder.supersede(&view),
+                    Err(_) => client.watches.end(&view),
                 }
                 responder.answer(reply);
                 None

@@ -8,9 +8,8 @@ use roomkeeper_room::HoldId;
 use roomkeeper_types::MessageId;
 
 use super::Source;
-use crate::fanout::{
-    EventKind, EventNumber, Found, Full, Membership, Newcomer, SharedPush, Subscriber, Told, Waiter,
-};
+use super::membership::Counted;
+use crate::fanout::{EventKind, EventNumber, Found, Newcomer, SharedPush, Subscriber, Told, Waiter};
 
 /// The client missed that messages were held or dropped. It must join again to get all open holds.
 #[derive(Debug, thiserror::Error)]
@@ -27,9 +26,6 @@ pub(crate) struct Events {
     presence: Option<Presence>,
 }
 
-/// How a client becomes a member.
-type Enter = dyn Fn(&Subscriber) -> Result<Membership, Full> + Send;
-
 /// A subscriber's part in the room's presence.
 struct Presence {
     /// Whether it asked to hear of the members.
@@ -42,29 +38,11 @@ struct Presence {
 /// How a subscriber counts as a member.
 pub(crate) enum Attendance {
     /// This node owns the room, and counts it.
-    Counted {
-        /// `None`: the client says that it is away.
-        membership: Option<Membership>,
-        /// Makes it a member again.
-        enter: Box<Enter>,
-    },
+    Counted(Box<Counted>),
     /// The owner counts it for a mirror. `None` once the client has had its first list, or has said that it is away.
     Relayed(Option<Box<Newcomer>>),
     /// It is a mirror, and no member.
     Mirror,
-}
-
-impl Attendance {
-    /// Makes a client a member by `enter`, which is called again when it comes back after being away.
-    ///
-    /// # Errors
-    /// The room is full.
-    pub(crate) fn counted(
-        subscriber: &Subscriber,
-        enter: impl Fn(&Subscriber) -> Result<Membership, Full> + Send + 'static,
-    ) -> Result<Self, Full> {
-        Ok(Self::Counted { membership: Some(enter(subscriber)?), enter: Box::new(enter) })
-    }
 }
 
 struct Holds {
@@ -120,15 +98,20 @@ impl Events {
         is_shown != was_shown
     }
 
-    /// Notes whether the client is present. It stays away if the room is full by now.
-    pub(crate) fn note_here(&mut self, subscriber: &Subscriber, here: bool) {
+    /// Notes whether the client is present.
+    pub(crate) fn note_here(&mut self, here: bool) {
         match self.presence.as_mut().map(|presence| &mut presence.attendance) {
-            Some(Attendance::Counted { membership, .. }) if !here => *membership = None,
-            Some(Attendance::Counted { membership: membership @ None, enter }) => {
-                *membership = enter(subscriber).ok();
-            }
+            Some(Attendance::Counted(counted)) => counted.note_here(here),
             Some(Attendance::Relayed(newcomer)) if !here => *newcomer = None,
-            Some(Attendance::Counted { .. } | Attendance::Relayed(_) | Attendance::Mirror) | None => {}
+            Some(Attendance::Relayed(_) | Attendance::Mirror) | None => {}
+        }
+    }
+
+    /// The client's membership at this node, if the client wants it back.
+    pub(super) fn returning(&mut self) -> Option<&mut Counted> {
+        match &mut self.presence.as_mut()?.attendance {
+            Attendance::Counted(counted) => counted.is_returning.then_some(&mut **counted),
+            Attendance::Relayed(_) | Attendance::Mirror => None,
         }
     }
 
@@ -167,7 +150,7 @@ impl Events {
         if let Some(Presence { told: Some(told), attendance, .. }) = &mut self.presence {
             let newcomer = match attendance {
                 Attendance::Relayed(newcomer) => newcomer,
-                Attendance::Counted { .. } | Attendance::Mirror => &mut None,
+                Attendance::Counted(_) | Attendance::Mirror => &mut None,
             };
             let next = match source {
                 Source::Local(_) => subscriber.presence(*told),

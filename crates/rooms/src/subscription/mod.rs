@@ -8,6 +8,7 @@ mod catch_up;
 mod credit;
 mod events;
 mod guard;
+mod membership;
 mod open;
 mod source;
 mod table;
@@ -32,7 +33,8 @@ use events::{Attendance, Events, HoldsMissed};
 use guard::Guard;
 
 pub(crate) use credit::Grant;
-pub(crate) use open::{Opened, Position, PresenceRules, Recipient};
+pub(crate) use membership::PresenceRules;
+pub(crate) use open::{Opened, Position, Recipient};
 pub(crate) use source::{PAGE_BYTES, Source, page_for_mirror};
 pub(crate) use table::{SUSPENDED_CHECK, Subscriptions};
 
@@ -190,7 +192,7 @@ impl Subscription {
     /// Handles a heartbeat. The caller must queue the subscription.
     pub(crate) fn beat(&mut self, seen: Seen, resumed: bool) {
         if let Some(events) = &mut self.events {
-            events.note_here(&self.subscriber, seen.here);
+            events.note_here(seen.here);
         }
         if let Some(followed) = self.source.mirrored() {
             followed.set_here(seen.here);
@@ -262,6 +264,11 @@ impl Subscription {
             && let Some(turn) = Box::pin(self.check_grant(rooms)).await?
         {
             return Ok(turn);
+        }
+        if let Source::Local(owned) = &self.source
+            && let Some(counted) = self.events.as_mut().and_then(Events::returning)
+        {
+            Box::pin(counted.readmit(rooms, owned, &self.subscriber)).await;
         }
         if self.beat.is_some()
             && let Some(turn) = Box::pin(self.answer_beat(rooms)).await?

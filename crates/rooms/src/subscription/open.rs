@@ -5,13 +5,12 @@ use std::sync::Arc;
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, From, Isolation, Join, JoinOk};
-use roomkeeper_types::{ConsumerId, LifeId, Offset, Timestamp};
+use roomkeeper_types::{ConsumerId, LifeId, Offset};
 
+use super::membership::{Counted, PresenceRules};
 use super::{Attendance, Credit, Events, PAGE_BYTES, Source, Subscription};
 use crate::errors;
-use crate::fanout::{
-    Counting, Full, MemberId, Membership, Newcomer, Ready, Subscriber, SubscriptionId, Waiter,
-};
+use crate::fanout::{MemberId, Newcomer, Ready, Subscriber, SubscriptionId, Waiter};
 use crate::local::{LocalRoom, Start, open_holds};
 
 /// A subscription that is about to begin, and who is woken for it.
@@ -24,28 +23,6 @@ pub(crate) struct Recipient {
 impl Recipient {
     pub(crate) fn waiter(&self) -> Arc<Waiter> {
         Waiter::new(self.id, self.ready.clone())
-    }
-}
-
-/// How an owned room admits members.
-#[derive(Clone, Copy)]
-pub(crate) struct PresenceRules {
-    counting: Counting,
-    max_members: Option<u32>,
-}
-
-impl PresenceRules {
-    /// Makes a user's device a member, through any subscriber of the room's feed.
-    ///
-    /// # Errors
-    /// The room is full.
-    pub(crate) fn enter(
-        self,
-        subscriber: &Subscriber,
-        member: MemberId,
-        now: Timestamp,
-    ) -> Result<Membership, Full> {
-        subscriber.enter(member, self.counting, now, self.max_members)
     }
 }
 
@@ -128,9 +105,9 @@ impl Opened {
         // Clients are members unless they say otherwise, but hear of others only if they ask.
         if let Some(rules) = self.presence().filter(|_| join.presence != Some(false)) {
             let now = self.room.rooms.access.now();
-            let enter = move |subscriber: &Subscriber| rules.enter(subscriber, member.clone(), now);
-            let counted =
-                Attendance::counted(&self.subscriber, enter).map_err(|full| errors::room_full(&full))?;
+            let counted = Counted::new(rules, &self.subscriber, member, now)
+                .map_err(|full| errors::room_full(&full))?;
+            let counted = Attendance::Counted(Box::new(counted));
             self.events = self.events.with_presence(counted, join.presence == Some(true));
         }
         let ok = self.reply();

@@ -19,8 +19,8 @@ use super::lines::{Calls, LineId, Lines, NewLine};
 use super::reporter::Reporters;
 use super::schedule::{Due, Schedule};
 use super::wire::{self, Interest, Report, Request};
-use crate::host::Route;
-use crate::mirrors::Node;
+use crate::host::{Owned, Owner, Route};
+use crate::mirrors::{DOUBT_CHECK, Node, Probes, Recency, StreamEnd};
 use crate::router::next_route;
 
 /// How often the task checks whether it still has lines.
@@ -35,6 +35,7 @@ const STEP_VALUES: usize = 128;
 /// This node's lines in one shard.
 pub(super) struct Follower {
     node: Node,
+    probes: Arc<Probes>,
     /// For a shard that this node owns.
     reporters: Arc<Reporters>,
     shard: ShardId,
@@ -81,16 +82,24 @@ impl Drop for LineGuard {
 }
 
 /// One stream to the shard's owner.
-struct Stream {
+struct Stream<'a> {
     /// Unbounded by type. Each line has at most one ask without an answer.
-    requests: UnboundedSender<Request>,
-    reports: BoxStream<'static, Report>,
+    requests: &'a UnboundedSender<Request>,
+    reports: BoxStream<'a, Report>,
+    /// `None`: this node is the owner.
+    recency: Option<&'a Recency>,
 }
 
 impl Follower {
-    pub(super) fn start(node: Node, reporters: Arc<Reporters>, shard: ShardId, hold: Duration) -> Arc<Self> {
+    pub(super) fn start(
+        node: Node,
+        probes: Arc<Probes>,
+        reporters: Arc<Reporters>,
+        shard: ShardId,
+        hold: Duration,
+    ) -> Arc<Self> {
         let state = Mutex::new(State { hold, ..State::default() });
-        let follower = Arc::new(Self { node, reporters, shard, state, changed: Notify::new() });
+        let follower = Arc::new(Self { node, probes, reporters, shard, state, changed: Notify::new() });
         follower.node.tasks.spawn(follower.clone().run());
         follower
     }
@@ -154,11 +163,17 @@ impl Follower {
             stale = Some(route.tenure().epoch);
             // An owner of an earlier release has no such stream. The pipelines relay the watches to it.
             let is_released = matches!(route, Route::Elsewhere(_)) && !self.node.host.has_format_5();
-            if !is_released && self.follow_owner(route).await {
+            let end = match route {
+                Route::Owned(owned) => self.follow_own(owned).await,
+                Route::Elsewhere(_) if is_released => StreamEnd::Unserved,
+                Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
+                Route::Electing(_) => StreamEnd::Unserved,
+            };
+            if end == StreamEnd::Served {
                 owner_due = self.owner_due();
                 continue;
             }
-            if is_released || Instant::now() >= owner_due {
+            if is_released || end == StreamEnd::Stalled || Instant::now() >= owner_due {
                 let calls = self.state.lock().orphan();
                 calls.into_iter().for_each(|call| call());
                 owner_due = self.owner_due();
@@ -167,46 +182,70 @@ impl Follower {
         }
     }
 
-    /// Runs until the stream to this owner ends. Returns whether the owner has sent a report.
-    async fn follow_owner(&self, route: Route) -> bool {
+    async fn follow_own(&self, owned: Owned) -> StreamEnd {
         let (requests, outgoing) = mpsc::unbounded();
-        let reports = match route {
-            Route::Electing(_) => return false,
-            Route::Owned(owned) => self.reporters.serve(owned, outgoing.boxed()),
-            Route::Elsewhere(owner) => {
-                let opening = self.node.open_stream(&owner, SUMMARIES_PATH, wire::encode(outgoing.boxed()));
-                let Some(frames) = opening.await else { return false };
-                wire::decode(frames)
-            }
-        };
-        self.serve(Stream { requests, reports }).await
+        let reports = self.reporters.serve(owned, outgoing.boxed());
+        self.serve(Stream { requests: &requests, reports, recency: None }).await
     }
 
-    async fn serve(&self, mut stream: Stream) -> bool {
+    async fn follow_other(&self, owner: &Owner, due: Instant) -> StreamEnd {
+        let (requests, outgoing) = mpsc::unbounded();
+        let opened =
+            Recency::open(&self.probes, owner, SUMMARIES_PATH, wire::encode(outgoing.boxed()), due).await;
+        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
+        let pong = Notify::new();
+        let ping = || async {
+            let is_sent = requests.unbounded_send(Request::ping(self.node.host.identity().node)).is_ok();
+            if is_sent {
+                pong.notified().await;
+            }
+            is_sent
+        };
+        let note_pong = |report: Report| {
+            if report.is_pong() {
+                pong.notify_one();
+            }
+            report
+        };
+        let reports = wire::decode(frames).map(note_pong).take_until(recency.confirm(ping)).boxed();
+        let stream = Stream { requests: &requests, reports, recency: Some(&recency) };
+        let hold = self.state.lock().hold;
+        recency.unless_stalled(hold, self.serve(stream)).await
+    }
+
+    /// Applies reports until they end. No line shows a value while the stream is not recent, because a redaction may be on its way.
+    async fn serve(&self, mut stream: Stream<'_>) -> StreamEnd {
         self.state.lock().restart();
-        let mut has_reported = false;
+        let mut end = StreamEnd::Unserved;
+        let mut is_recent = true;
         loop {
-            let due = self.state.lock().schedule.due();
+            let due = if is_recent {
+                self.state.lock().schedule.due()
+            } else {
+                Due::At(Instant::now() + DOUBT_CHECK)
+            };
             let report = tokio::select! {
                 report = stream.reports.next() => match report {
                     Some(report) => Some(report),
-                    None => return has_reported,
+                    None => return end,
                 },
                 () = self.changed.notified() => None,
                 () = due.wait() => None,
             };
+            is_recent = stream.recency.is_none_or(Recency::is_recent);
             let mut calls = Calls::new();
             if let Some(report) = report {
-                has_reported = true;
+                end = StreamEnd::Served;
                 if let Some(shard) = report.update.as_ref().and_then(|update| update.forward) {
                     self.node.router.learn_forward(&report.room, shard);
                 }
-                self.state.lock().apply(report, &mut calls);
+                self.state.lock().apply(report, is_recent.then_some(&mut calls));
             }
-            let requests = self.state.lock().step(Instant::now(), &mut calls);
+            let requests =
+                if is_recent { self.state.lock().step(Instant::now(), &mut calls) } else { Vec::new() };
             calls.into_iter().for_each(|call| call());
             if requests.into_iter().any(|request| stream.requests.unbounded_send(request).is_err()) {
-                return has_reported;
+                return end;
             }
             consume_budget().await;
         }
@@ -233,12 +272,16 @@ impl State {
         calls
     }
 
-    fn apply(&mut self, Report { room: name, update, answers }: Report, calls: &mut Calls) {
+    /// Without `calls`, the report may be outdated.
+    fn apply(&mut self, Report { room: name, update, answers }: Report, calls: Option<&mut Calls>) {
         let Some(room) = self.rooms.get_mut(&name) else { return };
         if let Some(update) = update {
             room.lines.update(update);
         }
-        answers.into_iter().for_each(|answer| room.lines.answer(answer, calls));
+        match calls {
+            Some(calls) => answers.into_iter().for_each(|answer| room.lines.answer(answer, calls)),
+            None => answers.into_iter().for_each(|answer| room.lines.answer_late(answer)),
+        }
         self.schedule.add(&name, Due::Now);
     }
 

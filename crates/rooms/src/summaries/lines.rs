@@ -286,19 +286,31 @@ impl Lines {
     }
 
     /// Applies an answer of a report, after its update.
-    pub(super) fn answer(&mut self, Answer { user, number, position }: Answer, calls: &mut Calls) {
-        let id = LineId { user, number };
-        let Some(line) = self.all.get_mut(&id) else { return };
-        let Basis::Asked(reader) = std::mem::replace(&mut line.basis, Basis::Unknown) else {
-            return self.hurry(&id);
-        };
-        let position = position.map_err(Box::new);
-        line.basis =
-            Basis::Known(Known { reader, generation: self.generation, counted: self.counted, position });
+    pub(super) fn answer(&mut self, answer: Answer, calls: &mut Calls) {
+        let Some(id) = self.note_answer(answer) else { return };
         match self.value(&self.all[&id]) {
             Some(value) => self.show(&id, value, calls),
             None => self.hurry(&id),
         }
+    }
+
+    /// The same for a report that may be outdated. The line shows nothing before its next round.
+    pub(super) fn answer_late(&mut self, answer: Answer) {
+        if let Some(id) = self.note_answer(answer) {
+            self.hurry(&id);
+        }
+    }
+
+    /// Returns the answer's line, unless that has ended.
+    fn note_answer(&mut self, Answer { user, number, position }: Answer) -> Option<LineId> {
+        let id = LineId { user, number };
+        let line = self.all.get_mut(&id)?;
+        if let Basis::Asked(reader) = std::mem::replace(&mut line.basis, Basis::Unknown) {
+            let position = position.map_err(Box::new);
+            line.basis =
+                Basis::Known(Known { reader, generation: self.generation, counted: self.counted, position });
+        }
+        Some(id)
     }
 
     /// Gives their turn to the lines that are due. Returns the asks of those that cannot be computed here.

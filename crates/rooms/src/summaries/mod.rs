@@ -35,7 +35,7 @@ use roomkeeper_types::ShardId;
 
 use crate::host::Owned;
 use crate::limits::WorkAccounts;
-use crate::mirrors::Node;
+use crate::mirrors::{Node, Probes};
 use follower::Follower;
 use reporter::Reporters;
 
@@ -47,20 +47,22 @@ pub(crate) use lines::NewLine;
 /// The lines of this node's clients, and the reports on its own shards.
 pub(crate) struct Summaries {
     node: Node,
+    probes: Arc<Probes>,
     followers: Mutex<HashMap<ShardId, Arc<Follower>>>,
     reporters: Arc<Reporters>,
 }
 
 impl Summaries {
-    pub(crate) fn new(node: Node, reads: Reads, work: Arc<WorkAccounts>) -> Self {
+    pub(crate) fn new(node: Node, probes: Arc<Probes>, reads: Reads, work: Arc<WorkAccounts>) -> Self {
         let reporters = Reporters::new(&node.hub, reads, work);
-        Self { node, followers: Mutex::default(), reporters }
+        Self { node, probes, followers: Mutex::default(), reporters }
     }
 
     /// Sends the values of a summary to its viewer until the guard is dropped. `shard` holds the room, and `hold` is how long lines wait
     /// for an owner.
     pub(crate) fn watch(&self, shard: ShardId, mut line: NewLine, hold: Duration) -> LineGuard {
-        let start = || Follower::start(self.node.clone(), self.reporters.clone(), shard, hold);
+        let start =
+            || Follower::start(self.node.clone(), self.probes.clone(), self.reporters.clone(), shard, hold);
         let mut followers = self.followers.lock();
         loop {
             match followers.entry(shard).or_insert_with(start).add(line, hold) {

@@ -11,9 +11,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use roomkeeper_protocol::Error;
+use roomkeeper_identity::node_identity;
+use roomkeeper_protocol::{Error, SummaryArgs};
 use roomkeeper_types::{
-    Actions, ConsumerId, LifeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp, UserId,
+    Actions, ConsumerId, LifeId, NodeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp,
+    UserId,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,27 @@ pub(super) struct Request {
     /// `None`: the node has no lines in the room any more.
     pub(super) interest: Option<Interest>,
     pub(super) asks: Vec<Ask>,
+}
+
+/// Any room would do, and a missing one costs least.
+const PING_ROOM: &str = "~cluster:ping";
+
+impl Request {
+    /// A request whose answer follows all reports so far. It asks for a missing room, because owners of ef52f7c know no other ping.
+    pub(super) fn ping(node: NodeId) -> Self {
+        let room: RoomName = PING_ROOM.parse().expect("the name is valid");
+        let reader = Reader::new(&node_identity(node), &room);
+        let ask = Ask { number: 0, reader, consumer: SummaryArgs::default().consumer(), first: None };
+        let interest = Interest { has_inboxes: false, wants_seen: false, readers: 0 };
+        Self { room, interest: Some(interest), asks: vec![ask] }
+    }
+}
+
+impl Report {
+    /// Whether it answers [`Request::ping`]. Lines are numbered from 1.
+    pub(super) fn is_pong(&self) -> bool {
+        self.answers.iter().any(|answer| answer.number == 0)
+    }
 }
 
 /// All that the owner knows of a node's lines in one room.

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::watch;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) struct Gate {
     /// Of the node, by this way.
@@ -27,6 +28,9 @@ pub(crate) struct Direction {
     /// Bytes that pass at once, and the pause behind them.
     pace: (usize, Duration),
     passed: Arc<AtomicUsize>,
+    /// `None`: bytes are not queued, so the sender gets backpressure.
+    latency: watch::Sender<Option<Duration>>,
+    reset: Arc<Notify>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +78,12 @@ impl Gate {
         gate
     }
 
+    /// Ends the present connections.
+    pub(crate) fn reset(&self) {
+        self.there.reset.notify_waiters();
+        self.back.reset.notify_waiters();
+    }
+
     /// Blocks all traffic permanently.
     pub(crate) fn close(&self) {
         self.there.state.send_replace(State::Closed);
@@ -89,7 +99,13 @@ fn narrow() -> io::Result<TcpSocket> {
 
 impl Direction {
     fn new(pace: (usize, Duration)) -> Self {
-        Self { state: watch::Sender::new(State::Open), pace, passed: Arc::default() }
+        Self {
+            state: watch::Sender::new(State::Open),
+            pace,
+            passed: Arc::default(),
+            latency: watch::Sender::new(None),
+            reset: Arc::default(),
+        }
     }
 
     /// What comes waits from now on.
@@ -102,16 +118,59 @@ impl Direction {
         self.state.send_replace(State::Open);
     }
 
+    /// Raises the latency to 2 s, in steps too short to pass for silence.
+    pub(crate) async fn congest(&self) {
+        const STEP: Duration = Duration::from_millis(500);
+        for steps in 1..=4 {
+            self.set_latency(STEP * steps);
+            sleep(STEP).await;
+        }
+    }
+
+    pub(crate) fn set_latency(&self, latency: Duration) {
+        self.latency.send_replace(Some(latency));
+    }
+
     /// Bytes that came through so far.
     pub(crate) fn passed(&self) -> usize {
         self.passed.load(Ordering::Relaxed)
     }
 
-    async fn pass(self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+    async fn pass(self, from: OwnedReadHalf, to: OwnedWriteHalf) {
+        tokio::select! {
+            () = self.reset.notified() => {}
+            () = self.copy(from, to) => {}
+        }
+    }
+
+    async fn copy_late(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+        let (queue, mut queued) = mpsc::unbounded_channel();
+        let reading = async move {
+            let mut bytes = vec![0; self.pace.0];
+            while let Ok(read @ 1..) = from.read(&mut bytes).await {
+                let due = Instant::now() + self.latency.borrow().unwrap();
+                queue.send((due, bytes[..read].to_vec())).unwrap();
+            }
+        };
+        let writing = async {
+            while let Some((due, bytes)) = queued.recv().await {
+                sleep_until(due).await;
+                if to.write_all(&bytes).await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::join!(reading, writing);
+    }
+
+    async fn copy(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
         let mut state = self.state.subscribe();
         let (at_once, pause) = self.pace;
         let mut bytes = vec![0; at_once];
         loop {
+            if self.latency.borrow().is_some() {
+                return self.copy_late(from, to).await;
+            }
             let read = from.read(&mut bytes).await;
             let now = *state.wait_for(|state| *state != State::Held).await.unwrap();
             if now == State::Closed {
@@ -127,7 +186,7 @@ impl Direction {
                         return;
                     }
                     if !pause.is_zero() {
-                        tokio::time::sleep(pause).await;
+                        sleep(pause).await;
                     }
                 }
             }

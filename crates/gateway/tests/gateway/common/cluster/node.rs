@@ -37,13 +37,14 @@ pub(crate) struct FakeNode {
     /// Written while a backup pauses its outbox.
     pub(crate) outbox_pause: Arc<tokio::sync::RwLock<()>>,
     pub(crate) disk: Arc<Mutex<DiskUsage>>,
+    pub(crate) is_isolated: Arc<AtomicBool>,
 }
 
 impl FakeNode {
     /// A node that believes the truth.
     pub(super) fn new(cluster: Cluster, identity: Identity) -> Self {
         let (believes, sparse, outbox_pause, disk) = Default::default();
-        Self { cluster, identity, believes, sparse, outbox_pause, disk }
+        Self { cluster, identity, believes, sparse, outbox_pause, disk, is_isolated: Arc::default() }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -278,6 +279,10 @@ impl Host for FakeNode {
 
     fn routable(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    fn is_isolated(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.is_isolated.load(Ordering::Relaxed) })
     }
 
     fn ready(&self) -> Result<(), String> {

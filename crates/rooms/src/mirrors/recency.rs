@@ -1,0 +1,116 @@
+//! Whether the reports on a stream from another node are recent enough to be shown, and how long that may be in doubt.
+
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::OPEN_TIMEOUT;
+use super::lease::{Lease, Probes, Watch};
+use crate::host::Owner;
+use crate::router::route_after;
+
+/// Pause between two checks of a stream that is not recent.
+pub(crate) const DOUBT_CHECK: Duration = Duration::from_millis(100);
+/// A late owner gets this many times `gateway.hold`. It may only be busy, and giving it up adds the joins of all clients to its load.
+const DOUBT_HOLDS: u32 = 2;
+
+/// How an attempt to follow a shard has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamEnd {
+    /// The owner has sent reports, so the wait for the next owner begins now.
+    Served,
+    /// No report has arrived, so the wait goes on.
+    Unserved,
+    /// The reports have been late for too long, so the wait is over.
+    Stalled,
+}
+
+/// A stream is recent while its node's lease lasts. After a lapse the stream may hold outdated reports, so it has to answer a ping first.
+pub(crate) struct Recency {
+    watch: Watch,
+    /// The term of the node's lease in which the stream was opened or pinged.
+    term: AtomicU64,
+    /// From the stream's own pings.
+    lease: Lease,
+}
+
+impl Recency {
+    /// Opens a stream to a shard's owner, and waits for that node's lease. `None`: there is no stream or no lease by `due`.
+    pub(crate) async fn open(
+        probes: &Arc<Probes>,
+        owner: &Owner,
+        path: &str,
+        outgoing: BoxStream<'static, Bytes>,
+        due: Instant,
+    ) -> Option<(Arc<Self>, BoxStream<'static, io::Result<Bytes>>)> {
+        let watch = probes.watch(owner);
+        let opening = async {
+            let frames = probes.node.open_stream(owner, path, outgoing).await?;
+            // The stream has no report before its first request, which follows this term's beginning.
+            Some((frames, watch.term_after(0).await))
+        };
+        let (frames, term) = tokio::select! {
+            opened = opening => opened?,
+            () = watch.ended() => return None,
+            () = sleep_until(due.max(Instant::now() + OPEN_TIMEOUT)) => return None,
+            () = route_after(probes.node.host.as_ref(), owner.shard, owner.epoch) => return None,
+        };
+        Some((Arc::new(Self { watch, term: AtomicU64::new(term), lease: Lease::default() }), frames))
+    }
+
+    pub(crate) fn is_recent(&self) -> bool {
+        self.watch.term() == Some(self.term.load(Ordering::Acquire)) || self.lease.is_valid()
+    }
+
+    /// Pings after each lapse of the owner's lease, until the owner gives no sign of life. `ping` returns whether it was answered.
+    pub(crate) async fn confirm<F: Future<Output = bool>>(&self, ping: impl Fn() -> F) {
+        let pinging = async {
+            loop {
+                let term = self.watch.term_after(self.term.load(Ordering::Acquire)).await;
+                let sent = Instant::now();
+                if !ping().await {
+                    return pending().await;
+                }
+                self.lease.answered(sent);
+                self.term.store(term, Ordering::Release);
+            }
+        };
+        tokio::select! {
+            () = pinging => {}
+            () = self.watch.ended() => {}
+        }
+    }
+
+    /// Runs `serving` unless the stream stalls. Counts checks and not the clock, because this process may have been suspended.
+    pub(crate) async fn unless_stalled(
+        &self,
+        hold: Duration,
+        serving: impl Future<Output = StreamEnd>,
+    ) -> StreamEnd {
+        let stalled = async {
+            let mut doubt = Duration::ZERO;
+            loop {
+                if self.is_recent() {
+                    doubt = Duration::ZERO;
+                    // All streams from one node share this wake-up.
+                    sleep_until(self.watch.expiry().max(self.lease.expiry())).await;
+                } else if doubt <= hold * DOUBT_HOLDS {
+                    doubt += DOUBT_CHECK;
+                    sleep(DOUBT_CHECK).await;
+                } else {
+                    return StreamEnd::Stalled;
+                }
+            }
+        };
+        tokio::select! {
+            end = serving => end,
+            end = stalled => end,
+        }
+    }
+}
