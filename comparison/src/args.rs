@@ -39,7 +39,7 @@ pub(crate) struct Args {
     /// Trials of Roomkeeper alone, comma-separated [default: all, unless --rows or --against is given]
     #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["against", "hold", "growth"])]
     trials: Vec<Trial>,
-    /// Divide the stored data of the row files and of the trials search…, s3…, disk, backup, erasure and rebuild… by this, for a short run
+    /// Divide the stored data of the row files and of the trials search…, s3…, disk, backup, erasure and rebuild…, and the members of large-room, by this, for a short run
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = RangedU64ValueParser::<usize>::new().range(1..=10_000))]
     pub(crate) shrink: usize,
     /// The connections that the user of the trial noisy-neighbour may open to each node, and does
@@ -48,6 +48,9 @@ pub(crate) struct Args {
     /// Instead of the table, measure the users of a team chat with the TypeScript SDK, TLS and tokens
     #[arg(long, conflicts_with_all = ["rows", "hold", "growth", "trials", "text"])]
     pub(crate) real_users: bool,
+    /// With --real-users: time a killed node and a rolling restart, instead of the costs and the capacity
+    #[arg(long, requires = "real_users", conflicts_with_all = ["rows", "hold", "growth", "trials", "text"])]
+    pub(crate) failover: bool,
     /// Flags for --real-users, such as `--users 200`; `--real-users -- --help` lists them
     #[arg(last = true, value_name = "FLAGS")]
     pub(crate) load_flags: Vec<String>,

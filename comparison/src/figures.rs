@@ -23,6 +23,7 @@ pub(crate) enum Figure {
     MaxMillis,
     /// The rate after the first tenth of a run, divided by the rate during it.
     Sustained,
+    Disconnects,
     Reconnects,
     /// CPU use of one idle node, in percent of a core.
     IdlePercent,

@@ -17,8 +17,6 @@ use crate::systems::{Kind, System};
 use crate::table::{format_number, format_summary, markdown};
 
 const SCRIPT: &str = "comparison/users/dist/main.js";
-/// Its name in the result file.
-const NAME: &str = "real-users";
 
 /// A line of the program's output.
 #[derive(Debug, Deserialize)]
@@ -33,7 +31,8 @@ pub(crate) async fn measure(args: &Args, ours: System, results: &Results) -> Res
     if args.load_flags.iter().any(|flag| flag == "--help") {
         return run(args, &ours).await.map(drop);
     }
-    if results.keeps(NAME)? {
+    let name = if args.failover { "failover" } else { "real-users" };
+    if results.keeps(name)? {
         return Ok(());
     }
     let mut our_runs: Vec<Map<String, Value>> = Vec::new();
@@ -67,14 +66,18 @@ pub(crate) async fn measure(args: &Args, ours: System, results: &Results) -> Res
     for system in &systems {
         println!("- {}: {}.", system.name, system.version);
     }
-    results.save(NAME, &json!({"Roomkeeper": our_runs}), None)
+    results.save(name, &json!({"Roomkeeper": our_runs}), None)
 }
 
 async fn run(args: &Args, system: &System) -> Result<Vec<Measured>> {
     // It starts no server, but removes the folder even after an interruption.
     let servers = Servers::new(&args.data)?;
     let mut command = Command::from(bound_command(&args.node));
-    command.arg(SCRIPT).args(&args.load_flags);
+    command.arg(SCRIPT);
+    if args.failover {
+        command.arg("--phases=kill,rollout");
+    }
+    command.args(&args.load_flags);
     command.arg("--binary").arg(&system.program).arg("--data").arg(servers.folder_of(0));
     command.arg("--seconds").arg(args.duration.as_secs().to_string());
     let child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn();

@@ -121,7 +121,7 @@ async fn run(trial: Trial, args: &Args, servers: &mut Servers, settings: &Settin
         Trial::NoisyNeighbour => neighbour::measure(args.noisy_connections, program, servers, settings).await,
         Trial::Clients => scale::clients(program, servers).await,
         Trial::LinkBytes => scale::link_bytes(program, servers).await,
-        Trial::LargeRoom => scale::large_room(program, servers).await,
+        Trial::LargeRoom => scale::large_room(50_000 / settings.shrink, program, servers).await,
         Trial::HotNode => scale::hot_node(program, servers, settings).await,
         Trial::Search => search::measure(1_000_000, program, servers, settings).await,
         Trial::SearchLarge => search::measure(10_000_000, program, servers, settings).await,

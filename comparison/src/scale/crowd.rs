@@ -54,6 +54,7 @@ impl Crowd {
             joined: sum(|counts| counts.joined),
             messages: sum(|counts| counts.messages),
             signals: sum(|counts| counts.signals),
+            disconnects: sum(|counts| counts.disconnects),
             reconnects: sum(|counts| counts.reconnects),
         }
     }

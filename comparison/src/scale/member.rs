@@ -15,14 +15,13 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::redial::{Redial, join_pause};
 use crate::wire::json::unparsed_socket;
-use crate::wire::{Connection, Endpoint, Event};
+use crate::wire::{Closed, Connection, Endpoint, Event};
 
 const REPORT_EVERY: Duration = Duration::from_millis(50);
 /// The members of a process first connect this far apart, for each of their rooms.
 const START_SPACING: Duration = Duration::from_millis(1);
-const BACKOFF_MIN: Duration = Duration::from_millis(500);
-const BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 /// Who joins which of the rooms `r0`, `r1` and so on.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -41,6 +40,9 @@ pub(super) struct Counts {
     pub(super) joined: usize,
     pub(super) messages: usize,
     pub(super) signals: usize,
+    /// Connections that have ended.
+    pub(super) disconnects: usize,
+    /// Dials after the first of each member.
     pub(super) reconnects: usize,
 }
 
@@ -53,12 +55,11 @@ pub(crate) async fn run_members(plan: Plan) -> Result<()> {
         let room = |k| Room {
             name: format!("r{}", (number * 7 + k * 31) % plan.rooms),
             next: 1,
+            refusals: 0,
             state: State::Asked,
         };
         let rooms = (0..plan.rooms_each).map(room).collect();
-        members.spawn(
-            Member { number, rooms, backoff: BACKOFF_MIN, plan: plan.clone(), counts: counts.clone() }.run(),
-        );
+        members.spawn(Member { number, rooms, plan: plan.clone(), counts: counts.clone() }.run());
     }
     loop {
         tokio::select! {
@@ -75,7 +76,6 @@ struct Member {
     number: usize,
     /// A join's id is its room's index plus one.
     rooms: Vec<Room>,
-    backoff: Duration,
     plan: Arc<Plan>,
     counts: Arc<Mutex<Counts>>,
 }
@@ -83,6 +83,8 @@ struct Member {
 struct Room {
     name: String,
     next: u64,
+    /// Refused joins in a row.
+    refusals: u32,
     state: State,
 }
 
@@ -119,25 +121,33 @@ impl Member {
     async fn run(mut self) -> Result<Infallible> {
         sleep(START_SPACING * u32::try_from((self.number - self.plan.members.start) * self.rooms.len())?)
             .await;
-        let mut node = self.number % self.plan.nodes.len();
+        let mut redial = Redial::new(self.number % self.plan.nodes.len(), self.plan.nodes.len());
         loop {
-            // A node may be dead or full.
-            if let Ok(connection) = Connection::open(session(self.plan.nodes[node], self.number)).await {
-                self.serve(connection).await?;
-            }
+            let pause = match Connection::open(session(self.plan.nodes[redial.node()], self.number)).await {
+                Ok(connection) => {
+                    let opened = Instant::now();
+                    let close_code = self.serve(connection).await?;
+                    self.counts.lock().disconnects += 1;
+                    redial.lost(opened.elapsed(), close_code)
+                }
+                // A node may be dead or full.
+                Err(_) => redial.failed(),
+            };
             (0..self.rooms.len()).for_each(|index| self.set(index, State::Asked));
             self.counts.lock().reconnects += 1;
-            sleep(self.next_backoff()).await;
-            node = rand::random_range(0..self.plan.nodes.len());
+            sleep(pause).await;
         }
     }
 
-    /// Returns when the connection has ended.
-    async fn serve(&mut self, mut connection: Connection) -> Result<()> {
+    /// Returns when the connection has ended, with the close code if there was one.
+    async fn serve(&mut self, mut connection: Connection) -> Result<Option<u16>> {
         (0..self.rooms.len()).for_each(|index| self.set(index, State::Due(Instant::now())));
         loop {
             let next_join = self.send_joins(&mut connection);
-            let Ok(frames) = exchange(&mut connection, next_join).await else { return Ok(()) };
+            let frames = match exchange(&mut connection, next_join).await {
+                Ok(frames) => frames,
+                Err(error) => return Ok(error.downcast_ref::<Closed>().map(|closed| closed.code)),
+            };
             frames.into_iter().try_for_each(|frame| self.receive(frame?))?;
         }
     }
@@ -163,11 +173,14 @@ impl Member {
         let after = |body: &Body| Instant::now() + Duration::from_millis(body.retry_after_ms);
         match frame {
             Frame { id: Some(id @ 1..), error: Some(error), .. } => {
-                let due = after(&error).max(Instant::now() + self.next_backoff());
+                let room = &mut self.rooms[id - 1];
+                let due =
+                    Instant::now() + join_pause(Duration::from_millis(error.retry_after_ms), room.refusals);
+                room.refusals += 1;
                 self.set(id - 1, State::Due(due));
             }
             Frame { id: Some(id @ 1..), .. } => {
-                self.backoff = BACKOFF_MIN;
+                self.rooms[id - 1].refusals = 0;
                 self.set(id - 1, State::Joined);
             }
             Frame { moved: Some(moved), .. } => self.set(self.index_of(&moved)?, State::Due(after(&moved))),
@@ -199,11 +212,6 @@ impl Member {
         let mut counts = self.counts.lock();
         counts.joined += usize::from(state == State::Joined);
         counts.joined -= usize::from(before == State::Joined);
-    }
-
-    fn next_backoff(&mut self) -> Duration {
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
-        self.backoff.mul_f64(rand::random())
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod crowd;
 mod member;
+mod redial;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -95,8 +96,7 @@ pub(crate) async fn link_bytes(program: &Path, servers: &mut Servers) -> Result<
     ]))
 }
 
-pub(crate) async fn large_room(program: &Path, servers: &mut Servers) -> Result<Figures> {
-    const MEMBERS: usize = 50_000;
+pub(crate) async fn large_room(members: usize, program: &Path, servers: &mut Servers) -> Result<Figures> {
     // By default, the pings alone would keep two cores busy.
     let mut cluster =
         Roomkeeper::start_with(program, servers, "[gateway]\nping_interval = \"30s\"\n").await?;
@@ -105,7 +105,7 @@ pub(crate) async fn large_room(program: &Path, servers: &mut Servers) -> Result<
     let nodes = cluster.addresses();
     let mut crowd = Crowd::default();
     let began = Instant::now();
-    crowd.add(&one_room(nodes.clone(), MEMBERS)).await.context("the first joins")?;
+    crowd.add(&one_room(nodes.clone(), members)).await.context("the first joins")?;
     let mut figures = Figures::from([(Figure::JoinSeconds, began.elapsed().as_secs_f64())]);
     let owner = cluster.owner_of(ROOM).await?;
     let survivor = nodes[(owner + 1) % nodes.len()];
@@ -116,29 +116,32 @@ pub(crate) async fn large_room(program: &Path, servers: &mut Servers) -> Result<
         }
     };
     let failover = async {
-        crowd.wait_until(|counts| counts.signals >= 5 * MEMBERS).await.context("typing")?;
+        crowd.wait_until(|counts| counts.signals >= 5 * members).await.context("typing")?;
         let published = Instant::now();
         run_command(survivor, publish()).await?;
-        crowd.wait_until(|counts| counts.messages == MEMBERS).await.context("the first message")?;
+        crowd.wait_until(|counts| counts.messages == members).await.context("the first message")?;
         figures.insert(Figure::DeliverySeconds, published.elapsed().as_secs_f64());
         figures.insert(Figure::PeakMib, largest_mib(&servers.pids())?);
         let step_downs_before = servers.count_in_logs("kind=StepDown")?;
+        let before = crowd.counts();
         let killed = Instant::now();
         servers.kill(owner)?;
         run_command(survivor, publish()).await?;
         crowd
-            .wait_until(|counts| counts.messages == 2 * MEMBERS && counts.joined == MEMBERS)
+            .wait_until(|counts| counts.messages == 2 * members && counts.joined == members)
             .await
             .context("after the kill")?;
         figures.insert(Figure::RejoinSeconds, killed.elapsed().as_secs_f64());
-        figures.insert(Figure::Reconnects, crowd.counts().reconnects as f64);
+        let after = crowd.counts();
+        figures.insert(Figure::Disconnects, (after.disconnects - before.disconnects) as f64);
+        figures.insert(Figure::Reconnects, (after.reconnects - before.reconnects) as f64);
         figures.insert(
             Figure::OwnerChanges,
             (servers.count_in_logs("kind=StepDown")? - step_downs_before) as f64,
         );
         sleep(SETTLE).await;
         let room = http(survivor, "GET", &format!("/v1/rooms/{ROOM}?route=proxy")).await?;
-        ensure!(room["members"] == MEMBERS, "the new owner counts {} members", room["members"]);
+        ensure!(room["members"] == members, "the new owner counts {} members", room["members"]);
         servers.restart(owner)?;
         Ok(figures)
     };

@@ -15,7 +15,7 @@ use anyhow::{Context, Result};
 use uuid::Uuid;
 
 pub(crate) use connection::{Connection, Endpoint};
-pub(crate) use websocket::{Opcode, Upgrade};
+pub(crate) use websocket::{Closed, Opcode, Upgrade};
 
 /// A message to publish.
 #[derive(Debug, Clone, Copy)]

@@ -1,5 +1,6 @@
 //! The part of RFC 6455 that the servers use: an upgrade, and frames that are neither fragmented nor compressed.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use anyhow::{Result, bail};
@@ -36,6 +37,21 @@ impl Upgrade {
     }
 }
 
+/// The error for a server's close frame.
+#[derive(Debug)]
+pub(crate) struct Closed {
+    pub(crate) code: u16,
+    reason: String,
+}
+
+impl fmt::Display for Closed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the server closed the WebSocket with code {}: {}", self.code, self.reason)
+    }
+}
+
+impl std::error::Error for Closed {}
+
 /// A frame from a server.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Frame<'a> {
@@ -69,7 +85,7 @@ pub(super) fn split_frame(input: &[u8]) -> Result<Option<(Frame<'_>, &[u8])>> {
         (9, _) => Ok(Some((Frame::Ping(payload), rest))),
         (8, [high, low, reason @ ..]) => {
             let code = u16::from_be_bytes([*high, *low]);
-            bail!("the server closed the WebSocket with code {code}: {}", reason.escape_ascii())
+            Err(Closed { code, reason: reason.escape_ascii().to_string() }.into())
         }
         _ => bail!("the server sent an unexpected WebSocket frame, which starts with {head:#04x}"),
     }
