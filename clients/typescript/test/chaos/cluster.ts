@@ -6,8 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Item } from "../../src/wire.js";
 import { SECRET, sign } from "../support/tokens.js";
-import { findDialler } from "./dialler.js";
-import { type Connection, type Impairment, TcpProxy } from "./proxy.js";
+import { TcpProxy } from "./proxy.js";
 import { waitFor } from "./wait.js";
 
 const NODES = 3;
@@ -134,25 +133,6 @@ export class Cluster {
       await node.request("/readyz");
       node.checkAlive();
     }
-  }
-
-  /** Delays all traffic between a node and its peers, until `healLinks`. */
-  impairLinks(node: Node, delayMs: number): Impairment[] {
-    return this.nodes.map(({ peerProxy }) => {
-      const isDialledByNode = new WeakMap<Connection, boolean>();
-      const affects = (connection: Connection): boolean => {
-        if (!isDialledByNode.has(connection)) isDialledByNode.set(connection, findDialler(connection.port, peerProxy.port) === node.pid);
-        // A node still reaches itself.
-        return isDialledByNode.get(connection) !== (peerProxy === node.peerProxy);
-      };
-      const impairment = { affects, delayMs, hits: 0 };
-      peerProxy.impair(impairment);
-      return impairment;
-    });
-  }
-
-  healLinks(): void {
-    for (const { peerProxy } of this.nodes) peerProxy.impair(undefined);
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,7 @@
 /** The faults. Each is aimed at one tab: at its node, at its device's connections, or at the tab itself. */
 import type { Cluster, Node } from "./cluster.js";
 import type { Device } from "./device.js";
+import { delayPeerLinks } from "./peer-links.js";
 import type { Direction, Impairment, TcpProxy } from "./proxy.js";
 import type { Tab } from "./tab.js";
 
@@ -20,8 +21,8 @@ export interface Target {
 
 export interface ActiveFault {
   readonly heal: () => void | Promise<void>;
-  /** Of a fault in the network. It has tested nothing unless one of them has hits. */
-  readonly impairments?: readonly Impairment[];
+  /** Of a fault in the network, which has tested nothing without hits. */
+  readonly impairment?: Impairment;
 }
 
 type Fault = (target: Target) => ActiveFault | Promise<ActiveFault>;
@@ -35,8 +36,8 @@ export const NODE_FAULTS = {
     node.signal("SIGSTOP");
     return { heal: () => node.signal("SIGCONT") };
   },
-  "cut off node": (target) => delayPeers(target, Infinity),
-  "slow node": (target) => delayPeers(target, SLOW_LINK_MS),
+  "cut off node": ({ cluster, node }) => delayPeerLinks(cluster.nodes, node, Infinity),
+  "slow node": ({ cluster, node }) => delayPeerLinks(cluster.nodes, node, SLOW_LINK_MS),
   "throttle node": ({ node }) => {
     let slice = 0;
     const timer = setInterval(() => node.signal(++slice % THROTTLE.slices === 0 ? "SIGCONT" : "SIGSTOP"), THROTTLE.sliceMs).unref();
@@ -78,10 +79,6 @@ export const TAB_FAULTS = {
 export const FAULTS = { ...NODE_FAULTS, ...CONNECTION_FAULTS, ...TAB_FAULTS };
 export type FaultName = keyof typeof FAULTS;
 
-function delayPeers({ cluster, node }: Target, delayMs: number): ActiveFault {
-  return { impairments: cluster.impairLinks(node, delayMs), heal: () => cluster.healLinks() };
-}
-
 function silenceDirection(proxy: TcpProxy, silent: Direction): ActiveFault {
   return silence(proxy, (_, direction) => direction === silent);
 }
@@ -89,5 +86,5 @@ function silenceDirection(proxy: TcpProxy, silent: Direction): ActiveFault {
 function silence(proxy: TcpProxy, affects: Impairment["affects"]): ActiveFault {
   const impairment = { affects, delayMs: Infinity, hits: 0 };
   proxy.impair(impairment);
-  return { impairments: [impairment], heal: () => proxy.impair(undefined) };
+  return { impairment, heal: () => proxy.impair(undefined) };
 }

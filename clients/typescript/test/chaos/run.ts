@@ -49,7 +49,7 @@ export class Run {
     await this.#everyUser((device) => device.actAtRandom());
     await this.requireConvergence();
     this.recorder.announce(`  convergence after ${secondsSince(healedAt)}`);
-    return faults.filter((_, at) => active[at]!.impairments?.every(({ hits }) => hits === 0));
+    return faults.filter((_, at) => active[at]!.impairment?.hits === 0);
   }
 
   async requireConvergence(): Promise<void> {
