@@ -148,6 +148,6 @@ async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
             };
             heads.push(serde_json::from_slice::<Value>(&value).unwrap()["head"].take());
         }
-        assert_eq!(heads, [1, 2, 3]);
+        assert_eq!(heads, [2, 3, 4]);
     }
 }
