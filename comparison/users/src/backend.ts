@@ -26,17 +26,17 @@ export class Backend {
   }
 
   async create(room: string): Promise<void> {
-    await this.#request("PUT", room, { options: { access: "granted" } });
+    await this.#request("PUT", `/${room}`, { options: { access: "granted" } });
   }
 
   async grant(room: string, user: string): Promise<void> {
-    await this.#request("POST", `${room}/grant`, { user, actions: MEMBER });
+    await this.#request("POST", `/${room}/grant`, { user, actions: MEMBER });
   }
 
   /** Publishes messages, and returns the offset of the last. */
   async post(room: string, count = 1): Promise<number> {
     const messages = range(count).map(() => ({ id: randomUUID(), data: chatLine() }));
-    const { offsets }: { offsets: number[] } = JSON.parse(await this.#request("POST", `${room}/messages`, { messages }));
+    const { offsets }: { offsets: number[] } = JSON.parse(await this.#request("POST", `/${room}/messages`, { messages }));
     return offsets.at(-1)!;
   }
 
@@ -45,23 +45,22 @@ export class Backend {
     const owned = new Set<string>();
     const query = new URLSearchParams({ prefix, limit: "1000" });
     for (;;) {
-      const page: { rooms: { room: string; owner: number }[]; next?: string } = JSON.parse(
-        await this.#cluster.get(`${node.url}/v1/rooms?${query}`),
-      );
+      const page: { rooms: { room: string; owner: number }[]; next?: string } = JSON.parse(await this.#request("GET", `?${query}`));
       for (const { room, owner } of page.rooms) if (owner === id) owned.add(room);
       if (page.next === undefined) return owned;
       query.set("after", page.next);
     }
   }
 
-  /** Repeats an idempotent request at the running nodes, until it has a definite result. */
-  async #request(method: string, path: string, fields: object): Promise<string> {
+  /** Repeats an idempotent request at the running nodes, until it has a definite result. `path` follows `/v1/rooms`. */
+  async #request(method: string, path: string, fields?: object): Promise<string> {
+    const target = method === "GET" ? path : `${path}?route=proxy`;
     let body = "";
     await waitFor(`an answer to ${method} ${path}`, async () => {
       this.#cluster.checkRunning();
       const running = this.#cluster.nodes.filter((node) => node.pid !== undefined);
       const { url } = running[this.#requests++ % running.length]!;
-      const request = this.#cluster.fetch(`${url}/v1/rooms/${path}?route=proxy`, { method, body: JSON.stringify(fields) });
+      const request = this.#cluster.fetch(`${url}/v1/rooms${target}`, { method, body: JSON.stringify(fields) });
       // A node may close a kept connection just as it is used again.
       const response = await request.catch(() => undefined);
       if (response === undefined) return false;

@@ -60,6 +60,7 @@ async function prepare({ backend, cluster, options }: Company, name: string): Pr
     const added = range(options.rooms).map((index) => prefix + (rooms.length + index));
     for (const room of added) await backend.create(room);
     rooms.push(...added);
+    await cluster.settle();
     pairs = await Promise.all(cluster.nodes.map(async (node) => [...(await backend.roomsOwnedBy(node, prefix))].slice(0, 2)));
     return pairs.every((pair) => pair.length === 2);
   });
