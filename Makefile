@@ -111,12 +111,12 @@ dist-test-tools:
 # The dependencies are last, as they may have to say that something was not checked.
 test:
 	@SEED=$(SEED) $(PHASES) test prepare programs web -- \
-		rust,doctests,clippy,lint+sdk-client,chaos-short+sdk-model,sdk-console,python+sdk-others,sdk-examples dependencies
+		rust,doctests,clippy,lint+sdk-client,chaos-short+sdk-model,sdk-console,python,browsers-short+sdk-others,sdk-examples dependencies
 
 # Every test, with new seeds, also after a failure. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
-		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
+		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
