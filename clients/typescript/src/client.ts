@@ -409,6 +409,7 @@ class ClientState {
   }
 
   #online(): void {
+    this.#extras.preload?.();
     this.#tabs.compete();
     // Unsent messages first, so that they do not move behind new messages of others.
     this.#delivery.resume();

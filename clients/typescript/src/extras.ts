@@ -4,6 +4,8 @@ import type * as files from "./files/index.js";
 import type { Consumer } from "./types.js";
 
 export interface Extras {
+  /** Called when the client has connected. */
+  readonly preload?: () => void;
   readonly files: typeof files;
   readonly consume: <T>(...args: ConstructorParameters<typeof RoomConsumer<T>>) => Consumer<T>;
 }

@@ -8,7 +8,7 @@ import type { Client, ClientOptions, Consumer } from "./types.js";
 
 export * from "./exports.js";
 
-/** Connects to a cluster, and opens the data stored on this device. Loads the code for files and consumers when they are first used. */
+/** Connects to a cluster, and opens the data stored on this device. Loads the code for files and consumers after the start. */
 export function createClient(options: ClientOptions = {}): Client {
   return openClient(options, lazyExtras);
 }
@@ -17,6 +17,12 @@ function lazyExtras(connection: Connection): Extras {
   const files = loader(connection, () => import("./files/index.js"));
   const consumers = loader(connection, () => import("./consumer.js"));
   return {
+    // The user may attach a file when the network is gone and the connection has not noticed yet. An import would fail then.
+    preload: () => {
+      files().catch(() => {
+        // The first use tries again, and reports the error.
+      });
+    },
     files: {
       download: async (...args) => (await files()).download(...args),
       preparePictures: async (...args) => (await files()).preparePictures(...args),
