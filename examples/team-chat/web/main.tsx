@@ -1,4 +1,4 @@
-import { createClient } from "@roomkeeper/client/lazy";
+import { createClient } from "@roomkeeper/client";
 import { RoomkeeperProvider } from "@roomkeeper/react";
 import type { ReactNode } from "react";
 import { createRoot } from "react-dom/client";
