@@ -18,8 +18,9 @@ const REVISION = "revision";
 /** An outbox with more groups is large. */
 const SMALL_MAX = 100;
 const PREFIXES = [REVISION, OUTBOX, FILE_OUTBOX];
-/** Delay of work that the sending tab will probably do first. */
+/** Delay of work that the sending tab will probably do first. It grows with the outbox, which that work has to read. */
 const LAZY_MS = 1_000;
+const LAZY_MS_PER_GROUP = 3;
 /** The time that other tabs get to hear of an attempt which the disk has not recorded. */
 const NOTICE_MS = 1_000;
 /** How often a transaction begins before it decides in spite of a slow read. */
@@ -174,6 +175,8 @@ export class Disk {
     this.#nextCommit ??= this.#inTurn(async () => {
       const isReady = await this.host.ready();
       this.#nextCommit = undefined;
+      clearTimeout(this.#lazyTimer);
+      this.#lazyTimer = undefined;
       if (this.#pending.length + this.#unsaved.rows.size === 0 && !this.failure && !this.#isStale) return;
       if (isReady && !this.#isClosed) await this.tabs.excludingReleases((isLocked) => this.#commit(isLocked));
       else this.#finishInMemory();
@@ -183,10 +186,8 @@ export class Disk {
 
   commitLazily(): void {
     if (this.#isClosed) return;
-    this.#lazyTimer ??= setTimeout(() => {
-      this.#lazyTimer = undefined;
-      void this.commit();
-    }, LAZY_MS);
+    const ms = Math.max(LAZY_MS, LAZY_MS_PER_GROUP * this.#saved.rows.size);
+    this.#lazyTimer ??= setTimeout(() => void this.commit(), ms);
   }
 
   /** The browser has deleted the database: writes the user's groups again. */
