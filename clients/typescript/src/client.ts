@@ -106,7 +106,7 @@ class ClientState {
     this.#loadedFor = this.#account.id;
     this.#tabs = new Tabs(storage.sharedAs, updateOf(storage) !== undefined, {
       hear: (news) => this.#hear(news),
-      outdated: () => this.#queue.outdated(),
+      outdated: (keepsContent) => this.#queue.outdated(keepsContent),
       load: () => this.#queue.load(),
       discard: (id) => this.#delivery.api.discard(id),
       lead: (isLeading) => {

@@ -272,8 +272,8 @@ export class Queue {
   }
 
   /** Another tab has changed the disk. */
-  outdated(): void {
-    this.disk.markStale();
+  outdated(keepsContent: boolean): void {
+    this.disk.markStale(keepsContent);
     // Reading a large outbox after each batch would hold up the sending tab.
     if (this.disk.isLarge && !this.tabs.isLeading) this.disk.commitLazily();
     else void this.load();

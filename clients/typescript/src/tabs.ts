@@ -31,6 +31,8 @@ interface Broadcast extends News {
   groups?: readonly Group[];
   fileGroups?: readonly Group[];
   removed?: readonly string[];
+  /** Set with them if no content was taken back or replaced. */
+  keepsContent?: boolean;
   /** A tab of those releases asks the sending tab to discard a group, and gets the result. */
   discard?: string;
   discarded?: readonly [id: string, isDone: boolean];
@@ -39,7 +41,7 @@ interface Broadcast extends News {
 export interface TabsHost {
   hear: (news: News) => void;
   /** Another tab has changed the outbox. */
-  outdated: () => void;
+  outdated: (keepsContent: boolean) => void;
   /** Reads the outbox. Returns false if the disk fails. */
   load: () => Promise<boolean>;
   discard: (id: string) => Promise<boolean>;
@@ -117,9 +119,9 @@ export class Tabs {
   }
 
   /** Has the other tabs read the outbox again. New groups are left out, so that even a tab of an earlier release has to read them. */
-  announce(rewritten: readonly Group[], removed: readonly string[], hasNew: boolean): void {
+  announce(rewritten: readonly Group[], removed: readonly string[], { hasNew = false, keepsContent = false } = {}): void {
     const groups = rewritten.filter(({ withFiles }) => !withFiles);
-    this.tell({ groups, fileGroups: rewritten.filter(({ withFiles }) => withFiles), removed, ask: hasNew });
+    this.tell({ groups, fileGroups: rewritten.filter(({ withFiles }) => withFiles), removed, keepsContent, ask: hasNew });
   }
 
   /** Runs a transaction. Beside a tab of an earlier release, it takes the sender's lock if that is free. */
@@ -189,7 +191,7 @@ export class Tabs {
       this.watch();
     }
     this.host.hear(news);
-    if (news.groups || news.removed || (news.stored && !transacts)) this.host.outdated();
+    if (news.groups || news.removed || (news.stored && !transacts)) this.host.outdated(news.keepsContent === true);
     if (news.ask && this.isLeading) void this.#answer();
     // Without locks, a new tab has to learn that it is not alone.
     if (news.ask && !this.#hasLocks) this.tell({});

@@ -29,6 +29,28 @@ it("a tab takes over from one that hears broadcasts but gets nothing from its di
   expect(log()).toEqual(["text"]);
 });
 
+it.each([
+  ["send", ["saved"]],
+  ["discard", []],
+])("a tab whose disk hangs sends a saved message unless another tab may have taken it back; it missed a %s", async (missed, sent) => {
+  const storage = shared();
+  let answered = Promise.resolve();
+  const other = await page({ storage, connect: false });
+  const hanging: Storage = { ...storage, read: (...range) => answered.then(() => storage.read(...range)) };
+  const { client, room } = await page({ storage: hanging, connect: false });
+  const id = room.send("saved");
+  await pass();
+  let answer = (): void => {};
+  answered = new Promise((resolve) => (answer = resolve));
+  if (missed === "send") other.room.send("later");
+  else expect(await settled(other.client.outbox.discard(id))).toBe(true);
+  await pass();
+  client.connect();
+  await vi.advanceTimersByTimeAsync(10_000);
+  answer();
+  expect(log()).toEqual(sent);
+});
+
 it("a tab that does not send gets the answer to its question", async () => {
   const options = { storage: shared({ channelMs: 10 }) };
   await page(options);

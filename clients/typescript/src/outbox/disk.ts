@@ -76,6 +76,8 @@ export class Disk {
   /** The number of changes that other tabs have announced, now and when the last successful read began. */
   #announced = 0;
   #announcedAtRead = 0;
+  /** That number at the last change that may have taken back or replaced content. */
+  #announcedAtErasure = 0;
   #isRead = false;
   #revision: unknown;
   /** The ids in a write that the disk has not answered in time. Other tabs may see these groups. */
@@ -114,21 +116,22 @@ export class Disk {
     return this.#unsaved.rows.has(id) && this.#saved.get(id)?.messages !== messages;
   }
 
-  markStale(): void {
+  markStale(keepsContent: boolean): void {
     this.#announced++;
+    if (!keepsContent) this.#announcedAtErasure = this.#announced;
   }
 
   get #isStale(): boolean {
     return this.#announcedAtRead < this.#announced;
   }
 
-  /** If other tabs can read the groups but not their attempt, tells them of it. Returns false if the copy may lack a change of theirs. */
+  /** If other tabs can read the groups but not their attempt, tells them of it. Returns false if the copy may have outdated content. */
   async confirmAttempt(groups: readonly Group[], tried: number): Promise<boolean> {
     const ids = groups.map(({ id }) => id).filter((id) => this.#mayHave(id) && this.#saved.get(id)?.tried === undefined);
     if (ids.length === 0 || !this.tabs.isShared) return true;
     this.tabs.tell({ attempt: [ids, tried] });
     await pause(NOTICE_MS);
-    return (await this.read()) || !this.#isStale;
+    return (await this.read()) || this.#announcedAtErasure <= this.#announcedAtRead;
   }
 
   /** Resolves with the result that the change had on disk, or in memory if the disk fails. Changes of one task share a transaction. */
@@ -260,7 +263,7 @@ export class Disk {
       if (this.tabs.isShared && planned?.transaction.erased.length) {
         mustRepeat = tries > 1 && Date.now() - began > NOTICE_MS / 2;
         if (mustRepeat) return [];
-        this.tabs.announce([], [], false);
+        this.tabs.announce([], []);
       }
       write = planned;
       return write?.entries ?? [];
@@ -347,15 +350,17 @@ export class Disk {
   }
 
   /** Applies a write to the copy, and has the other tabs read again. */
-  #record({ rows, revision }: Write): void {
+  #record({ rows, revision, transaction }: Write): void {
     if (rows.length === 0) return;
     const kept = rows.filter((row) => !row.isDeleted).map(({ group }) => group);
     const rewritten = kept.filter(({ id }) => this.#saved.get(id));
     const removed = rows.filter((row) => row.isDeleted).map(({ group }) => group.id);
+    const hasSameMessages = ({ id, messages }: Group) => this.#saved.get(id)?.messages === messages;
+    const keepsContent = transaction.erased.length === 0 && rewritten.every(hasSameMessages);
     this.bytes.sign(kept, this.#saved);
     for (const row of rows) this.#saved.set(row);
     this.#revision = revision;
-    this.tabs.announce(rewritten, removed, kept.length > rewritten.length);
+    this.tabs.announce(rewritten, removed, { hasNew: kept.length > rewritten.length, keepsContent });
   }
 
   /** Whether the copy has the revision that was read. Tabs of earlier releases do not replace it. */
