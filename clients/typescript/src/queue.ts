@@ -118,11 +118,11 @@ export class Queue {
     return this.#loaded;
   }
 
-  /** Reads the disk again, and applies the edits and redactions that their tabs could not apply. Returns false if the disk fails. */
+  /** Reads the disk again. Returns false if the disk fails. */
   async load(): Promise<boolean> {
     const isRead = await this.disk.read();
     this.#forgetStatuses();
-    for (const room of this.rooms()) this.changeIfNeeded((outbox) => this.amend(outbox, room));
+    if (this.tabs.isLeading) this.#amendAll();
     return isRead;
   }
 
@@ -130,6 +130,12 @@ export class Queue {
   async recover(): Promise<void> {
     await this.disk.commit();
     await this.load();
+    this.#amendAll();
+  }
+
+  /** Applies the edits and redactions that their tabs could not apply. */
+  #amendAll(): void {
+    for (const room of this.rooms()) this.changeIfNeeded((outbox) => this.amend(outbox, room));
   }
 
   /** The user may have changed: hides the groups of others, and records the authors that are known now. */
