@@ -114,7 +114,7 @@ class ClientState {
         else this.#delivery.uploads.update();
       },
       isWaiting: () => this.#connection.isOnline && !this.#queue.isEmpty,
-      hasFiles: () => this.#queue.view.withFiles().some((group) => !group.ended),
+      hasFiles: () => !this.#extras.lacksFiles?.() && this.#queue.view.withFiles().some((group) => !group.ended),
     });
     const device = () => (this.#device ??= this.#loadDevice());
     this.#connection = new Connection(options, {
@@ -445,6 +445,7 @@ class ClientState {
   async #lead(): Promise<void> {
     await this.#queue.load();
     this.#delivery.resume();
+    this.#attachments.update();
   }
 
   #hear(news: News): void {
@@ -503,16 +504,20 @@ class ClientState {
     return name;
   }
 
-  /** Checks the connection when the page becomes visible again or the network changes. */
+  /** Checks the connection when the page becomes visible again or the network changes, and saves when the page is hidden. */
   #listen(on: boolean): void {
     if (globalThis.document === undefined) return;
-    for (const event of ["online", "offline", "pageshow", "visibilitychange"]) {
+    for (const event of ["online", "offline", "pageshow", "pagehide", "visibilitychange"]) {
       if (on) globalThis.addEventListener(event, this.#wake, true);
       else globalThis.removeEventListener(event, this.#wake, true);
     }
   }
 
   readonly #wake = ({ type }: Event) => {
+    if (type === "pagehide") {
+      if (!this.#isEnded) void this.#queue.disk.saveBeforeUnload();
+      return;
+    }
     if (type === "online") this.#connection.transports.networkChanged();
     this.#expiry.check();
     if (document.visibilityState !== "hidden") return this.#connection.wake();

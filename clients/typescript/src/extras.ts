@@ -6,6 +6,8 @@ import type { Consumer } from "./types.js";
 export interface Extras {
   /** Called when the client has connected. */
   readonly preload?: () => void;
+  /** Whether the last try to load `files` has failed. */
+  readonly lacksFiles?: () => boolean;
   readonly files: typeof files;
   readonly consume: <T>(...args: ConstructorParameters<typeof RoomConsumer<T>>) => Consumer<T>;
 }

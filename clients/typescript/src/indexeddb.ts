@@ -103,8 +103,15 @@ export function indexedDbStorage(name: string): Storage {
   setUpdate(storage, (prefixes, decide) =>
     run("readwrite", (store, abort) => {
       const reads = prefixes.map((prefix) => getAll(store, IDBKeyRange.bound(prefix, `${prefix}\uffff`, false, true)));
+      // This transaction would block the last write of a page that unloads. If the page returns, `run` repeats it.
+      const cancel = () => store.transaction.abort();
+      const stopListening = () => globalThis.removeEventListener?.("pagehide", cancel);
+      globalThis.addEventListener?.("pagehide", cancel, { once: true });
       // Requests succeed in their order.
-      reads.at(-1)!.request.onsuccess = () => {
+      const { request } = reads.at(-1)!;
+      request.onerror = stopListening;
+      request.onsuccess = () => {
+        stopListening();
         try {
           commit(store, decide(reads.flatMap(({ entries }) => entries())));
         } catch (error) {

@@ -14,7 +14,17 @@ export function createClient(options: ClientOptions = {}): Client {
 }
 
 function lazyExtras(connection: Connection): Extras {
-  const files = loader(connection, () => import("./files/index.js"));
+  let lacksFiles = false;
+  const files = loader(connection, async () => {
+    try {
+      const loaded = await import("./files/index.js");
+      lacksFiles = false;
+      return loaded;
+    } catch (error) {
+      lacksFiles = true;
+      throw error;
+    }
+  });
   const consumers = loader(connection, () => import("./consumer.js"));
   return {
     // The user may attach a file when the network is gone and the connection has not noticed yet. An import would fail then.
@@ -23,6 +33,7 @@ function lazyExtras(connection: Connection): Extras {
         // The first use tries again, and reports the error.
       });
     },
+    lacksFiles: () => lacksFiles,
     files: {
       download: async (...args) => (await files()).download(...args),
       preparePictures: async (...args) => (await files()).preparePictures(...args),

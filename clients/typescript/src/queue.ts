@@ -226,9 +226,11 @@ export class Queue {
       ...(bytes && { bytes, pictures }),
       ...((bytes || this.#followsFiles(first.ref)) && { withFiles: true }),
     };
-    void this.disk.change((outbox) => {
+    const append: Change = (outbox) => {
       const gaps = (this.#gaps.get(ref) ?? 0) + outbox.gaps.filter((stream) => stream === ref).length;
       outbox.append(part_index && gaps ? { ...group, messages: [{ ...first, part_index: part_index - gaps }] } : group);
+    };
+    this.disk.add(append, (outbox) => {
       if (action) this.amend(outbox, room);
     });
     return group;

@@ -23,8 +23,8 @@ interface Broadcast extends News {
   /** Has the sending tab read the disk, and answer with `awake`. */
   ask?: boolean;
   awake?: true;
-  /** Set with `awake` by releases that can send files. */
-  sendsFiles?: true;
+  /** Set with `awake` by a tab that sees the waiting files and can send them. */
+  sendsFiles?: boolean;
   /** Without Web Locks, the tab with the greatest claim sends. */
   claim?: string;
   /** Each of these means "read again". Only tabs of those releases use the values; some must not see groups that are `withFiles`. */
@@ -49,7 +49,7 @@ export interface TabsHost {
   lead: (isLeading: boolean) => void;
   /** Whether this tab is online and has unsent messages. */
   isWaiting: () => boolean;
-  /** Whether some of them are `withFiles`. */
+  /** Whether some of them are `withFiles`, and this tab has the code to send those. */
   hasFiles: () => boolean;
 }
 
@@ -201,7 +201,7 @@ export class Tabs {
   /** A frozen page still receives broadcasts, so the answer depends on what sending needs: the disk and timers. */
   async #answer(): Promise<void> {
     if (!(await this.host.load())) return;
-    setTimeout(() => this.isLeading && this.host.isWaiting() && this.tell({ awake: true, sendsFiles: true }));
+    setTimeout(() => this.isLeading && this.host.isWaiting() && this.tell({ awake: true, sendsFiles: this.host.hasFiles() }));
   }
 
   async #holdLock(steal: boolean): Promise<void> {

@@ -136,6 +136,11 @@ export class Vault {
     return updated;
   }
 
+  /** Writes entries without waiting for the earlier writes. Rejects if the disk fails. */
+  writeNow(entries: readonly Entry[]): Promise<void> {
+    return writeTo(this.storage, entries);
+  }
+
   /** Writes entries soon. They are copies of what the server has, so a crash may lose them. */
   cache(entries: readonly Entry[]): void {
     this.#add(entries);

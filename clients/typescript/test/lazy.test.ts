@@ -1,8 +1,8 @@
 /** The entry point with dynamic imports. */
-import { expect, it, onTestFinished, vi } from "vitest";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { type Client, createClient } from "../src/lazy.js";
-import { pass, server, storage } from "./support/fake-device.js";
-import { fileKeys, log, note, pending, settled, until } from "./support/with-files.js";
+import { page, pass, server, storage } from "./support/fake-device.js";
+import { fileKeys, log, note, pending, settled, shared, until } from "./support/with-files.js";
 
 const site = { requests: 0, isDown: true };
 vi.doMock("../src/files/index.js", (original) => {
@@ -11,11 +11,25 @@ vi.doMock("../src/files/index.js", (original) => {
   return original();
 });
 
-function open(connect: boolean): Client {
-  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage, connect });
+beforeEach(() => {
+  site.requests = 0;
+});
+
+function open(connect: boolean, disk = storage): Client {
+  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage: disk, connect });
   onTestFinished(() => client.close());
   return client;
 }
+
+it("a tab that cannot load the code for files leaves them to another tab", async () => {
+  const disk = shared();
+  open(true, disk);
+  await until(() => site.requests > 0);
+  const { client, room } = await page({ storage: disk });
+  room.send("file", { files: [note("text")] });
+  await settled(client.outbox.drained());
+  expect(log()).toEqual(["file secret.txt"]);
+});
 
 it("a photo is attached offline without the code for files, and waits until that code has loaded", async () => {
   const decode = vi.fn().mockRejectedValue(new Error("cannot decode"));

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Client, Storage } from "../src/index.js";
 import { page, pass, server, shown, unsent } from "./support/fake-device.js";
-import { log, settled, shared, until, video } from "./support/with-files.js";
+import { log, note, settled, shared, until, video } from "./support/with-files.js";
 
 it.each([true, false])("one tab sends, however long it takes; Web Locks: %s", async (hasLocks) => {
   const options = { storage: shared({ hasLocks }) };
@@ -51,12 +51,53 @@ it.each([
   expect(log()).toEqual(sent);
 });
 
+it("a tab that takes over prepares the pictures that wait", async () => {
+  const decode = vi.fn().mockRejectedValue(new Error("cannot decode"));
+  vi.stubGlobal("createImageBitmap", decode.mockReturnValueOnce(new Promise(() => {})));
+  const options = { storage: shared() };
+  const sender = await page(options);
+  const { client, room } = await page(options);
+  room.send("photo", { files: [{ ...note("pixels"), type: "image/png" }] });
+  await until(() => decode.mock.calls.length > 0);
+  sender.client.disconnect();
+  await settled(client.outbox.drained());
+  expect(log()).toEqual(["photo secret.txt"]);
+});
+
 it("a tab that does not send gets the answer to its question", async () => {
   const options = { storage: shared({ channelMs: 10 }) };
   await page(options);
   const { room } = await page(options);
   server.respond = (command) => (command === "publish" ? { offsets: [1], answers: ["yes"] } : undefined);
   expect(await settled(room.ask("ready?"))).toBe("yes");
+});
+
+it("a page that unloads before its transaction has read saves its changes, and does not repeat them when it returns", async () => {
+  const storage = shared({ hasLocks: false });
+  const window = new EventTarget();
+  vi.stubGlobal("document", {});
+  vi.stubGlobal("addEventListener", window.addEventListener.bind(window));
+  vi.stubGlobal("removeEventListener", window.removeEventListener.bind(window));
+  let resumed = Promise.resolve();
+  const read: Storage["read"] = (...range) => resumed.then(() => storage.read(...range));
+  const first = await page({ storage: { ...storage, read }, connect: false });
+  const secret = first.room.send("secret");
+  await pass();
+
+  let resume = (): void => {};
+  resumed = new Promise((resolve) => (resume = resolve));
+  first.room.redact(secret);
+  first.room.send("kept");
+  const discarded = first.room.send("discarded");
+  await pass();
+  window.dispatchEvent(new Event("pagehide"));
+
+  const next = await page({ storage: { ...storage, sharedAs: "without the first page" }, connect: false });
+  expect(await settled(next.client.outbox.discard(discarded))).toBe(true);
+  resume();
+  first.client.connect();
+  await settled(first.client.outbox.drained());
+  expect(log()).toEqual(["kept"]);
 });
 
 describe.each(["62b355e", "c704809", "ef52f7c"])("beside a tab of release %s", (release) => {

@@ -27,7 +27,7 @@ export class Attachments {
     private readonly tabs: Tabs,
     private readonly files: Extras["files"],
   ) {
-    queue.store.subscribe(() => this.#update());
+    queue.store.subscribe(() => this.update());
   }
 
   /** Like `Delivery.send`. */
@@ -56,7 +56,7 @@ export class Attachments {
   }
 
   /** Starts on the next message: in the tab that sends, and in tabs that are offline. */
-  #update(): void {
+  update(): void {
     if (this.#isBusy || this.connection.isClosed) return;
     const isDue = (group: Group) => this.delivery.isSender || !(this.connection.isOnline || this.#tried.has(group));
     const group = this.queue.uploads().find((group) => group.pictures && !group.ended && isDue(group));
@@ -66,7 +66,7 @@ export class Attachments {
     const prepared = this.tabs.tryLock(group.id, (isElsewhere) => this.#prepare(group, isElsewhere));
     void prepared.finally(() => {
       this.#isBusy = false;
-      this.#update();
+      this.update();
     });
   }
 

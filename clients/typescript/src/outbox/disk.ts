@@ -38,7 +38,7 @@ export interface DiskHost {
   /** The transaction is final, on disk or in memory. */
   committed: (transaction: Transaction) => void;
   failed: (error: RoomkeeperError) => void;
-  /** It is time to try a failing disk again. */
+  /** It is time to write and read the disk again. */
   retry: () => void;
 }
 
@@ -53,6 +53,8 @@ interface Pending {
   readonly kind: Kind;
   /** Runs the change, and returns the function that reports its result. */
   readonly run: Change<() => void>;
+  /** The part of the change that adds a new group. */
+  readonly append?: Change;
 }
 
 interface Outcome {
@@ -82,6 +84,8 @@ export class Disk {
   #revision: unknown;
   /** The ids in a write that the disk has not answered in time. Other tabs may see these groups. */
   #inDoubt = new Set<string>();
+  /** The changes that a transaction has passed to the storage. */
+  readonly #submitted = new WeakSet<Pending>();
   /** Reads and commits run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<boolean> | undefined;
@@ -149,6 +153,40 @@ export class Disk {
       };
       this.#pending.push({ kind, run });
     });
+  }
+
+  /** Like `change`, for a new group. A page that unloads may write only `append`, so loading the outbox has to repeat `amend`. */
+  add(append: Change, amend: Change): void {
+    const run = (transaction: Transaction) => {
+      append(transaction);
+      amend(transaction);
+      return () => {};
+    };
+    run(this.view);
+    this.host.changed(this.view.table.takeChangedRooms());
+    void this.commit();
+    this.#pending.push({ kind: "user", run, append });
+  }
+
+  /** Writes the new groups without a read, whose answer an unloading page would not get. No other tab knows them, so they replace nothing. */
+  async saveBeforeUnload(): Promise<void> {
+    const additions = new Set(this.#pending.filter((pending) => pending.append && !this.#submitted.has(pending)));
+    if (additions.size === 0 || !this.tabs.isShared || !this.#isRead || this.hasUnsaved) return;
+    // The page may return from the back/forward cache after another tab has sent or discarded them.
+    this.#pending = this.#pending.filter((pending) => !additions.has(pending));
+    const transaction = this.#begin(false, false);
+    for (const { append } of additions) append?.(transaction);
+    const rows = [...transaction.table.rows.values()];
+    const groups = rows.map(({ group }): Entry => [keyOf(group), group]);
+    const written = this.vault.writeNow([...groups, ...this.bytes.entries(rows, this.#saved, transaction.table), [REVISION, undefined]]);
+    this.tabs.announce([], [], { hasNew: true });
+    try {
+      await written;
+    } catch (cause) {
+      this.#pending.unshift(...additions);
+      this.host.failed(storageError(cause));
+    }
+    this.host.retry();
   }
 
   /** Updates the copy. Returns false if the disk fails. */
@@ -266,6 +304,7 @@ export class Disk {
         this.tabs.announce([], []);
       }
       write = planned;
+      for (const pending of write?.reports.keys() ?? []) this.#submitted.add(pending);
       return write?.entries ?? [];
     };
     const written = this.vault.update(prefixes, decide, this.tabs).then(() => {
