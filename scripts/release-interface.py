@@ -27,7 +27,19 @@ NOTE_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"
 FILES = ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
 # An argument without a default gets the first of these that the release accepts.
 VALUES = ["1", "1s", "100", "1..2", f"{ID}1", "a", "ca.crt", "node.example.crt", "operator", "publish", "2030-01-01T00:00:00Z", NOTE_KEY]
-VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700", "main-2", "{}", "s3://files/chat", "/text", "mentions", "retry", "file"]
+VALUES += [
+    "bash",
+    "2026-12-28T10-26-15Z",
+    "127.0.0.1",
+    "http://127.0.0.1:7700",
+    "main-2",
+    "{}",
+    "s3://files/chat",
+    "/text",
+    "mentions",
+    "retry",
+    "file",
+]
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {
     "zone": "a",
