@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::machine::Need;
-use crate::nemesis::{Kill, LostLog, LostQuorum, PowerOff, Target};
+use crate::nemesis::{Deploy, Kill, LostLog, LostQuorum, PowerOff, Target};
 use crate::scenario::{Scenario, Step};
 use crate::workload::Plan;
 
@@ -41,6 +41,21 @@ pub const DRILLS: &[Scenario] = &[
         plan: appends,
         steps: |_, _| (0..4).map(|_| Step::new(Kill(Target::All), ms(300))).collect(),
         at_least: &[("faults.kill", 4), ("deduped", 1)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "late-blackout",
+        about: "kill -9 of all nodes, once meta can lose the end of its log without forgetting the cluster",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: appends,
+        steps: |_, _| {
+            let deploys = (1..=12).map(|version| Step::new(Deploy(version), Duration::ZERO));
+            deploys.chain([Step::new(Kill(Target::All), ms(300))]).collect()
+        },
+        at_least: &[("faults.kill", 1)],
         at_most: &[],
     },
     Scenario {

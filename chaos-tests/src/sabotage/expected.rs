@@ -4,7 +4,7 @@ use roomkeeper_sabotage::Bug;
 
 /// These invariants compare recorded events with each other, so a violation in the first part of a history is final. The others
 /// also report missing events, and would mistake a run that hangs for one that has lost messages.
-const FINAL_ON_A_PREFIX: [&str; 5] = ["I2", "I5", "I7", "I9", "I17"];
+const FINAL_ON_A_PREFIX: &[&str] = &["I2", "I5", "I9", "I11", "I12", "I17"];
 
 /// How a bug must show itself.
 #[derive(Debug, Clone, Copy)]
@@ -27,10 +27,10 @@ impl Expected {
             // An owner that wakes hears of its successor before it answers a new read.
             Bug::StaleRead => Self { scenario: "partitions", invariant: "I10" },
             Bug::PartialBulk => Self { scenario: "kills", invariant: "I15" },
-            Bug::ShortLogVotes => Self { scenario: "blackouts", invariant: "I2" },
+            Bug::ShortLogVotes => Self { scenario: "late-blackout", invariant: "I2" },
             Bug::ReplicaIdReused => Self { scenario: "lost-log", invariant: "I2" },
             Bug::BatchOutOfOrder => Self { scenario: "kills", invariant: "I9" },
-            Bug::ResumeResets => Self { scenario: "kills", invariant: "I7" },
+            Bug::ResumeResets => Self { scenario: "kills", invariant: "I11" },
             Bug::OffsetReused => Self { scenario: "kills", invariant: "I2" },
             Bug::CommitNotStored => Self { scenario: "kills", invariant: "I11" },
             Bug::CreditIgnored => Self { scenario: "kills", invariant: "I25" },

@@ -27,6 +27,12 @@ pub async fn read_log(room: &Room, mut take: impl FnMut(&[Item])) -> Result<Offs
             let reason = format!("a page of history that ends with {} goes on at {}", last.offset, page.next);
             return Err(Error::Unreadable { url: room.name().to_string(), reason });
         }
+        if let From::Offset(asked) = from
+            && last.offset < asked
+        {
+            let reason = format!("a page of history from {asked} ends with {}", last.offset);
+            return Err(Error::Unreadable { url: room.name().to_string(), reason });
+        }
         take(&page.items);
         from = From::Offset(page.next);
     }
