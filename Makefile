@@ -51,7 +51,7 @@ one: $(if $(filter e2e alerts,$(TEST)),server)
 
 # One file of TypeScript tests: make ts TEST=rooms.test NAME="part of a title"
 ts: server
-	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) scripts/ts-test.sh "$(TEST)" "$(NAME)"
+	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) scripts/ts-test.sh "$$TEST" "$$NAME"
 
 # One chaos scenario: make scenario NAME=kills SEED=2
 scenario: server harness

@@ -30,4 +30,10 @@ fi
 for program in "$folder"/tests/*.rs "$folder"/tests/*/main.rs; do
     selection+=(--test "$(basename "${program%/main.rs}" .rs)")
 done
+for program in "$folder"/src/bin/*.rs; do
+    selection+=(--bin "$(basename "$program" .rs)")
+done
+for program in "$folder"/examples/*.rs; do
+    selection+=(--example "$(basename "$program" .rs)")
+done
 exec scripts/cargo.sh clippy "${selection[@]}" --profile test -- -D warnings

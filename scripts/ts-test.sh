@@ -38,4 +38,12 @@ for package in "${packages[@]}"; do
 done
 
 scripts/setup.sh "$([[ $files == *qt.test* ]] && echo sdk || echo browser)"
-exec scripts/npm.sh exec --no -- vitest run --mode all "$1" ${2:+--testNamePattern "$2"}
+report=$(mktemp)
+trap 'rm "$report"' EXIT
+title=$(printf %s "${2:-}" | sed 's/[][\\.*+?^(){}|$]/\\&/g')
+scripts/npm.sh exec --no -- vitest run --mode all "$1" --testNamePattern="${title:-.}" --reporter=default --reporter=json --outputFile.json="$report"
+# Vitest passes when it has skipped every test.
+if ! grep --quiet '"numPassedTests": *[1-9]' "$report"; then
+    echo "NAME: no test's title contains \"${2:-}\"" >&2
+    exit 2
+fi
