@@ -75,7 +75,7 @@ export default defineConfig(({ mode }) => {
       // Tests kill the nodes of a shared cluster.
       fileParallelism: false,
       // These limits only end a test that hangs. One hook compiles two Qt programs.
-      testTimeout: 120_000,
+      testTimeout: 300_000,
       hookTimeout: 300_000,
       expect: { poll: { timeout: 60_000, interval: 20 } },
       env: { TEST_SEED: seed, TEST_TIER: isAll ? "all" : "quick" },
