@@ -37,7 +37,7 @@ for package in "${packages[@]}"; do
     fi
 done
 
-scripts/setup.sh "$([[ $files == *qt.test* ]] && echo sdk || echo browser)"
+scripts/setup.sh "$([[ $files == *qt.test* || $files == *tutorial.test* ]] && echo sdk || echo browser)"
 report=$(mktemp)
 trap 'rm "$report"' EXIT
 title=$(printf %s "${2:-}" | sed 's/[][\\.*+?^(){}|$]/\\&/g')
