@@ -274,7 +274,8 @@ async fn refused_edit_is_not_shown_and_goes_with_its_message() {
 
 #[tokio::test]
 async fn newer_edit_replaces_a_refused_one() {
-    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let cluster = FakeCluster::start(1).await;
+    let folder = tempfile::tempdir().unwrap();
     let target = say(&cluster, "ann", "a");
     let outbox = online(&cluster, folder.path()).await;
     let edit = |content| outbox.edit(&room(), target, text(content)).unwrap();
@@ -293,7 +294,8 @@ async fn newer_edit_replaces_a_refused_one() {
 
 #[tokio::test]
 async fn only_one_of_concurrent_retries_and_discards_succeeds() {
-    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let cluster = FakeCluster::start(1).await;
+    let folder = tempfile::tempdir().unwrap();
     let outbox = online(&cluster, folder.path()).await;
     // A large group takes long enough for the calls to overlap.
     let send = |_| outbox.send_all(&room(), vec![text(crate::support::REFUSED); 500]).unwrap().ids()[0];

@@ -146,7 +146,8 @@ impl Site {
             bootstrap_wait: Duration::ZERO,
             ..Tuning::default()
         };
-        let (election_min, election_max) = (Duration::from_secs(4), Duration::from_secs(5));
+        let election_min = Duration::from_secs(4);
+        let election_max = Duration::from_secs(5);
         tuning.meta = Timing { election_min, election_max, ..tuning.meta };
         tuning.shard = Timing { election_min, election_max, ..tuning.shard };
         (self.tune)(&mut tuning);
