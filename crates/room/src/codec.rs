@@ -1,7 +1,7 @@
 //! The byte layout of a log entry's payload. Stored in every replica's log and sent between nodes.
 //!
 //! ```text
-//! batch     version u8 = 1, 2 in format 4, 3 in format 5 │ time u64 │ quotas │ count u32 │ command …
+//! batch     version u8 = 1, 2 in format 4, 3 in format 5, 4 in format 6 │ time u64 │ quotas │ count u32 │ command …
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish
@@ -63,6 +63,7 @@ use crate::{
 const V1: u8 = 1;
 const V2: u8 = 2;
 const V3: u8 = 3;
+const V4: u8 = 4;
 
 pub(crate) const CREATE: u8 = 1;
 const DELETE: u8 = 2;
@@ -120,7 +121,7 @@ const REFUSED_LEN: usize = 20;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A version that this node does not know: it is older than the node that wrote the entry.
-    #[error("the entry has version {0}, this node reads versions up to {V3}; upgrade it")]
+    #[error("the entry has version {0}, this node reads versions up to {V4}; upgrade it")]
     Version(u8),
     /// The bytes make no sense.
     #[error("the entry is unreadable: {0}")]
@@ -140,6 +141,7 @@ impl Batch {
             Rules::Format3 => V1,
             Rules::Format4 => V2,
             Rules::Format5 => V3,
+            Rules::Format6 => V4,
         });
         out.put_time(self.time);
         put_quotas(&mut out, &self.quotas);
@@ -160,6 +162,7 @@ impl Batch {
             Some(&V1) => Rules::Format3,
             Some(&V2) => Rules::Format4,
             Some(&V3) => Rules::Format5,
+            Some(&V4) => Rules::Format6,
             Some(&version) => return Err(CommandError::Version(version)),
             None => return Err(CommandError::Unreadable("it is empty")),
         };

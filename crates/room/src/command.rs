@@ -36,6 +36,8 @@ pub enum Rules {
     Format4,
     /// Retention removes all parts of a stream, a repeated redaction skips them, and the [work](crate::work) of an entry is bounded.
     Format5,
+    /// A restriction also holds a manager, `if_missing` accepts only a room of a trusted creator, and read marks last as long as a grant.
+    Format6,
 }
 
 /// One operation: a client's, or the owner's own ([`Command::Forward`], [`Command::Sweep`]).

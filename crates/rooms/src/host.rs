@@ -71,6 +71,11 @@ pub trait Host: Send + Sync + 'static {
         self.has_format_4()
     }
 
+    /// Whether the cluster has format 6.
+    fn has_format_6(&self) -> bool {
+        self.has_format_5()
+    }
+
     /// How full this node's disk is. All zero while that is unknown.
     fn disk_usage(&self) -> DiskUsage {
         DiskUsage::default()
@@ -309,6 +314,10 @@ impl Host for cluster::Node {
 
     fn has_format_5(&self) -> bool {
         self.has_format_5()
+    }
+
+    fn has_format_6(&self) -> bool {
+        self.has_format_6()
     }
 
     fn disk_usage(&self) -> DiskUsage {

@@ -199,6 +199,12 @@ impl Node {
         self.shared.meta.state().format() >= roomkeeper_meta::Format(5)
     }
 
+    /// Whether the cluster has format 6, as far as this node knows.
+    #[must_use]
+    pub fn has_format_6(&self) -> bool {
+        self.shared.meta.state().format() >= roomkeeper_meta::Format(6)
+    }
+
     /// The cluster's time.
     #[must_use]
     pub fn clock(&self) -> &Clock {

@@ -270,7 +270,7 @@ fn steps_have_these_bytes() {
         let batch = roomkeeper_room::Batch {
             time: Timestamp(0),
             quotas: Default::default(),
-            rules: Rules::Format5,
+            rules: Rules::Format6,
             commands: vec![step],
         };
         let bytes = batch.encode().slice(roomkeeper_room::Batch::HEADER_LEN..);

@@ -168,7 +168,7 @@ impl Shard {
         let batch = Batch {
             time: self.clock.now(),
             quotas: Quotas::NONE,
-            rules: Rules::Format5,
+            rules: Rules::Format6,
             commands: vec![command],
         };
         let (mut applier, mut effects) = (Applier::new(&*log.rows, SHARD, SHARDS), Vec::new());

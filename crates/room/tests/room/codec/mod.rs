@@ -277,7 +277,7 @@ fn due_rows_that_make_no_sense_are_errors() {
 
 #[test]
 fn batch_of_a_later_version_says_so() {
-    assert_eq!(Batch::decode(Bytes::from_static(b"\x04rest")), Err(CommandError::Version(4)));
+    assert_eq!(Batch::decode(Bytes::from_static(b"\x05rest")), Err(CommandError::Version(5)));
 }
 
 /// A count is believed only as far as there are bytes for it: reserving for 2^32 commands would end the node.

@@ -462,7 +462,7 @@ impl Cluster {
             let batch = Batch {
                 time: now(),
                 quotas: *self.0.quotas.lock(),
-                rules: Rules::Format5,
+                rules: Rules::Format6,
                 commands: vec![command],
             };
             let rows = CountedRows { rows: &state.rows, counter: self.0.counter.clone() };
