@@ -93,6 +93,7 @@ export default defineConfig(({ mode }) => {
         project("app", { include: testsIn("clients/app") }),
         project("ai", { include: testsIn("clients/ai") }),
         project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
+        project("backend", { include: testsIn("clients/backend") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
         project("client", {
           include: testsIn("clients/typescript"),

@@ -14,11 +14,11 @@ if [ -z "$1" ] || ! files=$(list '*.test.*' | grep --fixed-strings -- "$1"); the
 fi
 
 packages=(clients/typescript)
-if grep --quiet --invert-match -e ^clients/typescript/ -e ^model-tests/ <<<"$files" || [[ $files == *release* ]]; then
+if grep --quiet --invert-match -e ^clients/typescript/ -e ^clients/backend/ -e ^model-tests/ <<<"$files" || [[ $files == *release* ]]; then
     packages+=(clients/react clients/ai)
 fi
 [[ $files != *comparison/* ]] || packages+=(comparison/users)
-[[ $files != *examples/* ]] || packages+=(examples/chat-react examples/team-chat)
+[[ $files != *examples/* ]] || packages+=(clients/backend examples/chat-react examples/team-chat)
 
 mkdir -p target/npm
 # A package may contain the ones before it, so their sources count too.

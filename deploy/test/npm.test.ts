@@ -16,18 +16,18 @@ const installed = (name: string) => join(project, "node_modules/@roomkeeper", na
 beforeAll(async () => {
   cpSync(join(repository, "examples/chat-react"), project, { recursive: true, filter: (path) => !/\/(node_modules|dist)$/.test(path) });
   const [command = "false"] = /npm install .*/.exec(readFileSync(join(repository, "clients/react/README.md"), "utf8")) ?? [];
-  await inProject("sh", "-c", command.replaceAll("PATH/target/dist", DIST));
+  await inProject("sh", "-c", `${command.replaceAll("PATH/target/dist", DIST)} ${join(DIST, artifact(/^roomkeeper-backend-/))}`);
   await inProject("npm", "install", join(DIST, artifact(/^roomkeeper-app-/)), join(DIST, artifact(/^roomkeeper-ai-/)), "ai@6");
 });
 
-test.each(["client", "react", "app", "ai"])("@roomkeeper/%s has its licence and every file that it exports", (name) => {
+test.each(["client", "react", "app", "ai", "backend"])("@roomkeeper/%s has its licence and every file that it exports", (name) => {
   expect(readFileSync(join(installed(name), "LICENSE"), "utf8")).toBe(readFileSync(join(repository, "LICENSE"), "utf8"));
   const { exports } = JSON.parse(readFileSync(join(installed(name), "package.json"), "utf8"));
   const files = JSON.stringify(exports).match(/\.\/[\w/.]+\.[jt]s/g) ?? ["no exports"];
   expect(files.filter((file) => !existsSync(join(installed(name), file)))).toEqual([]);
 });
 
-test.each(["client", "react", "ai"])("each compiled file of @roomkeeper/%s maps to a source in the package", (name) => {
+test.each(["client", "react", "ai", "backend"])("each compiled file of @roomkeeper/%s maps to a source in the package", (name) => {
   const dist = join(installed(name), "dist");
   const compiled = readdirSync(dist, { recursive: true, encoding: "utf8" }).filter((file) => /\.(js|ts)$/.test(file));
   expect(compiled).toContain("index.js");
@@ -39,9 +39,14 @@ test.each(["client", "react", "ai"])("each compiled file of @roomkeeper/%s maps 
 
 test("the types compile, and Node.js imports every entry point", async () => {
   await inProject("npm", "run", "check", "--", "--skipLibCheck", "false");
-  const imports = ["@roomkeeper/client", "@roomkeeper/client/node", "@roomkeeper/react", "@roomkeeper/ai", "roomkeeper:app"].map(
-    (name) => `import "${name}";`,
-  );
+  const imports = [
+    "@roomkeeper/client",
+    "@roomkeeper/client/node",
+    "@roomkeeper/react",
+    "@roomkeeper/ai",
+    "@roomkeeper/backend",
+    "roomkeeper:app",
+  ].map((name) => `import "${name}";`);
   await inProject("node", "--import", "@roomkeeper/app/register", "--input-type=module", "--eval", imports.join(""));
 });
 

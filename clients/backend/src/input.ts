@@ -1,0 +1,32 @@
+/** Reads and checks what comes from outside the package. */
+import { readFileSync } from "node:fs";
+
+export function checkUser(user: string): void {
+  // A lone surrogate has no UTF-8, so two such ids could become the same user.
+  if (typeof user !== "string" || user === "" || Buffer.byteLength(user) > 128 || /[\p{Cc}\p{Cs}]/u.test(user)) {
+    throw new TypeError("user: expected a string of 1 to 128 bytes without control characters");
+  }
+}
+
+/** Errors name the file, and never repeat its content. */
+export function parseSecretFile<Secret>(path: string | URL, parse: (text: string) => Secret): Secret {
+  if (/-----BEGIN|whsec_[\w+/=]{32}/.test(String(path))) throw new TypeError("expected the name of a file, got its content");
+  const text = readFileSync(path, "utf8");
+  try {
+    return parse(text);
+  } catch (error) {
+    throw new TypeError(`${path}: ${(error as Error).message}`);
+  }
+}
+
+/** Returns `undefined` as soon as the stream exceeds the limit. */
+export async function readAtMost(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer | undefined> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of stream) {
+    size += chunk.length;
+    if (size > bytesMax) return undefined;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}

@@ -1,0 +1,130 @@
+/** The retry policy. Once an attempt of a write has an unknown outcome, only a success can settle it. */
+import { randomInt } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { attempt, type Outcome } from "./attempt.js";
+import { RefusedError, UnavailableError, UnknownOutcomeError } from "./errors.js";
+import type { Method } from "./types.js";
+
+/** A node answers within 10 s, if only with `timeout`. */
+const ATTEMPT_MS = 12_000;
+
+export interface Command {
+  method: Method;
+  /** From `/v1/`, with any query. */
+  path: string;
+  body?: object | undefined;
+  /** Whether a write may be sent again after an unknown outcome. Reads always may. */
+  isIdempotent?: boolean;
+  /** For a publish: the message's id, and the path of the room that it creates if that is missing. */
+  message?: { id: string; roomPath: string };
+}
+
+interface Settings {
+  url: string | readonly string[];
+  ca: string | Buffer | undefined;
+  timeoutMs: number;
+  /** Returns the header that names the caller. */
+  identify(): Promise<Record<string, string>>;
+}
+
+const backoffMs = (failures: number): number => (10 + 10 * Math.random()) * 2 ** Math.min(failures, 7);
+
+/** Requests use one node until it fails, so that a frozen node does not delay them all. */
+export class Nodes {
+  readonly #settings: Settings;
+  readonly #urls: string[];
+  #current: number;
+  /** A cluster's format never falls, so one positive answer is enough. */
+  #hasFormat5 = false;
+
+  constructor(settings: Settings) {
+    if (!(settings.timeoutMs > 0)) throw new TypeError("timeoutMs: expected a positive number");
+    this.#settings = settings;
+    this.#urls = parseUrls(settings.url);
+    this.#current = randomInt(this.#urls.length);
+  }
+
+  async call<Reply>(command: Command, deadline = performance.now() + this.#settings.timeoutMs): Promise<Reply> {
+    const { method, message } = command;
+    const isWrite = method !== "GET";
+    const body = command.body && Buffer.from(JSON.stringify(command.body));
+    if (isWrite) await this.#requireFormat5(deadline);
+
+    const untrusted = new Set<number>();
+    let path = command.path;
+    let mayHaveRun = false;
+    try {
+      for (let attempts = 1; ; attempts++) {
+        if (mayHaveRun && message && path === command.path) {
+          // The room may have stored the message and then been deleted. A retry that names its life cannot create it again.
+          const { life } = await this.call<{ life: string }>({ method: "GET", path: message.roomPath }, deadline);
+          path += `?life=${life}`;
+        }
+        const node = this.#current;
+        const outcome = await this.#send(this.#urls[node] + path, method, body, deadline);
+        if (outcome.kind === "answered") return outcome.reply as Reply;
+        if (outcome.kind === "refused") {
+          const { code, retry_after_ms: waitMs } = outcome.error.details;
+          if (code !== "rate_limited" || waitMs === undefined) throw outcome.error;
+          await pauseOrThrow(waitMs + backoffMs(0), deadline, outcome.error);
+          continue;
+        }
+
+        if (this.#current === node) this.#current = (node + 1) % this.#urls.length;
+        const reason = `${this.#urls[node]}: ${outcome.reason}`;
+        if (outcome.kind === "untrusted" && untrusted.add(node).size === this.#urls.length) {
+          throw new UnavailableError(`${reason}; check the host name, and pass the content of the cluster's ca.crt as \`ca\``);
+        }
+        mayHaveRun ||= isWrite && outcome.kind === "unknown";
+        if (mayHaveRun && !command.isIdempotent) throw new UnavailableError(reason);
+        await pauseOrThrow(backoffMs(attempts), deadline, new UnavailableError(reason));
+      }
+    } catch (error) {
+      throw mayHaveRun ? new UnknownOutcomeError(error, message?.id) : error;
+    }
+  }
+
+  async #send(address: string, method: Method, body: Buffer | undefined, deadline: number): Promise<Outcome> {
+    const { ca, timeoutMs, identify } = this.#settings;
+    const url = new URL(address);
+    // The node relays, so the token reaches only the configured addresses.
+    url.searchParams.set("route", "proxy");
+    const headers = { ...(await identify()), ...(body && { "Content-Type": "application/json", "Content-Length": body.length }) };
+    // With a short timeout, a silent node must leave time for another.
+    const shareMs = timeoutMs / Math.min(this.#urls.length, 2);
+    const attemptMs = Math.max(50, Math.min(ATTEMPT_MS, shareMs, deadline - performance.now()));
+    return attempt(url, { method, headers, ca }, body, attemptMs);
+  }
+
+  /** Older nodes ignore unknown fields, so they would create an open room in spite of `members`. */
+  async #requireFormat5(deadline: number): Promise<void> {
+    if (this.#hasFormat5) return;
+    const { format = 0 } = await this.call<{ format?: number }>({ method: "GET", path: "/v1/cluster" }, deadline);
+    if (format < 5) {
+      const message = "the cluster lacks format 5: upgrade all nodes, then run `roomkeeper upgrade finish`";
+      throw new RefusedError(400, { code: "bad_request", message });
+    }
+    this.#hasFormat5 = true;
+  }
+}
+
+async function pauseOrThrow(pauseMs: number, deadline: number, error: Error): Promise<void> {
+  if (performance.now() + pauseMs >= deadline) throw error;
+  await sleep(pauseMs);
+}
+
+function parseUrls(given: string | readonly string[]): string[] {
+  const listed = typeof given === "string" ? given.split(",") : (given ?? []);
+  const urls = [...new Set(listed.map((url) => url.trim().replace(/\/+$/, "")))];
+  if (urls.length === 0 || !urls.every((url) => /^https?:\/\/[^\s?#@]+$/.test(url) && URL.canParse(url))) {
+    throw new TypeError(`url: expected addresses such as https://node1:7700, got ${JSON.stringify(given)}`);
+  }
+  return urls;
+}
+
+export function pathOfRoom(room: string): string {
+  // These would select another route.
+  if (typeof room !== "string" || ["", ".", ".."].includes(room)) throw new TypeError(`room: ${JSON.stringify(room)} is not a valid name`);
+  return `/v1/rooms/${encodeURIComponent(room)}`;
+}

@@ -1,0 +1,94 @@
+/** Against a real node with TLS and two token keys. */
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
+
+import names from "../../direct-names.json";
+import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
+import { Backend, SigningKey } from "../src/index.js";
+
+const folder = mkdtempSync(join(tmpdir(), "roomkeeper-backend-"));
+const key = new SigningKey(SECRET, { secret: true });
+let url: string;
+let backend: Backend;
+
+const connect = (user, options = {}) => new Backend({ url, user, key, ca: readFileSync(join(folder, "node.crt")), ...options });
+
+beforeAll(async () => {
+  const run = (program, args) => execFileSync(program, args.split(" "), { cwd: folder, env: { PATH: process.env["PATH"] }, stdio: "pipe" });
+  run(process.env["ROOMKEEPER_BIN"], "token key --out token-2.key");
+  run(
+    "openssl",
+    "req -x509 -newkey ed25519 -nodes -keyout node.key -out node.crt -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE",
+  );
+  const node = await startTokenNode(1, {
+    FIRST_KEY: SECRET,
+    ROOMKEEPER_AUTH_KEYS: `main HS256 env:FIRST_KEY,main-2 EdDSA file:${folder}/token-2.key.pub`,
+    ROOMKEEPER_TLS_CERTIFICATE: join(folder, "node.crt"),
+    ROOMKEEPER_TLS_CA: join(folder, "node.crt"),
+    ROOMKEEPER_TLS_KEY: join(folder, "node.key"),
+  });
+  url = node.url.replace("http", "https");
+  backend = connect("site");
+  return async () => {
+    await node.stop();
+    rmSync(folder, { recursive: true });
+  };
+});
+
+const signIn = (user) => connect(user, { token: () => backend.token(user) });
+
+async function membersOf(room) {
+  const users = [];
+  for await (const { user } of backend.grants(room)) users.push(user);
+  return users;
+}
+
+test("direct conversations have the same names as in Python", async () => {
+  const named = connect(names.backend);
+  await named.create(names.secret_room, { meta: { secret: names.secret } });
+  for (const [room, [one, other]] of Object.entries(names.rooms)) {
+    expect([await named.direct(one, other), await named.direct(other, one)]).toEqual([room, room]);
+    expect(await membersOf(room)).toEqual([...new Set([one, other])]);
+  }
+});
+
+test("backends that start at once agree on the name, whichever key they have", async () => {
+  const keys = [key, key, SigningKey.fromFile(join(folder, "token-2.key"))];
+  const rooms = await Promise.all(keys.map((key) => connect("new", { key }).direct("ann", "bob")));
+  expect(new Set(rooms).size).toBe(1);
+});
+
+test("a user with all rights can neither take a name first nor read the secret", async () => {
+  const eve = connect("eve");
+  expect(await eve.direct("ann", "cy")).not.toBe(await backend.direct("ann", "cy"));
+  await expect(eve.request("GET", "/v1/rooms/~site:direct")).rejects.toMatchObject({ code: "forbidden" });
+  expect(() => backend.token("site")).toThrow("the backend's own id");
+});
+
+test("a member's token opens only their own conversations, and creates none", async () => {
+  const room = await backend.direct("ann", "dan");
+  const sent = await signIn("ann").publish(room, Uint8Array.of(255));
+  expect(await signIn("dan").request("GET", `/v1/rooms/${room}/messages?last=1`)).toMatchObject({ items: [{ ...sent, data_b64: "/w==" }] });
+  await expect(signIn("eve").publish(room, "hi")).rejects.toMatchObject({ code: "forbidden" });
+  await expect(signIn("eve").create("dm:mine")).rejects.toMatchObject({ code: "forbidden" });
+});
+
+test("opening a conversation readmits only that user, keeps their actions, and works after a deletion", async () => {
+  const room = await backend.direct("ann", "fay");
+  await backend.revoke(room, "fay");
+  await backend.grant(room, "ann", { actions: ["history"] });
+  await backend.direct("ann", "fay");
+  expect(await membersOf(room)).toEqual(["ann"]);
+  await expect(signIn("ann").publish(room, "hi")).rejects.toMatchObject({ code: "forbidden" });
+  await backend.direct("fay", "ann");
+  expect(await membersOf(room)).toEqual(["ann", "fay"]);
+  await backend.delete(room);
+  expect(await backend.direct("ann", "fay")).toBe(room);
+});
+
+test("an untrusted certificate names the option that helps", async () => {
+  await expect(connect("site", { ca: undefined }).delete("room")).rejects.toThrow("ca.crt as `ca`");
+});
