@@ -1,11 +1,13 @@
 """Conversations and search, against a real node."""
 
 import asyncio
+import json
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import Node
+from dev_cluster import REPOSITORY
 from roomkeeper import AsyncClient, Client, Message, RefusedError
 
 
@@ -13,6 +15,28 @@ from roomkeeper import AsyncClient, Client, Message, RefusedError
 def bob(node: Node) -> Iterator[Client]:
     with Client(node.url, token=node.key.sign("bob", {"talk:*": ["publish", "subscribe", "history"]}), ca=node.ca) as client:
         yield client
+
+
+def test_direct_conversations_have_the_same_names_as_in_node_js(node: Node) -> None:
+    names = json.loads((REPOSITORY / "clients/direct-names.json").read_bytes())
+    with Client(node.url, token=node.key.sign(names["backend"], {"dm:*": ["create", "manage"]}), ca=node.ca) as backend:
+        backend.create(names["secret_room"], meta={"secret": names["secret"]})
+        for room, (one, other) in names["rooms"].items():
+            assert backend.direct(one, other) == backend.direct(other, one) == room
+            assert {grant["user"] for grant in backend.grants(room)["grants"]} == {one, other}
+
+
+def test_direct_conversation_readmits_only_the_user_who_opens_it(admin: Client, bob: Client) -> None:
+    room = admin.direct("bob", "cy", prefix="talk:", meta={"title": "Tea"})
+    assert bob.summary(room)["meta"] == {"direct": True, "title": "Tea"}
+    bob.revoke(room)
+    admin.direct("cy", "bob", prefix="talk:")
+    assert [grant["user"] for grant in admin.grants(room)["grants"]] == ["cy"]
+    admin.direct("bob", "cy", prefix="talk:")
+    assert bob.summary(room)["members"] == ["bob", "cy"]
+    admin.delete(room)
+    with pytest.raises(ValueError, match="^user:"):
+        admin.direct("bob", "cy\ndan")
 
 
 def test_room_describes_itself(admin: Client, bob: Client) -> None:

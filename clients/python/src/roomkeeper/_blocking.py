@@ -194,6 +194,7 @@ class Client:
     cursor = _blocking(AsyncClient.cursor)
     ticket = _blocking(AsyncClient.ticket)
     create = _blocking(AsyncClient.create)
+    direct = _blocking(AsyncClient.direct)
     set_options = _blocking(AsyncClient.set_options)
     delete = _blocking(AsyncClient.delete)
     room = _blocking(AsyncClient.room)

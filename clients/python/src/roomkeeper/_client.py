@@ -10,6 +10,7 @@ import httpx
 
 from . import types
 from ._conversations import ConversationCommands
+from ._direct import fetch_secret, hash_pair
 from ._errors import UnavailableError
 from ._file import CheckedFile, NewFile, check_files
 from ._files import FileCommands
@@ -17,6 +18,7 @@ from ._follower import AsyncFollower, Start
 from ._io import AsyncIo, Io, Response
 from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
+from ._tokens import check_user
 from ._upload import Uploads
 from ._wire import Request, encode_fields, encode_json, encode_list, read_body
 
@@ -268,6 +270,22 @@ class AsyncClient(ConversationCommands, FileCommands):
         request = Request("PUT", ["rooms", room], body=body, is_idempotent=if_missing, feature="conversations" if is_conversation else None)
         return cast(types.Created, await self._call(request))
 
+    async def direct(self, user: str, other: str, *, prefix: str = "dm:", meta: Mapping[str, object] | None = None) -> str:
+        """Opens the private conversation of two users, and returns its room. The token needs `create` and `manage` for the prefix.
+
+        The name depends on this client's user, but not on the order of the two. If `user` has left, they become a member again.
+        `meta` applies only to a new room.
+        """
+        check_user(user)
+        check_user(other)
+        room = prefix + hash_pair(await fetch_secret(self._nodes), user, other)
+        created = await self.create(
+            room, members=sorted({user, other}), meta={"direct": True, **(meta or {})}, receipts=True, if_missing=True
+        )
+        if created.get("existed") and not await self._is_member(room, user):
+            await self.grant(room, user)
+        return room
+
     async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
         """Changes limits, and returns all options."""
         request = Request("PATCH", ["rooms", room], {"life": life}, encode_fields(options=options))
@@ -394,6 +412,14 @@ class AsyncClient(ConversationCommands, FileCommands):
         query = {"replace": replace, "grants": grants}
         request = Request("POST", ["rooms", room, "import"], query, file, silence=TRANSFER_SILENCE_SECONDS)
         return cast(types.Imported, await self._call(request))
+
+    async def _is_member(self, room: str, user: str) -> bool:
+        page = await self.grants(room)
+        while not any(grant["user"] == user for grant in page["grants"]):
+            if "next" not in page:
+                return False
+            page = await self.grants(room, after=page["next"])
+        return True
 
     async def _append(self, room: str, route: str, messages: list[dict[str, Any]], life: str | None, **fields: object) -> types.Published:
         ids = [message["id"] for message in messages]

@@ -11,6 +11,7 @@ import httpx
 
 from ._io import Io
 from ._pem import decode_text, find_blocks, read_file
+from ._tokens import read_user
 from ._wire import Request, encode_path, omit_none, read_error, read_head_error
 
 Token = str | Callable[[], str | Awaitable[str]]
@@ -55,6 +56,13 @@ class Nodes:
     async def token_for(self, request: Request) -> str | None:
         if request.token is not None:
             return _parse_token(request.token)
+        return await self._own_token()
+
+    async def own_user(self) -> str:
+        token = await self._own_token()
+        return (self._user or "anonymous") if token is None else read_user(token)
+
+    async def _own_token(self) -> str | None:
         token = self._token
         if token is None and self._fetch_token is not None:
             token = self._token = _parse_token(await self.io.resolve(self._fetch_token()))

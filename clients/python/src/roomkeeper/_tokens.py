@@ -60,8 +60,7 @@ class SigningKey:
         id: str | None = None,
     ) -> str:
         """Returns a token for `ttl` seconds. `scopes` maps patterns such as `chat.*` to actions. Operators can revoke it by `id`."""
-        if not isinstance(user, str) or not 1 <= len(user.encode()) <= 128 or re.search(r"[\x00-\x1f\x7f-\x9f]", user):
-            raise ValueError("user: expected a string of 1 to 128 bytes without control characters")
+        check_user(user)
         if scopes is not None and not isinstance(scopes, Mapping):
             raise TypeError('scopes: expected a mapping such as {"chat.*": ["publish"]}')
         seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
@@ -83,6 +82,19 @@ class SigningKey:
         if len(token) > TOKEN_BYTES_MAX:
             raise ValueError("scopes: the token exceeds 8 KiB; use patterns or grants instead of listing rooms")
         return token
+
+
+def check_user(user: str) -> None:
+    if not isinstance(user, str) or not 1 <= len(user.encode()) <= 128 or re.search(r"[\x00-\x1f\x7f-\x9f]", user):
+        raise ValueError("user: expected a string of 1 to 128 bytes without control characters")
+
+
+def read_user(token: str) -> str:
+    """Returns a token's user, unverified."""
+    try:
+        return str(jwt.decode(token, options={"verify_signature": False, "require": ["sub"]})["sub"])
+    except jwt.InvalidTokenError as error:
+        raise ValueError("token: expected a JWT with the claim `sub`") from error
 
 
 def _encode_scope(rooms: str, actions: Sequence[Action]) -> dict[str, object]:
