@@ -1,20 +1,10 @@
-import { sign } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { SigningKey } from "@roomkeeper/backend";
 
-const key = readFileSync(process.argv[2]);
+const key = SigningKey.fromFile(process.argv[2]);
 
 /** @param {string} user */
-function tokenFor(user) {
-  const header = { alg: "EdDSA", kid: "main" };
-  const claims = {
-    sub: user,
-    exp: Math.floor(Date.now() / 1000) + 3600,
-    scopes: [{ rooms: "group:*", actions: ["create", "publish", "subscribe", "history", "presence"] }],
-  };
-  const content = [header, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
-  return `${content}.${sign(null, Buffer.from(content), key).toString("base64url")}`;
-}
+const tokenFor = (user) => key.sign(user, { "group:*": ["create", "publish", "subscribe", "history", "presence"] });
 
 createServer((request, response) => {
   // Replace this line with your own sign-in. Here the browser asks for a name and a password.

@@ -1,21 +1,14 @@
-// Serves the page beside it, and tokens to people who are signed in. Needs Node.js only.
-import { sign } from "node:crypto";
+// Serves the page beside it, and tokens to people who are signed in.
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { SigningKey } from "@roomkeeper/backend";
 
 const file = (name) => readFileSync(new URL(name, import.meta.url));
-const key = file("token.key");
+const key = SigningKey.fromFile(new URL("token.key", import.meta.url));
 
 /** A token for this user, valid for an hour: a JWT. */
 function tokenFor(user) {
-  const header = { alg: "EdDSA", kid: "main" };
-  const claims = {
-    sub: user,
-    exp: Math.floor(Date.now() / 1000) + 3600,
-    scopes: [{ rooms: "hello", actions: ["create", "publish", "subscribe", "history"] }],
-  };
-  const content = [header, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
-  return `${content}.${sign(null, Buffer.from(content), key).toString("base64url")}`;
+  return key.sign(user, { hello: ["create", "publish", "subscribe", "history"] });
 }
 
 /** Who is signed in. Your application knows that already; here the browser asks for a name and a password. */

@@ -1,6 +1,5 @@
 /** Serves the page and its API, and registers the app, the webhook and the bot with the cluster. */
 import { execFile } from "node:child_process";
-import { createPrivateKey } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -8,14 +7,14 @@ import type { AddressInfo } from "node:net";
 import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { Backend, SigningKey } from "@roomkeeper/backend";
 
 import { BACKEND, GENERAL, type Team } from "../app/model.ts";
-import { readBody } from "./body.ts";
-import { Cluster, HttpError, MEMBER } from "./cluster.ts";
+import { HttpError, readBody, statusOf } from "./http.ts";
 import { Notifier } from "./notifier.ts";
 import { policyFor } from "./policy.ts";
 import { WebPush } from "./push.ts";
-import { addReceipts, admit, member, openRoom, publicChannels } from "./rooms.ts";
+import { addReceipts, admit, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
@@ -37,15 +36,23 @@ function readPage(): Map<string, { type: string; content: Buffer }> {
   return new Map(names.map((name) => [name === "index.html" ? "/" : `/${name}`, read(name)]));
 }
 
+/** Asks one node for the addresses of all. */
+async function discoverNodes(url: string, key: SigningKey | undefined): Promise<string[]> {
+  const backend = new Backend({ url, user: BACKEND, key, timeoutMs: 10_000 });
+  const { nodes } = await backend.request<{ nodes: { url: string }[] }>("GET", "/v1/cluster").catch((error: Error) => {
+    throw statusOf(error) === 401 ? new Error(`${url}: ${error.message}. Set CHAT_KEY to the file of the private key "main".`) : error;
+  });
+  return nodes.map((node) => node.url);
+}
+
 /** Starts the chat on the cluster at `url`, with the command line `program`. Rejects if it cannot, and then holds no port. */
 export async function startBackend(program: string, url: string, defaultPort: number): Promise<void> {
   const keyFile = process.env["CHAT_KEY"];
-  const cluster = new Cluster(url, keyFile ? createPrivateKey(readFileSync(keyFile)) : undefined);
-  await cluster.discover().catch((error: HttpError) => {
-    throw error.status === 401 ? new Error(`${url}: ${error.message}. Set CHAT_KEY to the file of the private key "main".`) : error;
-  });
+  const key = keyFile ? SigningKey.fromFile(keyFile) : undefined;
+  const nodes = await discoverNodes(url, key);
+  const backend = new Backend({ url: nodes, user: BACKEND, key });
   const page = readPage();
-  const pageHeaders = { "Content-Security-Policy": policyFor(cluster.nodes), "X-Content-Type-Options": "nosniff" };
+  const pageHeaders = { "Content-Security-Policy": policyFor(nodes), "X-Content-Type-Options": "nosniff" };
   const push = new WebPush(Boolean(process.env["CHAT_PUSH_LOOPBACK"]));
   let notifier: Notifier | undefined;
 
@@ -55,14 +62,14 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     const { pathname, searchParams } = new URL(request.url ?? "/", "http://localhost");
     switch (`${request.method} ${pathname}`) {
       case "GET /api/team":
-        return { nodes: cluster.nodes, users: USERS, hasTokens: Boolean(keyFile) } satisfies Team;
+        return { nodes, users: USERS, hasTokens: Boolean(keyFile) } satisfies Team;
       case "POST /api/token":
-        return cluster.token(userOf(request), MEMBER);
+        return key && backend.token(userOf(request), ["team:*"]);
       case "GET /api/channels":
         userOf(request);
-        return publicChannels(cluster);
+        return publicChannels(backend);
       case "POST /api/open":
-        return openRoom(cluster, USERS, userOf(request), searchParams);
+        return openRoom(backend, USERS, userOf(request), searchParams);
       case "GET /api/push":
         return push.publicKey;
       case "POST /api/push":
@@ -85,15 +92,16 @@ export async function startBackend(program: string, url: string, defaultPort: nu
       const body = await answer(request, response);
       if (!response.headersSent) reply(200, body);
     } catch (error) {
-      if (!(error instanceof HttpError)) console.error(error);
-      reply(error instanceof HttpError ? error.status : 500, { error: (error as Error).message });
+      const status = statusOf(error);
+      if (status === 500) console.error(error);
+      reply(status, { error: (error as Error).message });
     }
   }).listen(Number(process.env["CHAT_PORT"] ?? defaultPort), "127.0.0.1");
   await once(server, "listening");
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 
   // In production an operator runs these commands, and the backend gets only the webhook's secret.
-  const token = cluster.token(BACKEND, MEMBER, { cluster_role: "admin" });
+  const token = key?.sign(BACKEND, {}, { role: "admin" });
   const env = { ...process.env, ROOMKEEPER_URL: url, ...(token && { ROOMKEEPER_TOKEN: token }) };
   const roomkeeper = async (...args: string[]) => (await promisify(execFile)(program, args, { env })).stdout.trim();
   try {
@@ -103,7 +111,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
     // Earlier versions added this plain webhook. It is removed last, so that an interrupted upgrade is repeated.
     if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) {
-      await addReceipts(cluster);
+      await addReceipts(backend);
       await roomkeeper("webhook", "remove", "team-chat");
     }
     const { CHAT_BOT_URL: bot = `${origin}/v1/chat/completions`, CHAT_BOT_HEADERS: headers } = process.env;
@@ -118,7 +126,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
       "--replace",
       ...(headers ? ["--header-file", headers] : []),
     );
-    await admit(cluster, GENERAL, { meta: { title: "general", topic: "For the whole team" }, members: USERS.map((user) => member(user)) });
+    await admit(backend, GENERAL, USERS, { meta: { title: "general", topic: "For the whole team" } });
   } catch (error) {
     server.close();
     throw error;

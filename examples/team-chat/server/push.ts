@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { generateRequestDetails, generateVAPIDKeys, type PushSubscription } from "web-push";
 
 import type { Notice } from "../app/model.ts";
-import { HttpError } from "./cluster.ts";
+import { HttpError } from "./http.ts";
 
 /** Push services write to this address about problems. Put your own here. */
 const CONTACT = "mailto:chat@example.com";
@@ -51,7 +51,8 @@ export class WebPush {
   }
 
   async #sendTo(user: string, device: PushSubscription, notice: Notice): Promise<void> {
-    const options = { vapidDetails: { subject: CONTACT, ...this.#keys }, topic: notice.tag, TTL: TTL_SECONDS };
+    // Android delays a push of normal urgency while it dozes. There is no `topic`: Firebase keeps only four for an offline device.
+    const options = { vapidDetails: { subject: CONTACT, ...this.#keys }, urgency: "high", TTL: TTL_SECONDS } as const;
     const { method, headers, body } = generateRequestDetails(device, JSON.stringify(notice), options);
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const response = await fetch(device.endpoint, { method, headers, body: new Uint8Array(body), redirect: "error", signal });

@@ -2,8 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setTimeout } from "node:timers/promises";
 
-import { readBody } from "./body.ts";
-import { HttpError } from "./cluster.ts";
+import { HttpError, readBody } from "./http.ts";
 
 const ABOUT =
   "I am a stand-in, not a language model. Each word is stored in the room as it arrives: " +

@@ -1,7 +1,7 @@
 /** A push service on loopback. It also holds the browsers' keys, so it decrypts what the backend sends (RFC 8291). */
 import { createDecipheriv, createECDH, hkdfSync, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { onTestFinished } from "vitest";
@@ -31,10 +31,12 @@ export async function startPushService() {
   }
 
   const received: (Notice & { device: string })[] = [];
+  const headers: IncomingHttpHeaders[] = [];
   /** The HTTP status for a device, if it is not 201. */
   const statuses = new Map<string, number>();
   const server = createServer(async (request, response) => {
     const name = request.url!.slice(1);
+    headers.push(request.headers);
     received.push({ device: name, ...decrypt(await buffer(request)) });
     response.writeHead(statuses.get(name) ?? 201).end();
   });
@@ -46,5 +48,5 @@ export async function startPushService() {
     endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}/${name}`,
     keys: { p256dh: publicKey.toString("base64url"), auth: auth.toString("base64url") },
   });
-  return { received, statuses, subscriptionOf };
+  return { received, headers, statuses, subscriptionOf };
 }

@@ -63,6 +63,14 @@ test("each user gets only their own message, once, and nothing when it is cleare
   ]);
 });
 
+test("a push is urgent, has no collapse key, and cuts no emoji", async () => {
+  const { post, received, headers } = await start("bob/phone");
+  await post("room.unread", { messages: [said(1, `a${"🇳🇴".repeat(200)}`)], users: [{ user: "bob", reason: "message", offset: 1 }] });
+  expect(received).toMatchObject([{ body: `a${"🇳🇴".repeat(99)}` }]);
+  expect(headers).toMatchObject([{ urgency: "high" }]);
+  expect(headers[0]).not.toHaveProperty("topic");
+});
+
 test("a notification names the message's files", async () => {
   const { post, received } = await start("bob/phone");
   const files = ["__init__.py", "b.txt"].map((name) => ({ id: name, name, type: "text/plain", size: 1 }));

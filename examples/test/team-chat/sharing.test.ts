@@ -4,7 +4,7 @@ import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { isOnDisk } from "../../../console/test/chromium.js";
-import { MEMBER } from "../../team-chat/server/cluster.js";
+import { MEMBER } from "../../team-chat/server/rooms.js";
 import { act, button, goOffline, goOnline, inspect, inspectPhone, link, message, openBrowser, PHONE, say, thread } from "./pages.js";
 import { cornersOf, METADATA, RECORDING, rareWord, readLog, type Sample, SCRIPTED_SVG, takePhoto } from "./samples.js";
 import { startChat } from "./start.js";
