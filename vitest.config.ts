@@ -7,6 +7,7 @@ import { defaultExclude, defineConfig, type TestProjectInlineConfiguration } fro
 const SLOW = [
   "clients/typescript/test/browser.test.ts",
   "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/players.test.ts",
   "clients/typescript/test/scenarios/browsers.test.ts",
   "clients/typescript/test/soak.test.ts",
   "comparison/users/test/run.test.ts",
@@ -30,6 +31,8 @@ const SLOW = [
 const STANDALONE = [
   "clients/typescript/test/device-limits.test.ts",
   "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/metadata.test.ts",
+  "clients/typescript/test/players.test.ts",
   "clients/typescript/test/schedules.test.ts",
   "clients/typescript/test/transport/*.test.ts",
   "comparison/users/test/*.test.ts",

@@ -13,10 +13,25 @@ const RENEW_MS = 10_000;
 const AFTER_ERROR_MS = 60_000;
 const NONE: FileUrl = {};
 
-/** A URL of a file or a thumbnail, for `<img>`, `<video>` or `<a>`. It is replaced before it expires, and after an unsent file was sent. */
+interface Known {
+  readonly room: unknown;
+  readonly id: string;
+  readonly result: FileUrl;
+  /** Of the players that had the previous URL. A new `src` resets a player. */
+  readonly playbacks: Playback[];
+}
+
+interface Playback extends Pick<HTMLMediaElement, "currentTime" | "playbackRate" | "paused"> {
+  readonly player: HTMLMediaElement;
+}
+
+/**
+ * A URL of a file or a thumbnail. It is replaced before it expires, and after an unsent file was sent. Pictures and players then load the
+ * file again, which `useFileSource` avoids.
+ */
 export function useFileUrl(name: string, id: string | undefined): FileUrl {
   const room = useClient()?.room(name);
-  const [known, setKnown] = useState<{ readonly room: unknown; readonly id: string; readonly result: FileUrl }>();
+  const [known, setKnown] = useState<Known>();
   useEffect(() => {
     if (!room || id === undefined) return;
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -24,7 +39,7 @@ export function useFileUrl(name: string, id: string | undefined): FileUrl {
     let shown: string | undefined;
     const show = (result: FileUrl, againMs: number) => {
       if (isOver) return;
-      if (result.error || result.url !== shown) setKnown({ room, id, result });
+      if (result.error || result.url !== shown) setKnown({ room, id, result, playbacks: playbacksOf(shown) });
       shown = result.url;
       timer = setTimeout(ask, againMs);
     };
@@ -39,5 +54,27 @@ export function useFileUrl(name: string, id: string | undefined): FileUrl {
       clearTimeout(timer);
     };
   }, [room, id]);
+  useEffect(() => {
+    for (const playback of known?.playbacks.splice(0) ?? []) {
+      if (playback.player.getAttribute("src") === known?.result.url) resume(playback);
+    }
+  }, [known]);
   return known && known.room === room && known.id === id ? known.result : NONE;
+}
+
+function playbacksOf(url: string | undefined): Playback[] {
+  const players = Array.from(globalThis.document?.querySelectorAll<HTMLMediaElement>("audio, video") ?? []);
+  return players
+    .filter((player) => player.getAttribute("src") === url)
+    .map((player) => ({ player, currentTime: player.currentTime, playbackRate: player.playbackRate, paused: player.paused }));
+}
+
+function resume({ player, paused, ...position }: Playback): void {
+  Object.assign(player, position);
+  if (paused) player.pause();
+  else {
+    player.play().catch(() => {
+      // A failed load is an `error` event too, and a pause is no failure.
+    });
+  }
 }

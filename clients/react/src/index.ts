@@ -2,6 +2,8 @@ export { RoomkeeperProvider, useClient } from "./provider.js";
 export type { RoomkeeperProviderProps } from "./provider.js";
 export { useConnection } from "./connection.js";
 export type { Connection } from "./connection.js";
+export { useFileSource } from "./file-source.js";
+export type { FileSource } from "./file-source.js";
 export { useFileUrl } from "./file-url.js";
 export type { FileUrl } from "./file-url.js";
 export { useGrantedRooms, useGrants } from "./grants.js";

@@ -1,8 +1,8 @@
-import { act, StrictMode } from "react";
+import { act, type ReactNode, StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { RoomkeeperProvider, useFileUrl } from "../src/index.js";
+import { RoomkeeperProvider, useFileSource, useFileUrl } from "../src/index.js";
 import { FakeClient } from "./fake-client.js";
 
 test("a file's URL is renewed while it is shown, and never belongs to another file", async () => {
@@ -39,4 +39,51 @@ test("a file's URL is renewed while it is shown, and never belongs to another fi
   urls.clear();
   expect(await show("photo", 10_000)).toBe("gone");
   expect([await show(undefined), vi.getTimerCount()]).toEqual(["nothing", 0]);
+});
+
+function mount(methods: object) {
+  vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
+  vi.useFakeTimers();
+  const fake = new FakeClient();
+  Object.assign(fake.room("a").room, methods);
+  const root = createRoot(document.body.appendChild(document.createElement("div")));
+  onTestFinished(() => {
+    act(() => root.unmount());
+    vi.useRealTimers();
+  });
+  return (child: ReactNode) => act(async () => root.render(<RoomkeeperProvider client={fake.client}>{child}</RoomkeeperProvider>));
+}
+
+test("a player continues at its position when its URL is renewed", async () => {
+  let url = "blob:first";
+  const Player = () => <video muted src={useFileUrl("a", "talk").url} />;
+  await mount({ fileUrl: async () => url })(<Player />);
+  const player = document.querySelector("video")!;
+  await Object.assign(player, { currentTime: 58, playbackRate: 2 }).play();
+  const setAttribute = player.setAttribute.bind(player);
+  // As in a browser, a new `src` resets the player.
+  player.setAttribute = (name, value) => {
+    setAttribute(name, value);
+    Object.assign(player, { currentTime: 0, playbackRate: 1 }).pause();
+  };
+  url = "blob:second";
+  await act(() => vi.advanceTimersByTimeAsync(10_000));
+  expect([player.src, player.currentTime, player.playbackRate, player.paused]).toEqual([url, 58, 2, false]);
+});
+
+test("an element is bound once for each file, and does not keep the error of another", async () => {
+  const stop = vi.fn();
+  const showFile = vi.fn().mockReturnValue(stop);
+  const Picture = ({ id }: { id: string }) => {
+    const { ref, error } = useFileSource("a", id);
+    return <img ref={ref} alt={error?.message ?? id} />;
+  };
+  const render = mount({ showFile });
+  await render(<Picture id="one" />);
+  const image = document.querySelector("img")!;
+  act(() => showFile.mock.lastCall![2].onError(new Error("gone")));
+  expect(image.alt).toBe("gone");
+  await render(<Picture id="two" />);
+  expect([image.alt, stop.mock.calls.length]).toEqual(["two", 1]);
+  expect(showFile.mock.calls.map(([id, element]) => element === image && id)).toEqual(["one", "two"]);
 });

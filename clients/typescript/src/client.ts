@@ -12,6 +12,7 @@ import type { Extras } from "./extras.js";
 import { Attachments } from "./files/attachments.js";
 import { UnsentBytes } from "./files/bytes.js";
 import { Downloads } from "./files/downloads.js";
+import { toInputs } from "./files/inputs.js";
 import { Inbox } from "./inbox/inbox.js";
 import { indexedDbStorage } from "./indexeddb.js";
 import { KnownRooms } from "./known.js";
@@ -272,6 +273,7 @@ class ClientState {
       setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
       close: () => this.#close(),
       wipe: () => this.#wipe(),
+      mayKeepLocation: async (file) => this.#extras.files.mayKeepLocation(toInputs({ files: [file] })[0]!),
     };
   }
 

@@ -12,7 +12,7 @@ export const OUTBOX = "o";
 export const FILE_OUTBOX = "o\uffff/f/";
 export const BYTES = "o\uffff/b/";
 
-/** The last character of a key of bytes: the file as it was attached, encoded again, or its thumbnail. */
+/** The last character of a key of bytes: the file as it was attached, without its metadata, or its thumbnail. */
 const VERSIONS = ["o", "e", "t"] as const;
 
 /** The messages of one `send` or `sendAll`. The server stores all of them or none. */
@@ -56,7 +56,7 @@ export interface Group {
   readonly allowGaps?: true;
   /** Set if its only message has files: the key of the bytes for each upload, thumbnails included. */
   readonly bytes?: Readonly<Record<string, string>>;
-  /** Stored bytes beyond the sizes of its files: thumbnails, and the originals of JPEGs that were encoded again. */
+  /** Stored bytes beyond the sizes of its files: thumbnails, and the originals of pictures whose metadata was removed. */
   readonly extraSize?: number | undefined;
   /** Set until its pictures are prepared, by file. It is not uploaded before. */
   readonly pictures?: Readonly<Record<string, PicturePlan>> | undefined;
@@ -73,7 +73,7 @@ export type Signature = Pick<Group, "written" | "user" | "login" | "candidates">
 export interface PicturePlan {
   /** The id for its thumbnail. It is chosen in advance, so that preparing the picture again gives the same message. */
   readonly thumbnail: string;
-  /** Whether a JPEG keeps its bytes. */
+  /** Whether a picture keeps its metadata. */
   readonly isOriginal: boolean;
 }
 
@@ -108,7 +108,7 @@ export function versionOf(key: string, version: (typeof VERSIONS)[number]): stri
 }
 
 /**
- * The keys that may have bytes of these groups, some of them twice. An original stays beside its new encoding, since a tab of an earlier
+ * The keys that may have bytes of these groups, some of them twice. An original stays beside its cleaned copy, since a tab of an earlier
  * release may still name it.
  */
 export function bytesOf(groups: readonly Group[]): string[] {

@@ -36,6 +36,7 @@ function lazyExtras(connection: Connection): Extras {
     lacksFiles: () => lacksFiles,
     files: {
       download: async (...args) => (await files()).download(...args),
+      mayKeepLocation: async (...args) => (await files()).mayKeepLocation(...args),
       preparePictures: async (...args) => (await files()).preparePictures(...args),
       terminate: async (...args) => (await files()).terminate(...args),
       uploadFiles: async (...args) => (await files()).uploadFiles(...args),

@@ -2,7 +2,7 @@
 import type { AppAnswer, AppEvent, AppView, AppViewArgs, AppViewValue, TypedApp, TypedRoomName } from "./app.js";
 import type { Badges, CreateOptions, Description, Mentions, NotifyOptions, NotifySetting, Seen } from "./conversation/types.js";
 import type { RoomkeeperError } from "./errors.js";
-import type { MessageFile, NewFile } from "./files/types.js";
+import type { MessageFile, NewFile, FileElement, ShowOptions } from "./files/types.js";
 import type { GrantedRooms, RoomInfo } from "./inbox/types.js";
 import type { RoomSearchOptions, Search, SearchOptions } from "./search/types.js";
 import type { RoomWindow, StreamWriter, WindowOptions } from "./window/types.js";
@@ -186,8 +186,8 @@ export interface SendOptions {
    * they refer to it. Throws a `RoomkeeperError` if a file is `too_large` or the outbox is full. Not for reactions, `claim`, several
    * messages at once, or rooms with the option `together`.
    */
-  readonly files?: ArrayLike<NewFile> | undefined;
-  /** Keeps the bytes of JPEGs. By default, a browser encodes them again, which removes metadata such as the location. */
+  readonly files?: ArrayLike<NewFile> | null | undefined;
+  /** Sends pictures byte for byte. By default they lose their metadata, such as the location. */
   readonly original?: boolean | undefined;
 }
 
@@ -479,6 +479,11 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * An unsent file has a `blob:` URL. Otherwise it waits for a connection, and rejects with `not_found` if the user cannot read the file.
    */
   readonly fileUrl: (id: string) => Promise<string>;
+  /**
+   * Shows a file or a thumbnail in an element, and manages its `src`: a picture is loaded once, and a player keeps its position when it
+   * needs a new link. Returns a function that empties the element. Call that before you remove the element or show another file in it.
+   */
+  readonly showFile: (id: string, element: FileElement, options?: ShowOptions) => () => void;
   /** Reads a whole file or thumbnail, and otherwise behaves like `fileUrl`. After an abort, it rejects with the signal's reason. */
   readonly download: (id: string, options?: { readonly signal?: AbortSignal | undefined }) => Promise<Blob>;
   /** Returns a new search in this room. Needs `history`. Messages that fail `parse` are left out. */
@@ -627,6 +632,11 @@ export interface Client {
    * become `signed-out`. The data of other users stays.
    */
   readonly wipe: () => Promise<void>;
+  /**
+   * Whether this is a picture or a recording that `send` cannot clean of a location, such as a video or a raw photo. It does not tell
+   * whether the file has one. Documents and archives are not examined.
+   */
+  readonly mayKeepLocation: (file: NewFile) => Promise<boolean>;
 }
 
 /** Stores a client's data as key-value pairs. Keys sort as strings; values are plain objects, as `structuredClone` copies them. */

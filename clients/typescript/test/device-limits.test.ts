@@ -1,18 +1,20 @@
 /** The outbox on a device that runs out of memory or disk space, with a paused clock and a fake room. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { blobWriters } from "../src/files/bytes.js";
-import { BYTES } from "../src/group.js";
+import { BYTES, FILE_OUTBOX } from "../src/group.js";
 import type { Client, Entry, Storage } from "../src/index.js";
 import { close, connect, page, pass, server, shown, storage } from "./support/fake-device.js";
-import { fileKeys, log, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
+import { JPEG } from "./support/photos.js";
+import { FakeContext, fileKeys, log, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";
 
-const jpeg = { ...note("exif"), type: "image/jpeg" };
+const jpeg = { ...note(), data: JPEG.taken, type: "image/jpeg" };
 const decode = vi.fn<() => Promise<unknown>>();
 const bitmap = { width: 30, height: 40, close: () => {} };
 const isPrepared = (client: Client) => pending(client).at(-1)?.files?.[0]?.thumbnail;
+const thumbnail = () => server.files.uploads.get(server.items[0]!.files![0]!.thumbnail!)?.content.toString();
 
 class Canvas {
-  getContext = () => ({ drawImage: () => {} });
+  getContext = () => new FakeContext();
   convertToBlob = async () => new Blob(["drawn"]);
 }
 
@@ -43,9 +45,11 @@ describe("a picture that crashes the tab", () => {
     decode.mockClear();
   }
 
-  it.each(["online", "offline"])("%s, a JPEG is refused with its metadata unsent, and can be retried", async (state) => {
+  it.each(["online", "offline"])("%s, one that crashes even undecoded is refused, and can be retried", async (state) => {
     const options = { storage: shared(), connect: state === "online" };
     await crash(jpeg, 3, options);
+    const groups = await storage.read(FILE_OUTBOX, `${FILE_OUTBOX}\uffff`);
+    await storage.write(groups.map(([key, group]) => [key, { ...(group as object), restarts: 4 }]));
     const client = connect(options);
     await until(() => decode.mock.calls.length > 0 || pending(client)[0]?.error);
     expect(decode).not.toHaveBeenCalled();
@@ -53,23 +57,23 @@ describe("a picture that crashes the tab", () => {
     client.connect();
     client.outbox.retry(pending(client)[0]!.id);
     await settled(client.outbox.drained());
-    expect([String(uploaded()), await fileKeys()]).toEqual(["drawn", []]);
+    expect([uploaded(), await fileKeys()]).toEqual([JPEG.cleaned, []]);
   });
 
   it.each([
-    ["a PNG", { ...jpeg, type: "image/png" }],
-    ["an original JPEG", { ...jpeg, original: true }],
-  ])("%s is sent without a thumbnail", async (_, file) => {
+    ["a JPEG", jpeg, JPEG.cleaned],
+    ["an original JPEG", { ...jpeg, original: true }, JPEG.taken],
+  ])("%s is sent without a thumbnail", async (_, file, bytes) => {
     await crash(file, 3);
     await settled(connect().outbox.drained());
     expect(decode).not.toHaveBeenCalled();
-    expect([String(uploaded()), server.items[0]!.files![0]!.thumbnail]).toEqual(["exif", undefined]);
+    expect([uploaded(), thumbnail()]).toEqual([bytes, undefined]);
   });
 
   it("the last try can succeed", async () => {
     await crash(jpeg, 2);
     await settled(connect().outbox.drained());
-    expect(String(uploaded())).toBe("drawn");
+    expect(thumbnail()).toBe("drawn");
   });
 
   it.each([1, 2])("tabs that are restored together use up one try, after %i interrupted pages", async (crashes) => {
@@ -85,7 +89,7 @@ describe("a picture that crashes the tab", () => {
     expect(tabs.map((tab) => pending(tab)[0]!.state)).toEqual(["queued", "queued", "queued"]);
     finish(bitmap);
     await settled(tabs[2]!.outbox.drained());
-    expect(String(uploaded())).toBe("drawn");
+    expect(thumbnail()).toBe("drawn");
   });
 
   it("tabs that were open when it was sent use up no tries", async () => {
@@ -97,7 +101,7 @@ describe("a picture that crashes the tab", () => {
     await until(() => decode.mock.calls.length > 0);
     decode.mockResolvedValue(bitmap);
     await settled(connect({ storage: options.storage }).outbox.drained());
-    expect(String(uploaded())).toBe("drawn");
+    expect(thumbnail()).toBe("drawn");
   });
 });
 
@@ -114,9 +118,10 @@ describe("the bound on bytes", () => {
 
   it("counts the original of a prepared photo, also after a reload and a retry", async () => {
     const first = await page({ storage: shared(), connect: false });
-    const id = first.room.send("photo", { files: [large(3 * 2 ** 30, "image/jpeg")] });
+    const id = first.room.send("photo", { files: [jpeg] });
+    const rest = 4 * 2 ** 30 - JPEG.taken.length;
     await until(() => isPrepared(first.client));
-    expect(() => first.room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
+    expect(() => first.room.send("video", { files: [large(rest)] })).toThrow(full);
     await close(first.client);
     server.files.bytesMax = 2 ** 32;
     server.features.pop();
@@ -124,9 +129,9 @@ describe("the bound on bytes", () => {
     await settled(client.outbox.drained());
     client.outbox.retry(id);
     await settled(client.outbox.drained());
-    expect(() => room.send("video", { files: [large(2 * 2 ** 30)] })).toThrow(full);
+    expect(() => room.send("video", { files: [large(rest)] })).toThrow(full);
     await client.outbox.discard(pending(client)[0]!.id);
-    room.send("video", { files: [large(2 * 2 ** 30)] });
+    room.send("video", { files: [large(rest)] });
   });
 });
 

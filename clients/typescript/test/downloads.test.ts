@@ -68,6 +68,59 @@ it("a download is repeated after an outage, and ends with a refusal or an abort"
   await expect(settled(room.download(id, { signal: abort.signal }))).rejects.toThrow("enough");
 });
 
+/** A response that breaks off after this text. */
+function broken(text: string, status = 200, range = ""): Response {
+  const chunks = [Buffer.from(text)];
+  const pull = (body: ReadableStreamDefaultController) => (chunks.length > 0 ? body.enqueue(chunks.pop()) : body.error(new Error("reset")));
+  return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), {
+    status,
+    headers: { "Content-Type": "image/png", "Content-Range": range, ETag: '"1"' },
+  });
+}
+
+it("a download continues where it broke off, as often as it advances", async () => {
+  const id = post();
+  const { room } = await page();
+  const answers = [..."secret"].flatMap((letter, at) => [broken(letter, at ? 206 : 200, `bytes ${at}-5/6`), refusal(401, "unauthorized")]);
+  server.files.intercept = () => answers.shift() ?? broken("", 416, "bytes */6");
+  const blob = await settled(room.download(id));
+  expect([await blob.text(), blob.type]).toEqual(["secret", "image/png"]);
+  expect(Object.fromEntries(server.files.calls[3]!.headers)).toEqual({ range: "bytes=2-", "if-range": '"1"' });
+});
+
+it.each([
+  ["a revoked grant", () => refusal(403, "forbidden"), "forbidden"],
+  ["a revoked token", () => refusal(401, "unauthorized"), "unauthorized"],
+  ["a wrong range", () => broken("ecret", 206, "bytes 1-5/6"), "client_protocol"],
+  ["a proxy that always sends the same start", () => broken("se"), "client_offline"],
+])("%s ends a download that broke off", async (_, answer, code) => {
+  const id = post();
+  const { room } = await page();
+  server.files.intercept = ({ headers }) => (headers.has("Range") ? answer() : broken("se"));
+  await expect(settled(room.download(id))).rejects.toMatchObject({ code });
+});
+
+it("a picture gets a new link only when it fails, and a hopeless one is left alone until the next connection", async () => {
+  const id = post();
+  const { client, room } = await page();
+  const image = Object.assign(new EventTarget(), { src: "", currentSrc: "", removeAttribute: () => (image.src = "") });
+  const errors: unknown[] = [];
+  const stop = room.showFile(id, image, { onError: (error) => errors.push(error?.code) });
+  await vi.advanceTimersByTimeAsync(2 * 3_600_000);
+  expect([image.src, requests()]).toEqual([expect.stringContaining("ticket"), 1]);
+  for (let failures = 1; failures <= 5; failures++) {
+    image.dispatchEvent(new Event("error"));
+    await vi.advanceTimersByTimeAsync(100_000);
+    expect([requests(), errors.length]).toEqual([Math.min(5, 1 + failures), failures > 1 ? 1 : 0]);
+  }
+  client.disconnect();
+  client.connect();
+  await pass();
+  image.dispatchEvent(new Event("load"));
+  stop();
+  expect([requests(), errors, image.src]).toEqual([6, ["unavailable", undefined], ""]);
+});
+
 it("a download leaves nothing in the browser's cache", async () => {
   await settled((await page()).room.download(post()));
   expect(vi.mocked(fetch).mock.lastCall![1]!.cache).toBe("no-store");

@@ -12,7 +12,22 @@ import { pause } from "../src/time.js";
 import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
 import { refusal } from "./support/fake-files.js";
 import { Refusal } from "./support/fake-room.js";
-import { fileKeys, log, note, PIECE, pending, sentBytes, settled, shared, until, uploaded, VIDEO, video } from "./support/with-files.js";
+import { JPEG } from "./support/photos.js";
+import {
+  FakeContext,
+  fileKeys,
+  log,
+  note,
+  PIECE,
+  pending,
+  sentBytes,
+  settled,
+  shared,
+  until,
+  uploaded,
+  VIDEO,
+  video,
+} from "./support/with-files.js";
 
 const progress = (client: Parameters<typeof pending>[0]) => pending(client)[0]?.files?.[0]?.progress;
 const flow = () => (server.files.intercept = () => undefined);
@@ -193,7 +208,7 @@ describe("storage", () => {
     const { room } = await page({ storage: { ...storage, write }, connect: false });
     room.send("reply", { ref: room.send("note", { files: [note()] }) });
     await until(async () => (await fileKeys()).length > 0);
-    expect(writes.filter((keys) => keys.length > 0)).toEqual([[FILE_OUTBOX, FILE_OUTBOX, BYTES]]);
+    expect(writes.find((keys) => keys.length > 0)).toEqual([FILE_OUTBOX, FILE_OUTBOX, BYTES]);
   });
 
   it("a message whose bytes are gone is refused", async () => {
@@ -552,10 +567,10 @@ describe("descriptions", () => {
 });
 
 describe("pictures", () => {
-  const jpeg = { ...note("exif"), type: "image/jpeg" };
+  const jpeg = { ...note(), data: JPEG.taken, type: "image/jpeg" };
   const text = (id = "") => server.files.uploads.get(id)?.content.toString();
   const sent = () => server.items[0]!.files!.map(({ id, width, thumbnail }) => [text(id), width, text(thumbnail)]);
-  const PREPARED = ["image/jpeg 1200x1600", 1_200, "image/jpeg 360x480"];
+  const PREPARED = [String(JPEG.cleaned), 1_200, "image/jpeg 360x480"];
   const decode = vi.fn<(blob: Blob) => Promise<unknown>>();
 
   class Canvas {
@@ -563,7 +578,7 @@ describe("pictures", () => {
       readonly width: number,
       readonly height: number,
     ) {}
-    getContext = () => ({ drawImage: () => {} });
+    getContext = () => new FakeContext();
     convertToBlob = async ({ type }: { type: string }) => new Blob([`${type} ${this.width}x${this.height}`], { type });
   }
 
@@ -700,15 +715,47 @@ describe("pictures", () => {
     expect(sent()).toEqual([PREPARED]);
   });
 
-  it("pictures get a size and a thumbnail, and JPEGs are encoded again", async () => {
+  it("pictures get a size and a thumbnail, and lose their metadata whatever their label", async () => {
     const { client, room } = await page();
-    room.send({}, { files: [jpeg, { ...jpeg, original: true }, { ...jpeg, type: "image/png" }, { ...jpeg, ...note("broken") }] });
+    room.send(
+      {},
+      {
+        files: [
+          jpeg,
+          { ...jpeg, original: true },
+          { ...jpeg, type: "image/png" },
+          { ...note("pixels"), type: "image/bmp" },
+          { ...jpeg, ...note("broken") },
+        ],
+      },
+    );
     await settled(client.outbox.drained());
     expect(sent()).toEqual([
       PREPARED,
-      ["exif", 1_200, "image/jpeg 360x480"],
-      ["exif", 1_200, "image/webp 360x480"],
+      [String(JPEG.taken), 1_200, "image/jpeg 360x480"],
+      PREPARED,
+      ["pixels", 1_200, "image/webp 360x480"],
       ["broken", undefined, undefined],
     ]);
+  });
+
+  it("a canvas that gives noise draws no thumbnail", async () => {
+    vi.spyOn(FakeContext.prototype, "getImageData").mockReturnValueOnce({ data: [201, 7, 93, 255] });
+    const { client, room } = await page();
+    room.send({}, { files: [jpeg] });
+    await settled(client.outbox.drained());
+    expect(sent()).toEqual([[String(JPEG.cleaned), 1_200, undefined]]);
+  });
+
+  it.each([
+    ["", "image/jpeg"],
+    ["application/x-scan", "application/x-scan"],
+  ])("without a decoder, a photo of type '%s' is cleaned, and sent as %s", async (type, stored) => {
+    vi.stubGlobal("createImageBitmap", undefined);
+    const { client, room } = await page();
+    expect([await client.mayKeepLocation({ ...jpeg, type }), await client.mayKeepLocation(video())]).toEqual([false, true]);
+    room.send({}, { files: [{ ...jpeg, type }] });
+    await settled(client.outbox.drained());
+    expect([uploaded(), server.items[0]!.files![0]!.type]).toEqual([JPEG.cleaned, stored]);
   });
 });

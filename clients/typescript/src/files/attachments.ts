@@ -47,8 +47,8 @@ export class Attachments {
     let pictures: Group["pictures"];
     for (const { file, isOriginal } of inputs) {
       bytes[file.id] = `${BYTES}${file.id}o`;
-      const isPicture = file.type.startsWith("image/") && globalThis.createImageBitmap;
-      if (isPicture) pictures = { ...pictures, [file.id]: { thumbnail: uuid(), isOriginal } };
+      // Only its bytes tell whether a file is a picture.
+      pictures = { ...pictures, [file.id]: { thumbnail: uuid(), isOriginal } };
     }
     const ids = this.delivery.send(room, { ...draft, messages: [{ ...draft.messages[0]!, files }], bytes, pictures });
     for (const { file, blob } of inputs) queue.bytes.add(bytes[file.id]!, blob);

@@ -7,7 +7,10 @@ import { whenSettled } from "../online.js";
 import type { Queue } from "../queue.js";
 import { background } from "../time.js";
 import type { Target } from "../wire.js";
+import type { Received } from "./http.js";
 import { OCTET_STREAM } from "./inputs.js";
+import { showFile } from "./show.js";
+import type { FileElement, ShowOptions } from "./types.js";
 
 /** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
 const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)|video\/(mp4|webm|ogg|quicktime))$/;
@@ -19,6 +22,7 @@ const LINKS_MAX = 2_000;
 const RENEW_MS = 300_000;
 /** A page may still show a local URL after its message was stored. */
 const LINGER_MS = 60_000;
+/** A download fails after this number of requests in a row that bring it no further. */
 const DOWNLOAD_TRIES = 5;
 
 interface Link {
@@ -69,19 +73,33 @@ export class Downloads {
     return `${this.#base}/${path}`;
   }
 
+  show(target: () => Target, id: string, element: FileElement, options: ShowOptions | undefined): () => void {
+    if (typeof element?.src !== "string") throw new TypeError("element: expected an <img>, a <video> or an <audio>");
+    const source = { url: () => this.url(target(), id), forget: () => this.#links.delete(`${target().room}/${id}`) };
+    return showFile(element, source, this.connection, options);
+  }
+
   async download(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
     await this.queue.loaded;
     signal?.throwIfAborted();
     const group = this.#unsent(target.room, id);
     if (group) return this.#read(group, id);
-    const retry = this.connection.retrying({ kind: "read", room: target.room });
+    const retrying = () => this.connection.retrying({ kind: "read", room: target.room });
+    const received: Received = { blob: new Blob([]), etag: null };
+    let retry = retrying();
+    let furthest = 0;
     for (let tries = 1; ; tries++) {
       await this.#online(signal);
       try {
-        const blob = await retry.track(this.files.download(this.connection, target, id, signal));
-        return withSafeType(blob, blob.type);
+        await retry.track(this.files.download(this.connection, target, id, received, signal));
+        return withSafeType(received.blob, received.blob.type);
       } catch (error) {
         signal?.throwIfAborted();
+        if (received.blob.size > furthest) {
+          furthest = received.blob.size;
+          tries = 0;
+          retry = retrying();
+        }
         if (!(error instanceof RoomkeeperError) || !error.retry || tries === DOWNLOAD_TRIES) throw error;
         await retry.wait(error);
       }

@@ -18,10 +18,25 @@ export interface Answer {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Blob;
+  /** Set if `body` is only the start. */
+  readonly interruption: RoomkeeperError | undefined;
+}
+
+/** What the requests of one download have brought so far. */
+export interface Received {
+  blob: Blob;
+  etag: string | null;
 }
 
 /** Returns any answer. Rejects with `client_offline` if there is none, or if it breaks off. */
-export async function request(connection: Connection, { room, life }: Target, path: string, init: FileRequest): Promise<Answer> {
+export async function request(connection: Connection, target: Target, path: string, init: FileRequest): Promise<Answer> {
+  const answer = await exchange(connection, target, path, init);
+  if (answer.interruption) throw answer.interruption;
+  return answer;
+}
+
+/** Like `request`, but also returns an answer that breaks off. */
+async function exchange(connection: Connection, { room, life }: Target, path: string, init: FileRequest): Promise<Answer> {
   const { credentials } = connection;
   if (!credentials) throw interrupted();
   const { url, token, user, onSilence } = credentials;
@@ -43,8 +58,8 @@ export async function request(connection: Connection, { room, life }: Target, pa
     // A redirect would pass the token to another host, and the browser's cache would keep a file after its redaction.
     const options = { ...rest, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
     const response = await fetch(`${url}/v1/rooms/${encodeURIComponent(room)}/${path}${query && `?${query}`}`, options);
-    const body = await readBody(response, () => abortIn(ANSWER_MS));
-    return { ok: response.ok, status: response.status, headers: response.headers, body };
+    const content = await readBody(response, () => abortIn(ANSWER_MS));
+    return { ok: response.ok, status: response.status, headers: response.headers, ...content };
   } catch (cause) {
     throw interrupted(cause);
   } finally {
@@ -55,14 +70,22 @@ export async function request(connection: Connection, { room, life }: Target, pa
 }
 
 /** Calls `advanced` at the start and for each chunk. */
-function readBody(response: Response, advanced: () => void): Promise<Blob> {
+async function readBody(response: Response, advanced: () => void): Promise<Pick<Answer, "body" | "interruption">> {
   advanced();
-  if (!response.body) return response.blob();
-  const transform = (chunk: Uint8Array, stream: TransformStreamDefaultController<Uint8Array>): void => {
+  const reader = response.body?.getReader();
+  if (!reader) return { body: await response.blob(), interruption: undefined };
+  let interruption: RoomkeeperError | undefined;
+  const pull = async (stream: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    const chunk = await reader.read().catch((cause: unknown): undefined => {
+      interruption = interrupted(cause);
+    });
+    if (!chunk || chunk.done) return stream.close();
     advanced();
-    stream.enqueue(chunk);
+    stream.enqueue(chunk.value);
   };
-  return new Response(response.body.pipeThrough(new TransformStream({ transform })), { headers: response.headers }).blob();
+  // A browser can keep this `Blob` on its disk, unlike an array of chunks.
+  const body = await new Response(new ReadableStream({ pull }), { headers: response.headers }).blob();
+  return { body, interruption };
 }
 
 /** The error of an answer that is not `ok`. One without a node's JSON comes from a proxy. */
@@ -82,8 +105,27 @@ function interrupted(cause?: unknown): RoomkeeperError {
   return new RoomkeeperError("client_offline", "the transfer of a file was interrupted", true, { cause });
 }
 
-export async function download(connection: Connection, target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
-  const answer = await request(connection, target, `files/${id}`, { signal });
-  if (!answer.ok) throw await refusalOf(answer);
-  return answer.body;
+/** Asks for the rest of a file, and adds what arrives to `received`. Resolves if the file is complete. */
+export async function download(
+  connection: Connection,
+  target: Target,
+  id: string,
+  received: Received,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { blob, etag } = received;
+  const headers = blob.size > 0 ? { Range: `bytes=${blob.size}-`, ...(etag && { "If-Range": etag }) } : {};
+  const answer = await exchange(connection, target, `files/${id}`, { headers, signal });
+  const range = answer.headers.get("Content-Range");
+  // The previous request broke off after the last byte.
+  if (answer.status === 416 && range === `bytes */${blob.size}`) return;
+  if (!answer.ok) throw answer.interruption ?? (await refusalOf(answer));
+  const isRest = answer.status === 206;
+  if (isRest && !range?.startsWith(`bytes ${blob.size}-`)) {
+    throw new RoomkeeperError("client_protocol", "a request for a file was answered with the wrong range: check the proxy", false);
+  }
+  received.blob = isRest ? new Blob([blob, answer.body], { type: blob.type }) : answer.body;
+  received.etag = answer.headers.get("ETag");
+  if (answer.interruption) throw answer.interruption;
+  if (isRest && received.blob.size < Number(range?.split("/")[1])) throw interrupted();
 }

@@ -11,13 +11,14 @@ export const OCTET_STREAM = "application/octet-stream";
 export interface Input {
   readonly file: MessageFile;
   readonly blob: Blob;
-  /** Whether a JPEG keeps its bytes. */
+  /** Whether a picture keeps its metadata. */
   readonly isOriginal: boolean;
 }
 
 export function toInputs(options: SendOptions | undefined): Input[] {
-  const { files = [], original = false } = options ?? {};
-  if (typeof files?.length !== "number") throw new TypeError("files: expected an array of files");
+  const files = options?.files ?? [];
+  const original = options?.original ?? false;
+  if (typeof files.length !== "number") throw new TypeError("files: expected an array of files");
   if (files.length > FILES_MAX) throw new TypeError(`files: a message has at most ${FILES_MAX}`);
   return Array.from(files, (one: NewFile, at): Input => {
     const named: Partial<NamedFile> = one instanceof Blob ? { data: one, name: (one as Partial<File>).name ?? "" } : { ...one };

@@ -1,16 +1,21 @@
-/** Measures pictures, draws their thumbnails, and removes the metadata of JPEGs by encoding them again. */
+/** Removes the metadata of pictures, measures them, and draws their thumbnails. */
 import { RoomkeeperError } from "../errors.js";
 import { filesOf, type Group, versionOf } from "../group.js";
+import { OCTET_STREAM } from "./inputs.js";
+import { inspect } from "./metadata/index.js";
 import type { MessageFile } from "./types.js";
 
 const JPEG = "image/jpeg";
 /** The longer side of a thumbnail. */
 const THUMBNAIL_PIXELS = 480;
 const THUMBNAIL_BYTES_MAX = 256 * 1024;
+/** The last of these pages have decoded nothing, so even reading the files crashes the tab. */
+const CRASHES_MAX = 4;
+const PROBE_RGBA = [40, 120, 200, 255];
+/** Some browsers change pixels by an amount that nobody sees. */
+const PROBE_TOLERANCE = 8;
 
 interface Picture {
-  /** The new encoding, if it replaces the file. */
-  readonly blob: Blob | undefined;
   readonly thumbnail: Blob | undefined;
   readonly width: number;
   readonly height: number;
@@ -41,55 +46,74 @@ export async function preparePictures(
   for (const file of filesOf(group)) {
     const key = group.bytes![file.id]!;
     const plan = group.pictures![file.id];
-    let picture: Picture | undefined;
-    if (plan && mayDecode) {
-      const original = await read(key);
-      if (!original) return undefined;
-      picture = await toPicture(original, file.type, plan.isOriginal);
-    } else if (plan && file.type === JPEG && !plan.isOriginal) {
-      throw new RoomkeeperError("too_large", `${file.name}: this device could not remove its metadata; send a smaller picture`, false);
+    if (!plan) {
+      prepared.files.push(file);
+      continue;
     }
-    const { blob, thumbnail, ...pixels } = picture ?? {};
-    if (blob) add(file.id, versionOf(key, "e"), blob);
-    if (thumbnail) add(plan!.thumbnail, versionOf(key, "t"), thumbnail);
-    prepared.extraSize += (blob ? file.size : 0) + (thumbnail?.size ?? 0);
-    prepared.files.push({ ...file, size: blob?.size ?? file.size, ...pixels, ...(thumbnail && { thumbnail: plan!.thumbnail }) });
+    if (!mayDecode && (group.restarts ?? 0) >= CRASHES_MAX) {
+      throw new RoomkeeperError("too_large", "this device could not remove the metadata of the files; send smaller pictures", false);
+    }
+    const original = await read(key);
+    if (!original) return undefined;
+    const { blob, type: found = file.type } = await inspect(original, plan.isOriginal);
+    // An application's own type stays.
+    const type = file.type === OCTET_STREAM || file.type.startsWith("image/") ? found : file.type;
+    const picture = mayDecode && type.startsWith("image/") ? await toPicture(blob, type) : undefined;
+    const { thumbnail, ...pixels } = picture ?? {};
+    const isCleaned = blob !== original;
+    if (isCleaned) add(file.id, versionOf(key, "e"), blob);
+    if (thumbnail) add(plan.thumbnail, versionOf(key, "t"), thumbnail);
+    prepared.extraSize += (isCleaned ? file.size : 0) + (thumbnail?.size ?? 0);
+    prepared.files.push({
+      ...file,
+      type,
+      size: isCleaned ? blob.size : file.size,
+      ...pixels,
+      ...(thumbnail && { thumbnail: plan.thumbnail }),
+    });
   }
   return prepared;
 }
 
-/** Returns `undefined` if this platform cannot decode and draw the picture. */
-async function toPicture(blob: Blob, type: string, isOriginal: boolean): Promise<Picture | undefined> {
-  let bitmap: ImageBitmap | undefined;
-  try {
-    // This applies the rotation that EXIF asks for.
-    bitmap = await createImageBitmap(blob);
-    const { width, height } = bitmap;
-    const scale = Math.min(1, THUMBNAIL_PIXELS / Math.max(width, height));
-    // WebP keeps transparency. A browser that cannot write it returns a PNG, which may be too large.
-    let thumbnail = await draw(bitmap, scale, type === JPEG ? JPEG : "image/webp", 0.8);
-    if (thumbnail.size > THUMBNAIL_BYTES_MAX) thumbnail = await draw(bitmap, scale, JPEG, 0.8);
-    return {
-      blob: type === JPEG && !isOriginal ? await draw(bitmap, 1, JPEG, 0.9) : undefined,
-      thumbnail: thumbnail.size > THUMBNAIL_BYTES_MAX ? undefined : thumbnail,
-      width,
-      height,
-    };
-  } catch {
-    // The file is sent as it is.
-    return undefined;
-  } finally {
-    bitmap?.close();
-  }
+/** Returns `undefined` if this platform cannot decode the picture. */
+async function toPicture(blob: Blob, type: string): Promise<Picture | undefined> {
+  // This applies the rotation that EXIF asks for.
+  const bitmap = await globalThis.createImageBitmap?.(blob).catch(() => undefined);
+  if (!bitmap) return undefined;
+  const { width, height } = bitmap;
+  // A picture can be shown without a thumbnail.
+  const thumbnail = await toThumbnail(bitmap, type).catch(() => undefined);
+  bitmap.close();
+  return { thumbnail, width, height };
 }
 
-async function draw(bitmap: ImageBitmap, scale: number, type: string, quality: number): Promise<Blob> {
+async function toThumbnail(bitmap: ImageBitmap, type: string): Promise<Blob | undefined> {
+  // WebP keeps transparency. A browser that cannot write it returns a PNG, which may be too large.
+  for (const format of type === JPEG ? [JPEG] : ["image/webp", JPEG]) {
+    const thumbnail = await draw(bitmap, format, 0.8);
+    if (!thumbnail || thumbnail.size <= THUMBNAIL_BYTES_MAX) return thumbnail;
+  }
+  return undefined;
+}
+
+/** Browsers that resist fingerprinting give noise or white for the pixels of a canvas. */
+function isReadable(context: CanvasRenderingContext2D): boolean {
+  context.fillStyle = `rgb(${PROBE_RGBA.slice(0, 3)})`;
+  context.fillRect(0, 0, 1, 1);
+  const { data } = context.getImageData(0, 0, 1, 1);
+  context.clearRect(0, 0, 1, 1);
+  return PROBE_RGBA.every((value, at) => Math.abs(data[at]! - value) <= PROBE_TOLERANCE);
+}
+
+async function draw(bitmap: ImageBitmap, type: string, quality: number): Promise<Blob | undefined> {
+  const scale = Math.min(1, THUMBNAIL_PIXELS / Math.max(bitmap.width, bitmap.height));
   const width = Math.max(1, Math.round(bitmap.width * scale));
   const height = Math.max(1, Math.round(bitmap.height * scale));
   const canvas = globalThis.OffscreenCanvas
     ? new OffscreenCanvas(width, height)
     : Object.assign(document.createElement("canvas"), { width, height });
   const context = canvas.getContext("2d") as CanvasRenderingContext2D;
+  if (!isReadable(context)) return undefined;
   context.imageSmoothingQuality = "high";
   context.drawImage(bitmap, 0, 0, width, height);
   if ("convertToBlob" in canvas) return canvas.convertToBlob({ type, quality });

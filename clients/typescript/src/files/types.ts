@@ -1,4 +1,5 @@
 /** The public interface of files. */
+import type { RoomkeeperError } from "../errors.js";
 
 /** A file of a message. `room.fileUrl(id)` and `room.download(id)` read it. */
 export interface MessageFile {
@@ -18,6 +19,18 @@ export interface MessageFile {
   readonly progress?: number;
 }
 
+/** An `<img>`, `<video>` or `<audio>`. It names no type of the DOM, which programs for Node.js lack. */
+export interface FileElement {
+  src: string;
+  readonly currentSrc: string;
+}
+
+/** Options of `room.showFile`. */
+export interface ShowOptions {
+  /** Gets the reason why the file cannot be shown, and `undefined` when a later try succeeds. */
+  readonly onError?: ((error: RoomkeeperError | undefined) => void) | undefined;
+}
+
 /** A file to send. A `File` brings its name and type, and a `Blob` is named `file`. */
 export type NewFile = Blob | NamedFile;
 
@@ -25,7 +38,7 @@ export type NewFile = Blob | NamedFile;
 export interface NamedFile {
   readonly data: Blob | Uint8Array;
   readonly name: string;
-  /** Default: the type of the `Blob`, or else `application/octet-stream`. */
+  /** Default: the type of the `Blob`, or else `application/octet-stream`. A picture's bytes correct it. */
   readonly type?: string | undefined;
   /** Replaces the option `original` of `send` for this file. */
   readonly original?: boolean | undefined;

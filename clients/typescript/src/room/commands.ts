@@ -8,7 +8,7 @@ import type { RoomHost } from "./host.js";
 
 type Commands<T> = Pick<
   Room<T>,
-  "grant" | "revoke" | "grants" | "describe" | "notify" | "restrict" | "signal" | "hold" | "fileUrl" | "download"
+  "grant" | "revoke" | "grants" | "describe" | "notify" | "restrict" | "signal" | "hold" | "fileUrl" | "showFile" | "download"
 >;
 
 /** @param deletedLife keeps the commands of a deleted room from its successor */
@@ -33,6 +33,7 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
       return { ...page, grants };
     },
     fileUrl: async (id) => host.downloads.url(target(), toId(id, "id", "file")),
+    showFile: (id, element, options) => host.downloads.show(target, toId(id, "id", "file"), element, options),
     download: async (id, options) => host.downloads.download(target(), toId(id, "id", "file"), options?.signal),
     signal: async (data) => {
       await connection.call("signal", { ...target(), data: toJson(data, "data") });

@@ -12,6 +12,17 @@ export const VIDEO = Buffer.from(Array.from({ length: 4 * PIECE }, (_, at) => at
 export const video = () => new File([VIDEO], "holiday.mp4", { type: "video/mp4" });
 export const note = (text = "secret") => ({ data: new TextEncoder().encode(text), name: "secret.txt" });
 
+/** The context of a canvas that reads back the colour that it was filled with. */
+export class FakeContext {
+  fillStyle = "";
+  drawImage() {}
+  fillRect() {}
+  clearRect() {}
+  getImageData() {
+    return { data: [...this.fillStyle.match(/\d+/g)!.map(Number), 255] };
+  }
+}
+
 beforeEach(() => {
   server.features.push("files");
   vi.mocked(fetch).mockImplementation(server.files.fetch);
