@@ -9,6 +9,7 @@ import mail
 import moderation
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.responses import FileResponse, JSONResponse
+from fastapi.staticfiles import StaticFiles
 from market import ACCOUNTS, LISTINGS, NODES, Listing, User, key, name_room, rooms
 from roomkeeper import RefusedError, RoomkeeperError
 
@@ -22,6 +23,8 @@ async def lifespan(_: FastAPI) -> AsyncIterator[None]:
 app = FastAPI(lifespan=lifespan)
 app.include_router(mail.router)
 app.include_router(moderation.router)
+# In your own project, this is the folder `dist` of the package @roomkeeper/ui.
+app.mount("/ui", StaticFiles(directory=Path(__file__).parent / "../../clients/ui/dist", check_dir=False))
 
 
 @app.exception_handler(RoomkeeperError)
@@ -43,10 +46,15 @@ def list_listings() -> dict[str, Listing]:
     return LISTINGS
 
 
+@app.get("/people")
+def list_people(_: User) -> dict[str, dict[str, str]]:
+    return {id: {"name": account.name} for id, account in ACCOUNTS.items()}
+
+
 @app.post("/session")
 def start_session(user: User) -> dict[str, object]:
     # The token opens only the rooms in which the user has a grant.
-    token = key.sign(user, {"dm:*": ["publish", "subscribe", "history"]})
+    token = key.sign(user, {"dm:*": ["publish", "subscribe", "history", "presence"]})
     return {"token": token, "nodes": NODES, "is_moderator": ACCOUNTS[user].is_moderator}
 
 

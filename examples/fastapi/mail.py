@@ -9,7 +9,7 @@ from email.mime.text import MIMEText
 from email.utils import formatdate
 
 from fastapi import APIRouter, HTTPException, Request
-from market import ACCOUNTS
+from market import ACCOUNTS, read_text
 from roomkeeper import WebhookError, WebhookSecret
 from roomkeeper.types import Recipient, RoomUnread
 
@@ -28,13 +28,14 @@ async def receive_event(request: Request) -> None:
     # `room.cleared` is of no use here: a mail cannot be taken back.
     if event["type"] == "room.unread":
         for recipient in event["data"]["users"]:
-            if recipient["user"] in ACCOUNTS:
+            # With `replaces`, the user already has a mail about these messages.
+            if recipient["user"] in ACCOUNTS and "replaces" not in recipient:
                 await asyncio.to_thread(send, compose(event["data"], recipient))
 
 
 def compose(unread: RoomUnread, recipient: Recipient) -> MIMEText:
     message = next(each for each in unread["messages"] if each["offset"] == recipient["offset"])
-    text = message.get("data", "Sign in to read the message.")
+    text = read_text(message.get("data")) or "Sign in to read the message."
     mail = MIMEText(f"{message['from']} wrote:\n\n{text}\n\nUnread messages: {recipient['unread']}\n", "plain", "utf-8")
     title = unread.get("meta", {}).get("title", "your conversation")
     # A seller wrote the title. On one line and encoded, it can neither add headers nor be read as an encoded word.

@@ -12,6 +12,7 @@ from roomkeeper import AsyncClient, SigningKey
 
 @dataclass(frozen=True)
 class Account:
+    name: str
     password: str
     email: str
     is_moderator: bool = False
@@ -25,9 +26,9 @@ class Listing:
 
 # These ids become parts of room names, so they have only letters and digits.
 ACCOUNTS = {
-    "ann": Account("ann-secret", "ann@example.com"),
-    "bob": Account("bob-secret", "bob@example.com"),
-    "mia": Account("mia-secret", "mia@example.com", is_moderator=True),
+    "ann": Account("Ann", "ann-secret", "ann@example.com"),
+    "bob": Account("Bob", "bob-secret", "bob@example.com"),
+    "mia": Account("Mia", "mia-secret", "mia@example.com", is_moderator=True),
 }
 LISTINGS = {"bike": Listing("bob", "Red bicycle"), "desk": Listing("ann", "Oak desk")}
 
@@ -47,6 +48,16 @@ def name_room(listing: str, buyer: str) -> str:
 def parse_parties(room: str) -> list[str]:
     """Returns the seller and the buyer. Only this backend can create rooms, so their names are trustworthy."""
     return room.split(":")[2:]
+
+
+def read_text(data: object) -> str | None:
+    """Returns the text of a message. The page sends `{"type": "say", "text": …}`, and also shows plain strings."""
+    match data:
+        case str():
+            return data
+        case {"type": "say", "text": str(text), **others} if not others:
+            return text
+    return None
 
 
 def authenticate(login: Annotated[HTTPBasicCredentials, Depends(HTTPBasic())]) -> str:

@@ -11,9 +11,9 @@ from uuid import UUID
 
 from fastapi import APIRouter, Body, Depends, Header, HTTPException, Request
 from fastapi.responses import JSONResponse
-from market import ACCOUNTS, User, parse_parties, require_moderator, rooms
+from market import ACCOUNTS, User, parse_parties, read_text, require_moderator, rooms
 from roomkeeper import answer_check
-from roomkeeper.types import CheckedMessage, CheckRequest
+from roomkeeper.types import CheckedMessage, CheckRequest, Item
 
 BLOCKED = "You cannot write to this person."
 NOT_FOUND = "There is no such message."
@@ -44,19 +44,36 @@ async def check_messages(request: Request, authorization: Annotated[str, Header(
 
 
 def find_objection(message: CheckedMessage) -> str | None:
-    text = message.get("data")
+    data = message.get("data")
+    text = "" if is_reaction(data) else read_text(data)
     # A stream could spread a forbidden phrase over several parts.
-    if not isinstance(text, str) or not 0 < len(text) <= 2000 or "stream" in message:
+    if text is None or len(text) > 2000 or "stream" in message:
         return "Send a text of up to 2,000 characters."
-    if OUTSIDE_PAYMENT.search(text):
+    if OUTSIDE_PAYMENT.search(" ".join([text, *name_files(message)])):
         return "Please keep payments on the marketplace."
     return None
+
+
+def is_reaction(data: object) -> bool:
+    match data:
+        case {"type": "react", "emoji": str(emoji), "isOn": bool(), **others} if not others:
+            return len(emoji) <= 16 and not any(character.isalnum() for character in emoji)
+    return False
+
+
+def name_files(message: CheckedMessage | Item) -> list[str]:
+    return [file["name"] for file in message.get("files", [])]
 
 
 def is_blocked(one: str, other: str) -> bool:
     """A block works in both directions, so that nobody can write to a person who cannot answer."""
     query = "SELECT 1 FROM blocks WHERE blocker = ? AND blocked = ? OR blocker = ? AND blocked = ?"
     return database.execute(query, (one, other, other, one)).fetchone() is not None
+
+
+@router.get("/blocks")
+async def list_blocks(user: User) -> list[str]:
+    return [row["blocked"] for row in database.execute("SELECT blocked FROM blocks WHERE blocker = ?", (user,))]
 
 
 @router.put("/blocks/{other}", status_code=204)
@@ -86,9 +103,10 @@ async def report(
     if found is None:
         raise HTTPException(404, NOT_FOUND)
     # The copy comes from the room, so the reporter cannot forge it. It stays if the author deletes the message.
+    evidence = " ".join([read_text(found["data"]) or "", *name_files(found)]).strip()
     database.execute(
         "INSERT OR IGNORE INTO reports (reporter, reason, room, message, author, evidence) VALUES (?, ?, ?, ?, ?, ?)",
-        (user, reason, room, found["id"], found["from"], str(found["data"])),
+        (user, reason, room, found["id"], found["from"], evidence),
     )
 
 

@@ -76,7 +76,8 @@ def test_marketplace(node: Node, admin: Client, market: httpx.Client, mail: Fake
 
 
 def guards_refuse_strangers(market: httpx.Client) -> None:
-    assert "/sdk/v1/client.js" in market.get("/").text
+    assert market.get("/").headers["content-type"].startswith("text/html")
+    assert market.get("/people").status_code == 401
     assert market.post("/session", auth=("ann", "wrong")).status_code == 401
     assert market.post("/hooks/check", json={}, headers={"authorization": "Bearer wrong"}).status_code == 401
     assert market.post("/hooks/unread", json={"type": "room.unread"}).status_code == 400
@@ -95,7 +96,7 @@ def buyer_opens_one_conversation(market: httpx.Client, ann: Client, bob: Client,
 
 def seller_gets_mail_and_buyer_sees_him_read(admin: Client, mail: FakeMail, ann: Client, bob: Client) -> None:
     admin.describe(ROOM, meta={"title": "Vélo\r\nBcc: eve@example.com =?utf-8?q?=0AX:_y?="})
-    (offset,) = ann.publish(ROOM, "Is it <b>still</b> for sale?")["offsets"]
+    (offset,) = ann.publish(ROOM, {"type": "say", "text": "Is it <b>still</b> for sale?"})["offsets"]
     letter = mail.received.get()
     assert letter["To"] == "bob@example.com"
     assert letter["Subject"] == "New message about Vélo Bcc: eve@example.com =?utf-8?q?=0AX:_y?="
@@ -110,6 +111,8 @@ def check_refuses_messages_and_edits(ann: Client) -> None:
     assert refusal(ann, "Can I pay by Gift Card?").reason == "Please keep payments on the marketplace."
     assert refusal(ann, {"html": "<p>"}).code == "invalid"
     (id,) = ann.publish(ROOM, "Can I pay?")["ids"]
+    ann.publish(ROOM, {"type": "react", "emoji": "👍", "isOn": True}, ref=id, unread=False)
+    assert refusal(ann, {"type": "react", "emoji": "gift card", "isOn": True}).code == "invalid"
     with pytest.raises(RefusedError, match="invalid"):
         ann.edit(ROOM, id, "Can I pay by wire transfer?")
     assert ann.page(ROOM, last=1)["items"][0]["data"] == "Can I pay?"
@@ -117,6 +120,7 @@ def check_refuses_messages_and_edits(ann: Client) -> None:
 
 def block_stops_both_parties(market: httpx.Client, ann: Client, bob: Client) -> None:
     market.put("/blocks/ann", auth=BOB).raise_for_status()
+    assert [market.get("/blocks", auth=login).json() for login in (ANN, BOB)] == [[], ["ann"]]
     # Only the blocker can lift it.
     market.delete("/blocks/bob", auth=ANN).raise_for_status()
     assert refusal(ann, "Hello?").reason == refusal(bob, "Bye").reason == "You cannot write to this person."
@@ -126,7 +130,7 @@ def block_stops_both_parties(market: httpx.Client, ann: Client, bob: Client) -> 
 
 
 def report_outlives_its_message_and_leads_to_a_mute(market: httpx.Client, ann: Client, bob: Client) -> None:
-    (id,) = ann.publish(ROOM, "You crook")["ids"]
+    (id,) = ann.publish(ROOM, {"type": "say", "text": "You crook"})["ids"]
     complaint = {"room": ROOM, "message": id, "reason": "An insult"}
     assert market.post("/reports", json=complaint, auth=MIA).status_code == 404
     for _ in range(2):
