@@ -43,7 +43,7 @@ impl LinkHolder {
         Self { identity: narrowed, tokens, expires }
     }
 
-    /// From when its tickets begin no download. A running one lasts as long as the tokens.
+    /// From when its tickets begin no download. A running one goes on until a token is revoked.
     #[must_use]
     pub fn expires(&self) -> Timestamp {
         self.expires

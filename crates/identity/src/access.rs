@@ -285,7 +285,12 @@ impl Access {
 
     /// Whether a verified identity has neither expired, nor been revoked, nor lost its key.
     pub fn is_valid(&self, identity: &Identity) -> bool {
-        !identity.is_expired(self.now()) && !self.is_revoked(identity) && !self.is_withdrawn(identity)
+        !identity.is_expired(self.now()) && self.may_continue(identity)
+    }
+
+    /// Whether a download that has begun goes on. It outlasts its token's expiry, because no browser can give it another token.
+    pub fn may_continue(&self, identity: &Identity) -> bool {
+        !self.is_revoked(identity) && !self.is_withdrawn(identity)
     }
 
     /// Logs why a token is refused, and returns the client's error.

@@ -72,7 +72,13 @@ impl Rooms {
         if !self.host.has_format_5() {
             return Err(errors::needs_format_5());
         }
-        if !self.access.is_valid(identity) {
+        let continues_download = matches!(request.head.step, Step::Read(Read { range: Some(_), .. }));
+        let is_allowed = if continues_download {
+            self.access.may_continue(identity)
+        } else {
+            self.access.is_valid(identity)
+        };
+        if !is_allowed {
             return Err(invalid());
         }
         self.call_file_step(room, identity, &request, false).await.map_err(|error| Failure::from(error).error)

@@ -138,7 +138,7 @@ impl LocalRoom {
         file.and_then(|file| LinkHolder::of_ticket(ticket, &file.row.key.0, life)).ok_or_else(refusal)
     }
 
-    /// The link's own expiry counts only for a request's first step, so it cuts no download short.
+    /// A link expires no later than its tokens. That counts only for a request's first step, so it cuts no download short.
     async fn verify(&self, holder: LinkHolder, is_first_step: bool) -> Result<Identity, Error> {
         let access = &self.rooms.access;
         let ended = || {
@@ -151,7 +151,7 @@ impl LocalRoom {
             return Err(ended());
         }
         access.find_keys_of_verified(holder.tokens()).await?;
-        holder.verified(|identity| access.is_valid(identity)).ok_or_else(ended)
+        holder.verified(|identity| access.may_continue(identity)).ok_or_else(ended)
     }
 }
 
