@@ -148,6 +148,9 @@ impl Worker<'_> {
         // A walk also has one rule for unknown authors.
         let reaches_unknown_authors = jobs.first().is_some_and(|job| job.reaches_unknown_authors);
         jobs.retain(|job| job.reaches_unknown_authors == reaches_unknown_authors);
+        self.owned.refuse_waiting(jobs.iter().map(|job| job.user.clone()));
+        // This command does nothing but wait for the entry in flight, so that the walk finds its content.
+        self.submit(Command::Sweep(Vec::new())).await?;
         let mut counts = vec![Counts::default(); jobs.len()];
         match stage {
             _ if jobs.is_empty() => {}

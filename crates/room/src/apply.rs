@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::json::is_same_value;
 use roomkeeper_types::{
-    Action, ClusterId, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount,
-    ShardId, Timestamp, UserId, Via,
+    ClusterId, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId,
+    Timestamp, UserId, Via,
 };
 
 pub use crate::outcome::{Effect, Outcome, Refusal};
@@ -26,7 +26,7 @@ use crate::staging::Stagings;
 use crate::streams::{check_parts, take_part_indexes};
 use crate::work::{EntryBudget, Payer};
 use crate::{
-    Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError,
+    Act, Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError,
     Rules, Write,
 };
 
@@ -201,7 +201,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Commit(commit) => self.commit(stamp.time, commit, effects),
             Command::Index(life) => self.extend_index(life),
             Command::CreateConversation(create) => self.create_conversation(stamp, &create, effects),
-            Command::Describe(describe) => self.set_description(&describe, effects),
+            Command::Describe(describe) => self.set_description(stamp.time, &describe, effects),
             Command::Notify(notify) => self.notify(stamp.time, &notify, effects),
             Command::Restrict(restrict) => self.restrict(stamp.time, &restrict, effects),
             Command::Refuse(refuse) => self.overlay.run().refuse(&refuse, stamp).map_err(Stop::Failed),
@@ -272,17 +272,13 @@ impl<'r, R: Rows> Applier<'r, R> {
                     return room.answer_former_life(run, former, &publish, &self.scratch.digests, stamp.time);
                 }
                 let sender = (&publish.from, publish.via);
-                let is_exempt = publish.is_exempt || publish.via != Via::Client;
-                let actions = room.actions_of(run, &publish.from, is_exempt)?;
+                let rights = room.rights(run, &publish.from, publish.authority(), stamp.time)?;
                 // A user who was removed still learns that an earlier attempt was stored.
-                let known =
-                    match known(room, run, sender, &publish.messages, &self.scratch.digests, stamp.time) {
-                        Ok(None) | Err(Stop::Refused(_)) if !actions.has(Action::Publish) => {
-                            return Err(Refusal::NoGrant(Action::Publish).into());
-                        }
-                        known => known?,
-                    };
-                if let Some(known) = known {
+                let known = known(room, run, sender, &publish.messages, &self.scratch.digests, stamp.time);
+                if matches!(known, Ok(None) | Err(Stop::Refused(_))) {
+                    rights.check(Act::Retract)?;
+                }
+                if let Some(known) = known? {
                     let (epoch, offsets) = stored(&known).map_err(|_| {
                         let is_held = |place: usize| !matches!(known[place].state, IdState::Stored { .. });
                         Refusal::Held(refused(&publish.messages, is_held))
@@ -291,14 +287,15 @@ impl<'r, R: Rows> Applier<'r, R> {
                         return Ok(stored_before(room.life, epoch, offsets, &known));
                     }
                 }
-                if !is_exempt && kind != ItemKind::Redaction {
-                    room.check_unrestricted(run, &publish.from, stamp.time)?;
+                if kind != ItemKind::Redaction {
+                    rights.check(Act::Write)?;
                 }
-                room.check_mentions(&publish.messages, actions)?;
+                let rights = rights.to_manage(run.rules);
+                rights.check_mentions(&publish.messages, room.row.tallies.grants)?;
                 if kind != ItemKind::Message {
                     let editor = match room.row.app.is_some() || publish.ran.is_some() {
                         true => Editor::App,
-                        false if actions.has(Action::Manage) => Editor::Manager(sender),
+                        false if rights.allow(Act::Manage) => Editor::Manager(sender),
                         false => Editor::Author(sender),
                     };
                     room.check_targets(run, &publish.messages, editor)?;

@@ -26,7 +26,7 @@ impl<R: Rows> Applier<'_, R> {
         stamp: Stamp,
         import: &Import,
         life: LifeId,
-        CatchUp { redactions, replaced, keeps_grants }: CatchUp,
+        CatchUp { redactions, replaced, keeps_grants, settings_revision }: CatchUp,
         effects: &mut Vec<Effect>,
     ) -> Result<bool, Stop> {
         let slot = self.enter(&import.room, import.placed)?;
@@ -34,7 +34,8 @@ impl<R: Rows> Applier<'_, R> {
             // The step is repeated.
             (Some((present, _)), _) if present.life == life => return Ok(true),
             (Some((present, run)), Some(seen)) if present.life == seen.life => {
-                present.changes_since(run, seen)?
+                let has_settings = settings_revision.is_none_or(|it| it == present.row.conversation.revision);
+                present.changes_since(run, seen)?.filter(|_| has_settings)
             }
             (_, Some(_)) => None,
             (_, None) => Some(Vec::new()),

@@ -88,6 +88,33 @@ pub enum Command {
 }
 
 impl Command {
+    /// The user whose command it is. `None`: it is that of the shard's owner, an operator or an app.
+    #[must_use]
+    pub fn user(&self) -> Option<&UserId> {
+        match self {
+            Self::Publish(publish) => (publish.via == Via::Client).then_some(&publish.from),
+            Self::Hold(hold) => Some(&hold.from),
+            Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.from),
+            Self::Create(create) => Some(&create.from),
+            Self::Grant(grant) => Some(&grant.from),
+            Self::CreateConversation(create) => Some(&create.from),
+            Self::Describe(describe) => Some(&describe.from),
+            Self::Notify(notify) => Some(&notify.from),
+            Self::Restrict(restrict) => Some(&restrict.from),
+            Self::Upload(upload) => Some(&upload.from),
+            Self::Commit(commit) => Some(&commit.cursor.user),
+            Self::Delete(_)
+            | Self::SetOptions(_)
+            | Self::Trim(_)
+            | Self::Import(_)
+            | Self::Erase(_)
+            | Self::Refuse(_)
+            | Self::Forward(_)
+            | Self::Sweep(_)
+            | Self::Index(_) => None,
+        }
+    }
+
     /// The room that it names.
     #[must_use]
     pub fn room(&self) -> Option<&RoomName> {

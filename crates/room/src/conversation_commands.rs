@@ -3,18 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_types::{AppName, LifeId, Member, MessageId, NotifySetting, RoomName, Timestamp, UserId};
 
-use crate::RoomOptions;
-
-/// What the token of a command's sender allows in the room. Applying combines it with the sender's grant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Authority {
-    /// The token lacks `manage`.
-    Member,
-    /// The token has `manage`, but needs a grant in a room with grants. Every client of a cluster without tokens has this.
-    Manager,
-    /// The token has `manage`, and needs no grant.
-    Exempt,
-}
+use crate::{Authority, RoomOptions};
 
 /// Create a room together with its description and its first members, all or nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +15,7 @@ pub struct CreateConversation {
     /// Whether the creator needs no grant.
     pub is_exempt: bool,
     /// Whether an existing room is returned unchanged instead of refused. If it has grants, the creator must have one or be exempt.
-    /// If it has none, `options` must not ask for them. The name of a deleted room with grants is protected as from a join.
+    /// If `options` ask for grants, it must have them, and no stranger may have created it. The name of a deleted room with grants is protected as from a join.
     pub if_missing: bool,
     /// Its options. `members` and `receipts` need the access `granted`.
     pub options: RoomOptions,
@@ -78,7 +67,7 @@ pub struct Notify {
     pub setting: NotifySetting,
 }
 
-/// Refuse a user's messages and edits until a time. Needs `manage`, as [`Describe`] does.
+/// Keep a user from writing and managing until a time. Needs `manage`, as [`Describe`] does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restrict {
     /// The room.

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use roomkeeper_types::{Access, GrantStart, MEMBERS_MAX, META_BYTES_MAX, Member, RoomName, Via};
+use roomkeeper_types::{Access, GrantStart, MEMBERS_MAX, META_BYTES_MAX, Member, RoomName, Timestamp, Via};
 
 use crate::apply::{Applier, Stop, check_life};
 use crate::grants::Granter;
 use crate::open::OpenRoom;
 use crate::overlay::{Run, Stamp};
 use crate::ran::derived_id;
-use crate::row::{RoomApp, decode_meta, encode_meta};
+use crate::row::{CreatorKind, RoomApp, decode_meta, encode_meta};
 use crate::{
     CreateConversation, Describe, Effect, GrantChange, Outcome, Refusal, Rows, RowsError, TellId, keys,
 };
@@ -29,9 +29,7 @@ impl<R: Rows> Applier<'_, R> {
         }
         let slot = self.enter(name, create.placed)?;
         if let Some((room, run)) = self.overlay.open(slot) {
-            let is_stranger = room.actions_of(run, from, create.is_exempt)?.is_empty();
-            let lacks_privacy = options.access == Access::Granted && !room.is_granted();
-            if !create.if_missing || is_stranger || lacks_privacy {
+            if !create.if_missing || !room.is_asked_for(run, create, stamp.time)? {
                 return Err(Refusal::AlreadyExists.into());
             }
             return Ok(Outcome::Created { life: room.life, existed: true });
@@ -48,6 +46,9 @@ impl<R: Rows> Applier<'_, R> {
         let via = if has_creator_grant { Via::Client } else { Via::Room };
         let (room, run) = self.overlay.open_or_create(slot, (name, from, via), *options, stamp);
         room.row.app = create.app.clone().map(RoomApp::new);
+        if is_private_by_backend {
+            room.note_creator(run, CreatorKind::Backend);
+        }
         effects.extend(room.put_description(run, meta.as_ref(), Some(create.receipts))?);
 
         let mut appended = 0;
@@ -69,6 +70,7 @@ impl<R: Rows> Applier<'_, R> {
 
     pub(crate) fn set_description(
         &mut self,
+        now: Timestamp,
         describe: &Describe,
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
@@ -76,9 +78,10 @@ impl<R: Rows> Applier<'_, R> {
         let slot = self.enter(room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(*life, room.life)?;
-        room.check_manager(run, from, *authority)?;
+        room.check_manager(run, from, *authority, now)?;
         check_description(meta.as_ref(), *receipts == Some(true), room.row.options.access)?;
-        effects.extend(room.put_description(run, meta.as_ref(), *receipts)?);
+        let changed = room.put_description(run, meta.as_ref(), *receipts)?;
+        effects.extend(changed.inspect(|_| room.revise_settings(run)));
         Ok(Outcome::Described)
     }
 }

@@ -1,4 +1,4 @@
-//! Applies changes of grants, and decides what a sender may do in a room.
+//! Applies changes of grants.
 //!
 //! A grant has three rows: the grant, its slot, and its entry in the index of the user's rooms. Each change appends an item, so that
 //! every node's subscribers meet it at the same offset.
@@ -14,9 +14,10 @@ use crate::garbage::single;
 use crate::open::OpenRoom;
 use crate::overlay::{Place, Run, Stamp};
 use crate::ran::derived_id;
-use crate::row::{self, GrantRow, SlotRow, TellRow};
+use crate::row::{self, CreatorKind, GrantRow, SlotRow, TellRow};
 use crate::{
-    Due, DueKind, Effect, Grant, GrantChange, Outcome, Refusal, Rows, RowsError, Rules, TellId, keys,
+    Act, Authority, Due, DueKind, Effect, Grant, GrantChange, Outcome, Refusal, Rows, RowsError, Rules,
+    TellId, keys,
 };
 
 /// Most grants of a room. Replicas agree on it: never change it.
@@ -62,12 +63,15 @@ impl<R: Rows> Applier<'_, R> {
             return Err(NOT_GRANTED.into());
         }
         let is_leaving = change.user == *from && change.actions.is_empty();
+        if !is_leaving {
+            let rights = room.rights(run, from, Authority::exempt_if(*is_exempt), stamp.time)?;
+            rights.to_manage(run.rules).check(Act::Manage)?;
+        }
         let since = match run.grant(room.life, from)? {
             _ if *is_exempt => GrantStart::Beginning,
-            Some(own) if is_leaving || own.actions.has(Action::Manage) => own.since,
-            // It may be a retry. The room's size is none of this user's business.
-            None if is_leaving => return Ok(Outcome::Granted { offset: Offset(0) }),
-            Some(_) | None => return Err(Refusal::NoGrant(Action::Manage).into()),
+            Some(own) => own.since,
+            // The user has left already. The room's size is none of this user's business.
+            None => return Ok(Outcome::Granted { offset: Offset(0) }),
         };
         let former = run.grant(room.life, &change.user)?;
         let is_manager = former.is_some_and(|former| former.actions.has(Action::Manage));
@@ -137,23 +141,10 @@ impl OpenRoom {
         self.row.options.access == Access::Granted
     }
 
-    /// What a sender may do, provided that its token allows it. One get in a room with grants.
-    pub(crate) fn actions_of<R: Rows>(
-        &self,
-        run: &mut Run<'_, R>,
-        user: &UserId,
-        is_exempt: bool,
-    ) -> Result<Actions, RowsError> {
-        Ok(match (is_exempt, self.is_granted()) {
-            (true, _) => Actions::ALL,
-            (false, false) => Actions::MEMBER,
-            (false, true) => run.grant(self.life, user)?.map_or(Actions::NONE, |grant| grant.actions),
-        })
-    }
-
     /// Gives the creator of a new room all actions, if the room has grants.
     pub(crate) fn grant_creator<R: Rows>(&mut self, run: &mut Run<'_, R>, creator: &UserId, now: Timestamp) {
         if self.is_granted() {
+            self.note_creator(run, CreatorKind::User);
             self.add_grant(run, creator, Actions::ALL, GrantStart::Beginning);
             run.announce((&self.row.name, self.life), (creator, true), Offset(0), now);
         }
@@ -191,10 +182,12 @@ impl OpenRoom {
                 run.put(keys::grant(self.life, user), grant.encode());
             }
         }
-        if former.is_none() || actions.is_empty() {
-            run.announce((&self.row.name, self.life), (user, former.is_none()), at, stamp.time);
-        }
         let had = former.map_or(Actions::NONE, |former| former.actions);
+        let is_listed = |actions: Actions| actions.has(Action::Subscribe) || actions.has(Action::History);
+        let enters_lists = run.rules >= Rules::Format6 && !is_listed(had) && is_listed(*actions);
+        if former.is_none() || actions.is_empty() || enters_lists {
+            run.announce((&self.row.name, self.life), (user, !actions.is_empty()), at, stamp.time);
+        }
         self.record_grant(run, user, had, stamp.time)?;
         if [Action::Subscribe, Action::Presence].into_iter().any(|it| had.has(it) != actions.has(it)) {
             effects.push(Effect::AccessChanged { room: self.row.name.clone(), life: self.life });

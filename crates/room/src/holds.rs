@@ -15,8 +15,8 @@ use crate::overlay::{Run, Stamp};
 use crate::retention::after;
 use crate::row::{HoldRow, ShareRow, data_bytes};
 use crate::{
-    Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal, RoomOptions, Rows,
-    RowsError,
+    Act, Authority, Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal,
+    RoomOptions, Rows, RowsError,
 };
 
 impl<R: Rows> Applier<'_, R> {
@@ -54,7 +54,7 @@ impl<R: Rows> Applier<'_, R> {
                     return held_before(room, run, &hold, &known);
                 }
                 room.takes_holds()?;
-                room.check_unrestricted(run, &hold.from, stamp.time)?;
+                room.rights(run, &hold.from, Authority::Member, stamp.time)?.check(Act::Write)?;
                 (room.row.options, room.share(run, &hold.from)?)
             }
             None => {
@@ -98,7 +98,7 @@ impl<R: Rows> Applier<'_, R> {
         if known.iter().any(|row| matches!(row.state, IdState::Held(_))) {
             let (id, hold) = one_hold(room, run, asked, &known, &self.scratch)?;
             room.takes_holds()?;
-            room.check_unrestricted(run, &hold.from, stamp.time)?;
+            room.rights(run, &hold.from, Authority::Member, stamp.time)?.check(Act::Write)?;
             let sender = (&hold.from, Via::Client);
             self.scratch.digest(sender, &hold.messages);
             room.end_hold(run, id, &hold)?;

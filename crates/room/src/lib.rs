@@ -32,6 +32,7 @@ mod write_buffer;
 mod app;
 pub mod apply;
 mod catch_up;
+mod creator;
 mod cursors;
 mod description;
 mod edits;
@@ -56,6 +57,7 @@ mod relations;
 pub mod restore;
 mod restrictions;
 mod retention;
+mod rights;
 mod staged_records;
 mod staging;
 mod streams;
@@ -77,7 +79,7 @@ pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
     Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
 };
-pub use conversation_commands::{Authority, CreateConversation, Describe, Notify, Restrict};
+pub use conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};
 pub use edits::EDITS_MAX;
@@ -96,6 +98,7 @@ pub use ran::Ran;
 pub use refusals::PublishId;
 pub use released::{ATTRIBUTES_NEED_FORMAT_3, CONVERSATIONS_NEED_FORMAT_5, StoredBatch};
 pub use restrictions::RESTRICTIONS_MAX;
+pub use rights::{Act, Authority, Rights};
 pub use roomkeeper_rows::{MemRows, Rows, RowsError, Visitor, Write};
 pub use row::RoomApp;
 pub use staging::count_staged;

@@ -1,15 +1,15 @@
-//! Applies `notify`, and decides who may mention everyone.
+//! Applies `notify`.
 //!
 //! A setting's key has its level, so that a large room finds the users of one level without reading the others. Finding one user's
 //! setting therefore takes a get for each level that the room uses.
 
-use roomkeeper_types::{Action, Actions, NotifySetting, Offset, SMALL_ROOM_GRANTS, Timestamp, UserId};
+use roomkeeper_types::{Action, NotifySetting, Offset, Timestamp, UserId};
 
 use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{decode_setting, encode_setting};
-use crate::{Authority, Effect, NewMessage, Notify, Outcome, Refusal, Rows, RowsError, keys};
+use crate::{Act, Authority, Effect, Notify, Outcome, Refusal, Rights, Rows, RowsError, Rules, keys};
 
 /// Most notification settings of a room. Replicas agree on it: never change it.
 pub const SETTINGS_MAX: u64 = 1_000_000;
@@ -30,19 +30,20 @@ impl<R: Rows> Applier<'_, R> {
         check_life(*life, room.life)?;
         room.check_takes_settings()?;
         room.check_may_enter(user)?;
-        if !room.actions_of(run, from, *authority == Authority::Exempt)?.has(Action::Subscribe) {
-            return Err(Refusal::NoGrant(Action::Subscribe).into());
-        }
-        if user != from && *authority == Authority::Member {
-            return Err(Refusal::NeedsManage.into());
-        }
-        if user != from && room.actions_of(run, user, false)?.is_empty() {
-            return Err(Refusal::NotMember(user.clone()).into());
+        let rights = room.rights(run, from, *authority, now)?;
+        rights.check(Act::Read(Action::Subscribe))?;
+        if user != from {
+            // No grant gives that.
+            Rights { grant: None, ..rights }.to_manage(run.rules).check(Act::Manage)?;
+            if !room.rights(run, user, Authority::Member, now)?.is_admitted() {
+                return Err(Refusal::NotMember(user.clone()).into());
+            }
         }
         let setting =
             NotifySetting { muted_until: setting.muted_until.filter(|until| *until > now), ..*setting };
         room.admit_setting(run, user, setting)?;
-        effects.extend(room.put_setting(run, user, setting)?);
+        let changed = room.put_setting(run, user, setting)?;
+        effects.extend(changed.inspect(|_| room.revise_settings(run)));
         Ok(Outcome::NotifySet(setting))
     }
 }
@@ -119,11 +120,10 @@ impl OpenRoom {
         Ok(Some(Effect::SettingChanged { room: self.row.name.clone(), user: user.clone() }))
     }
 
-    /// Checks that a sender with these actions may make the mentions of its messages.
-    pub(crate) fn check_mentions(&self, messages: &[NewMessage], actions: Actions) -> Result<(), Refusal> {
-        let is_limited = self.row.tallies.grants > SMALL_ROOM_GRANTS && !actions.has(Action::Manage);
-        let mentions_all =
-            |new: &NewMessage| new.payload.attributes().and_then(|it| it.mentions).is_some_and(|it| it.all);
-        if is_limited && messages.iter().any(mentions_all) { Err(Refusal::MentionOfAll) } else { Ok(()) }
+    /// Counts a command that has changed the description, a setting or a restriction, so that a running import notices it.
+    pub(crate) fn revise_settings<R: Rows>(&mut self, run: &Run<'_, R>) {
+        if run.rules >= Rules::Format6 {
+            self.row.conversation.revision = self.row.conversation.revision.wrapping_add(1);
+        }
     }
 }

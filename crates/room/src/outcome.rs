@@ -260,12 +260,15 @@ pub enum Refusal {
     #[error("a room has at most {SETTINGS_MAX} notification settings: reset some to the default first")]
     TooManySettings,
     /// The sender is restricted (forbidden). SDKs read the time from its first three words.
-    #[error("restricted until {} by a manager: until then you cannot send or edit messages in this room", .until.millis())]
+    #[error("restricted until {} by a manager: until then you cannot write in this room, or manage it", .until.millis())]
     Restricted {
         /// When the restriction ends.
         until: Timestamp,
     },
-    /// A manager by grant restricts a manager, or lifts its own restriction (forbidden).
+    /// The command was still waiting when its sender was erased (forbidden). The owner decides that before it proposes.
+    #[error("the user was erased while the command waited")]
+    Erased,
+    /// A manager by grant sets or lifts the restriction of a manager (forbidden).
     #[error("{0} is a manager of this room: this change of the restriction needs a token that allows manage")]
     ProtectedManager(UserId),
     /// The room has as many restrictions as it may (too large).

@@ -16,7 +16,9 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
-pub use conversation::{first_members, meta, notify_setting, restriction, seen, users_at_level};
+pub use conversation::{
+    first_members, meta, notify_setting, restriction, restrictions, seen, users_at_level,
+};
 pub(crate) use current::Related;
 pub use current::{CurrentMessage, PageReader};
 pub(crate) use files::file_row;
@@ -78,6 +80,8 @@ pub struct RoomInfo {
     pub settings: SettingCounts,
     /// How many restrictions it stores.
     pub restrictions: u32,
+    /// Changes with its description, settings and restrictions, from format 6 on.
+    pub settings_revision: u32,
     /// Whether it has ever had an upload, or a message with files.
     pub has_files: bool,
     /// The bytes that its unattached uploads have received, which `bytes` does not include.
@@ -516,6 +520,7 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         has_mentions_or_threads: row.conversation.has_mentions_or_threads,
         settings: row.conversation.settings,
         restrictions: row.conversation.restrictions,
+        settings_revision: row.conversation.revision,
         has_files: row.files.is_some(),
         upload_bytes: row.files.map_or(0, |files| files.upload_bytes),
         relations: row.relations.unwrap_or(RelationIndex { from: row.next, items: 0, parts: 0 }),

@@ -1,4 +1,4 @@
-//! Applies `restrict`, which keeps a user from publishing until a time.
+//! Applies `restrict`, which keeps a user from writing and managing until a time.
 //!
 //! A restriction is independent of the user's grant, so leaving and returning does not end it. It has a due at its end, so that ended
 //! ones do not fill the room's limit.
@@ -9,7 +9,9 @@ use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{decode_restriction, encode_restriction};
-use crate::{Authority, Due, DueKind, Effect, Outcome, Refusal, Restrict, Rows, RowsError, keys};
+use crate::{
+    Act, Authority, Due, DueKind, Effect, Outcome, Refusal, Restrict, Rights, Rows, RowsError, Rules, keys,
+};
 
 /// Most restrictions of a room. Replicas agree on it: never change it.
 pub const RESTRICTIONS_MAX: u32 = 10_000;
@@ -29,19 +31,22 @@ impl<R: Rows> Applier<'_, R> {
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(*life, room.life)?;
         room.check_takes_settings()?;
-        room.check_manager(run, from, *authority)?;
+        let rights = room.check_manager(run, from, *authority, now)?;
         room.check_may_enter(user)?;
         let until = (*until > now).then_some(*until);
-        if !room.is_managed_by_token(*authority) {
-            let restricts_manager = until.is_some() && room.actions_of(run, user, false)?.has(Action::Manage);
-            if user == from || restricts_manager {
+        let manages_by_token = rights.grant.is_none() && *authority != Authority::Member;
+        if !manages_by_token {
+            let is_manager = run.grant(room.life, user)?.is_some_and(|it| it.actions.has(Action::Manage));
+            let is_protected = is_manager && (until.is_some() || run.rules >= Rules::Format6);
+            if user == from || is_protected {
                 return Err(Refusal::ProtectedManager(user.clone()).into());
             }
         }
         if until.is_some() {
             room.admit_restriction(run, user)?;
         }
-        effects.extend(room.put_restriction(run, user, until)?);
+        let changed = room.put_restriction(run, user, until)?;
+        effects.extend(changed.inspect(|_| room.revise_settings(run)));
         Ok(Outcome::RestrictionSet)
     }
 }
@@ -53,39 +58,13 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         from: &UserId,
         authority: Authority,
-    ) -> Result<(), Stop> {
-        let is_manager = self.is_managed_by_token(authority)
-            || self.row.name.belongs_to(from)
-            || self.actions_of(run, from, false)?.has(Action::Manage);
-        if is_manager {
-            Ok(())
-        } else if self.is_granted() {
-            Err(Refusal::NoGrant(Action::Manage).into())
-        } else {
-            Err(Refusal::NeedsManage.into())
-        }
-    }
-
-    /// Whether the token alone makes its holder a manager here.
-    fn is_managed_by_token(&self, authority: Authority) -> bool {
-        match authority {
-            Authority::Exempt => true,
-            Authority::Manager => !self.is_granted(),
-            Authority::Member => false,
-        }
-    }
-
-    /// Refuses a sender who is restricted. Reads nothing in a room without restrictions.
-    pub(crate) fn check_unrestricted<R: Rows>(
-        &self,
-        run: &mut Run<'_, R>,
-        user: &UserId,
         now: Timestamp,
-    ) -> Result<(), Stop> {
-        match self.restriction(run, user)? {
-            Some(until) if until > now => Err(Refusal::Restricted { until }.into()),
-            Some(_) | None => Ok(()),
+    ) -> Result<Rights, Stop> {
+        let rights = self.rights(run, from, authority, now)?;
+        if !self.row.name.belongs_to(from) {
+            rights.to_manage(run.rules).check(Act::Manage)?;
         }
+        Ok(rights)
     }
 
     /// Refuses a restriction that would be one too many.

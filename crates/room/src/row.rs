@@ -16,7 +16,7 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
 
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
-pub use conversation::{Conversation, SettingCounts};
+pub use conversation::{Conversation, CreatorKind, SettingCounts};
 pub(crate) use conversation::{
     decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting,
     level_code, read_level,

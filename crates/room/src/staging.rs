@@ -192,6 +192,9 @@ impl<'r, R: Rows> Applier<'r, R> {
         let Staging { mut room, .. } = self.stagings.insert(life, None).flatten().ok_or(OVER)?;
         if let Some((replaced, run)) = self.overlay.open(slot) {
             room.succeed(run, replaced)?;
+            if room.row.creator == replaced.row.creator {
+                room.note_creator(run, replaced.row.conversation.creator_kind);
+            }
         }
         if let Some(former) = former {
             self.overlay.delete(slot, (&import.room, former), now)?;

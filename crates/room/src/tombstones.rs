@@ -96,7 +96,7 @@ impl OpenRoom {
         let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
         let grant = run.grant(self.life, user)?;
         let actions = grant.map_or(Actions::NONE, |grant| grant.actions);
-        if former.iter().any(|action| !actions.has(action)) || run.get(&keys::tombstone(id))?.is_some() {
+        if former.iter().any(|action| !actions.has(action)) || self.has_lost_actions(run, user)? {
             self.put_tombstone(
                 run,
                 id,
@@ -106,6 +106,16 @@ impl OpenRoom {
             );
         }
         Ok(())
+    }
+
+    /// Whether a tombstone says that the user's grant was reduced or revoked.
+    pub(crate) fn has_lost_actions<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<bool, RowsError> {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        Ok(run.get(&keys::tombstone(id))?.is_some())
     }
 
     /// Records the actions that an import has given back, so that the next import does not revoke them again.

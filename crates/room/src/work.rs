@@ -9,7 +9,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 
-use roomkeeper_types::{RoomName, UserId, Via};
+use roomkeeper_types::{RoomName, UserId};
 
 use crate::overlay::Run;
 use crate::{Command, HoldId, Rows, RowsError, Rules};
@@ -104,33 +104,14 @@ pub(crate) struct Payer {
 
 impl Payer {
     pub(crate) fn of(command: &Command) -> Self {
-        let (user, messages) = match command {
-            Command::Publish(publish) => {
-                ((publish.via == Via::Client).then_some(&publish.from), &publish.messages[..])
-            }
-            Command::Hold(hold) => (Some(&hold.from), &hold.messages[..]),
-            Command::Confirm(hold) | Command::Rollback(hold) => (Some(&hold.from), &[][..]),
-            Command::Create(create) => (Some(&create.from), &[][..]),
-            Command::Grant(grant) => (Some(&grant.from), &[][..]),
-            Command::CreateConversation(create) => (Some(&create.from), &[][..]),
-            Command::Describe(describe) => (Some(&describe.from), &[][..]),
-            Command::Notify(notify) => (Some(&notify.from), &[][..]),
-            Command::Restrict(restrict) => (Some(&restrict.from), &[][..]),
-            Command::Upload(upload) => (Some(&upload.from), &[][..]),
-            Command::Commit(commit) => (Some(&commit.cursor.user), &[][..]),
-            Command::Delete(_)
-            | Command::SetOptions(_)
-            | Command::Trim(_)
-            | Command::Import(_)
-            | Command::Erase(_)
-            | Command::Refuse(_)
-            | Command::Forward(_)
-            | Command::Sweep(_)
-            | Command::Index(_) => (None, &[][..]),
+        let messages = match command {
+            Command::Publish(publish) => &publish.messages[..],
+            Command::Hold(hold) => &hold.messages[..],
+            _ => &[],
         };
         let bytes: u64 = messages.iter().map(|new| new.payload.bytes.len() as u64).sum();
         let free_units = FREE_UNITS + FREE_UNITS_PER_MESSAGE * (messages.len() as u64 + bytes / UNIT_BYTES);
-        Self { user: user.cloned(), free_units }
+        Self { user: command.user().cloned(), free_units }
     }
 
     /// The work beyond what is free.

@@ -44,6 +44,7 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         | Refusal::NeedsManage
         | Refusal::MentionOfAll
         | Refusal::Restricted { .. }
+        | Refusal::Erased
         | Refusal::ProtectedManager(_) => Error::new(ErrorCode::Forbidden, text),
         Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
@@ -109,6 +110,11 @@ pub(crate) fn no_file(id: FileId) -> Error {
 /// The error for a command without an outcome. Always unknown to the client, which sends it again with the same ids.
 pub fn unsubmitted(error: &SubmitError) -> Error {
     Error::new(ErrorCode::Unavailable, error.to_string())
+}
+
+/// A former owner may have carried out the command, so its result is unknown.
+pub(crate) fn revoked_meanwhile() -> Error {
+    Error::new(ErrorCode::Unavailable, "the token was revoked while the command waited: get a new one")
 }
 
 /// The room's owner refuses writes for lack of space.

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use roomkeeper_export::Reader;
-use roomkeeper_export::removals::{Answer, Erased, Filter, FilterError, Grant, PAGE_MAX, Query, Question};
+use roomkeeper_export::removals::{
+    Answer, Description, Erased, Filter, FilterError, Grant, PAGE_MAX, Query, Question,
+};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::GRANTS_MAX;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
 use roomkeeper_types::{
-    Access, Ancestor, Lineage, MessageId, Offset, RestoredLog, RoomName, Timestamp, UserId,
+    Access, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName, Timestamp, UserId,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -20,7 +22,7 @@ use crate::call::{Call, Deadline};
 use crate::import::Import;
 use crate::local::LocalRoom;
 
-/// The grants that an imported room gets.
+/// The grants that an imported room gets, and with them its description, notification settings and restrictions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GrantSource {
@@ -53,6 +55,7 @@ pub(crate) struct Removals<'a> {
     originals: Vec<Original>,
     filter: Filter,
     keeps_grants: bool,
+    keeps_settings: bool,
     /// The export's grants with their lines, held back if `keeps_grants`.
     saved: BTreeMap<UserId, (usize, Grant)>,
     /// False if an original's owner runs a release that cannot be asked.
@@ -74,6 +77,7 @@ impl<'a> Removals<'a> {
             filter: Filter::new(&exported, header.clone(), reader.as_of(), erasures(import)?)
                 .map_err(refusal)?,
             keeps_grants: wants_current && header.options.access == Access::Granted,
+            keeps_settings: wants_current && import.rooms.host.has_format_6(),
             saved: BTreeMap::new(),
             is_complete: true,
         };
@@ -131,6 +135,8 @@ impl<'a> Removals<'a> {
                         return Err(Error::bad_request(format!("line {line}: the room has too many grants")));
                     }
                 }
+                Some(Record::Description { .. } | Record::Notify(..) | Record::Restriction(..))
+                    if self.source_of_settings().is_some() => {}
                 Some(Record::Author(_) | Record::Sender(..)) if !self.import.rooms.host.has_format_4() => {}
                 Some(Record::Message(item))
                     if !self.import.rooms.host.has_format_4() && item.attributes().stream.is_some() =>
@@ -153,7 +159,8 @@ impl<'a> Removals<'a> {
 
     /// Reads what the originals have added to their logs. Call it before [`Removals::grants`], so that no change falls between them.
     pub(crate) async fn catch_up(&self) -> Result<CatchUp, Error> {
-        let mut catch_up = CatchUp { redactions: Vec::new(), replaced: None, keeps_grants: false };
+        let mut catch_up =
+            CatchUp { redactions: Vec::new(), replaced: None, keeps_grants: false, settings_revision: None };
         for original in &self.originals {
             let Some(mut seen) = original.seen else { continue };
             let mut expected = seen.uncounted;
@@ -212,6 +219,56 @@ impl<'a> Removals<'a> {
         Ok(grants
             .map(|(line, Grant { user, actions, since })| (line, Record::Grant { user, actions, since }))
             .collect())
+    }
+
+    /// The original whose description, settings and restrictions replace the export's.
+    fn source_of_settings(&self) -> Option<&Original> {
+        self.originals.iter().find(|original| self.keeps_settings && original.seen.is_some())
+    }
+
+    /// Today's description, settings and restrictions. No item records their changes, so `catch_up` is told which revision these are.
+    pub(crate) async fn settings(&self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
+        let Some(original) = self.source_of_settings() else { return Ok(Vec::new()) };
+        let answer = self.ask_again(original, Question::Description).await?;
+        let Description { meta, receipts, revision } = answer.description.ok_or_else(overtaken)?;
+        catch_up.settings_revision = (original.name == self.import.room).then_some(revision);
+
+        let mut settings = BTreeMap::new();
+        for level in NotifyLevel::ALL {
+            let question = |after| Question::Settings(level, after);
+            settings.extend(self.read_pages(original, question, |answer| answer.settings).await?);
+        }
+        let mut restrictions =
+            self.read_pages(original, Question::Restrictions, |answer| answer.restrictions).await?;
+        // A running erasure may not have reached the original yet.
+        for erased in erasures(self.import)?.iter().filter(|erased| erased.finished.is_none()) {
+            settings.remove(&erased.user);
+            restrictions.remove(&erased.user);
+        }
+
+        let mut records =
+            vec![Record::Description { meta: meta.map(Into::into), receipts: receipts && self.keeps_grants }];
+        records.extend(settings.into_iter().map(|(user, setting)| Record::Notify(user, setting)));
+        records.extend(restrictions.into_iter().map(|(user, until)| Record::Restriction(user, until)));
+        Ok(records.into_iter().map(|record| (0, record)).collect())
+    }
+
+    async fn read_pages<T>(
+        &self,
+        original: &Original,
+        question: impl Fn(Option<UserId>) -> Question,
+        page_of: impl Fn(Answer) -> Vec<(UserId, T)>,
+    ) -> Result<BTreeMap<UserId, T>, Error> {
+        let mut all = BTreeMap::new();
+        let mut after = None;
+        loop {
+            let page = page_of(self.ask_again(original, question(after)).await?);
+            after = page.get(PAGE_MAX - 1).map(|(last, _)| last.clone());
+            all.extend(page);
+            if after.is_none() {
+                return Ok(all);
+            }
+        }
     }
 
     fn log(&self) -> RestoredLog<'_> {
@@ -291,6 +348,6 @@ fn refusal(error: FilterError) -> Error {
 pub(crate) fn overtaken() -> Error {
     Error::new(
         ErrorCode::Conflict,
-        "nothing was imported, because that might undo a removal that was made meanwhile: run it again",
+        "nothing was imported, because that might undo a removal or a setting that was made meanwhile: run it again",
     )
 }

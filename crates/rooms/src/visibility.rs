@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Data, Item};
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{Rows, RowsError};
+use roomkeeper_room::{Act, Authority, Rights, Rows, RowsError};
 use roomkeeper_types::{Access, Action, Actions, ItemKind, LifeId, Offset, RoomName, UserId};
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +48,7 @@ impl Reader {
     /// Whether it needs a grant in a room with this access.
     #[must_use]
     pub fn needs_grant(&self, access: Access) -> bool {
-        access == Access::Granted && !self.is_exempt
+        Authority::exempt_if(self.is_exempt).needs_grant(access)
     }
 
     /// What it may see of a life in these rows. Reads one row if it needs a grant.
@@ -82,20 +82,25 @@ pub struct Visibility {
 }
 
 impl Visibility {
+    /// The rights for [`Act::Read`], which no restriction changes.
+    pub(crate) fn rights(&self) -> Rights {
+        Rights { authority: Authority::Member, grant: Some(self.grant), restricted_until: None }
+    }
+
     /// Whether both the token and the grant have one of these actions.
     #[must_use]
     pub fn allows_any(&self, actions: &[Action]) -> bool {
-        actions.iter().any(|action| self.token.has(*action) && self.grant.has(*action))
+        actions.iter().any(|action| self.token.has(*action) && self.rights().allow(Act::Read(*action)))
     }
 
     /// Whether the reader has a grant, or needs none.
     pub(crate) fn is_admitted(&self) -> bool {
-        !self.grant.is_empty()
+        self.rights().is_admitted()
     }
 
     /// Whether joins and lists show the room's members. In a token, `subscribe` includes that.
     pub(crate) fn shows_members(&self) -> bool {
-        self.grant.has(Action::Presence)
+        self.rights().allow(Act::Read(Action::Presence))
     }
 
     /// The room without the items before the grant's start.

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
 use roomkeeper_meta::{Format, MetaState};
-use roomkeeper_room::{Batch, Command, Outcome, Rules, UploadStep};
+use roomkeeper_room::{Batch, Command, Outcome, Refusal, Rules, UploadStep};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Tuning;
 use crate::shard::backlog::Backlog;
 use crate::shard::completion::Completion;
+use crate::shard::erased::ErasedUsers;
 use crate::shard::ownership::SubmitError;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
@@ -65,6 +66,7 @@ pub(crate) struct Queue {
     bytes: Arc<Semaphore>,
     bytes_max: u32,
     verdicts: Arc<Verdicts>,
+    pub(super) erased: Arc<ErasedUsers>,
     turn: Turn,
 }
 
@@ -156,6 +158,8 @@ impl Queue {
     /// the command is not queued and its completion is not called.
     pub(crate) async fn submit(&self, command: Command, done: Completion) {
         let (generation, submitted) = (self.verdicts.current.load(Ordering::Acquire), Instant::now());
+        let arrived = done.arrival();
+        let done = done.arrived_at(arrived);
         let len = u32::try_from(command.encoded_len()).unwrap_or(u32::MAX).min(self.bytes_max);
         let place = async {
             let bytes = self.bytes.clone().acquire_many_owned(len).await.ok()?;
@@ -188,6 +192,7 @@ pub(crate) struct Batcher {
     jobs: mpsc::Receiver<Job>,
     bytes: Arc<Semaphore>,
     verdicts: Arc<Verdicts>,
+    erased: Arc<ErasedUsers>,
     /// Commands that have left `jobs` and are in no batch yet: at most as many as fit into one entry.
     carried: VecDeque<Job>,
     backlog: Backlog<Job>,
@@ -220,6 +225,7 @@ impl Batcher {
             bytes: bytes.clone(),
             bytes_max: tuning.queue_bytes_max,
             verdicts: verdicts.clone(),
+            erased: Arc::default(),
             turn: turn.clone(),
         };
         let batcher = Self {
@@ -229,6 +235,7 @@ impl Batcher {
             jobs,
             bytes,
             verdicts,
+            erased: queue.erased.clone(),
             carried: VecDeque::new(),
             backlog: Backlog::new(),
             ended,
@@ -295,9 +302,18 @@ impl Batcher {
             && !job.done.0.as_ref().is_some_and(Completion::is_behind_failure)
     }
 
-    /// The job, unless it was submitted before a failure was known: then it ends like that. While the disk is full, only what
+    fn is_of_erased_user(&self, job: &Job) -> bool {
+        let sent = job.command.user().zip(job.done.0.as_ref());
+        sent.is_some_and(|(user, done)| self.erased.is_erased_since(user, done.arrival()))
+    }
+
+    /// The job, unless its user is erased, or it was submitted before a failure was known: then it ends like that. While the disk is full, only what
     /// makes room is proposed, and at once: behind publishes that are refused all the time, it would never be.
     fn still_wanted(&self, job: Job) -> Option<Job> {
+        if self.is_of_erased_user(&job) {
+            job.done.complete(Ok(Outcome::Refused(Refusal::Erased)));
+            return None;
+        }
         let is_full = self.path.space.is_full();
         if is_full && makes_room(&job.command) {
             return Some(job);

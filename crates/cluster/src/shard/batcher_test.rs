@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
-use roomkeeper_room::{Delete, HoldRef, Refusal};
+use roomkeeper_room::{Delete, HoldRef};
 use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
@@ -514,4 +514,22 @@ async fn deferred_commands_end_like_a_later_failure_or_with_the_ownership() {
         }
         assert_eq!((bench.said().as_str(), bench.proposals()), (said, 0));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn erasure_stops_the_commands_that_its_user_sent_earlier_wherever_they_waited() {
+    let bench = Bench::new(|_| {});
+    let arrived = Instant::now();
+    bench.submit("proposed").await;
+    bench.submit("queued").await;
+    bench.queue.erased.add(["ann".parse().unwrap()]);
+    tokio::time::advance(Duration::from_millis(1)).await;
+
+    let (done, outcome) = oneshot::channel();
+    let done = Completion::new(move |result| done.send(result).unwrap()).arrived_at(arrived);
+    bench.queue.submit(confirm("checked"), done).await;
+    bench.submit("new").await;
+    assert_eq!(bench.commit().await, ["proposed"]);
+    assert_eq!(bench.commit().await, ["new"]);
+    assert_eq!(outcome.await.unwrap(), Ok(Outcome::Refused(Refusal::Erased)));
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_room::Outcome;
 use roomkeeper_telemetry::Trace;
+use tokio::time::Instant;
 
 use crate::shard::ownership::SubmitError;
 
@@ -21,12 +22,19 @@ pub struct Completion {
     sequence: Option<Sequence>,
     trace: Trace,
     is_lazy: bool,
+    arrived: Option<Instant>,
 }
 
 impl Completion {
     /// `report` must not block.
     pub fn new(report: impl FnOnce(Result<Outcome, SubmitError>) + Send + 'static) -> Self {
-        Self { report: Box::new(report), sequence: None, trace: Trace::default(), is_lazy: false }
+        Self {
+            report: Box::new(report),
+            sequence: None,
+            trace: Trace::default(),
+            is_lazy: false,
+            arrived: None,
+        }
     }
 
     /// Makes the command the next one of a sequence.
@@ -39,6 +47,18 @@ impl Completion {
     #[must_use]
     pub fn traced(self, trace: Trace) -> Self {
         Self { trace, ..self }
+    }
+
+    /// Says when a client's command arrived at this node, if it may have waited before it is submitted. An erasure since then stops it.
+    #[must_use]
+    pub fn arrived_at(self, arrived: Instant) -> Self {
+        Self { arrived: Some(arrived), ..self }
+    }
+
+    /// See [`Completion::arrived_at`]. Without it, the command arrives now.
+    #[must_use]
+    pub fn arrival(&self) -> Instant {
+        self.arrived.unwrap_or_else(Instant::now)
     }
 
     /// Lets the command wait briefly for a log entry that it can share. It keeps its place in the order.

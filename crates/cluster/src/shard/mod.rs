@@ -3,6 +3,7 @@
 mod backlog;
 pub(crate) mod batcher;
 pub(crate) mod completion;
+mod erased;
 pub(crate) mod local;
 pub(crate) mod machine;
 pub(crate) mod orphans;

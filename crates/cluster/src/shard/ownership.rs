@@ -10,7 +10,7 @@ use roomkeeper_meta::{Format, MetaState};
 use roomkeeper_room::{CONVERSATIONS_NEED_FORMAT_5, Command, Outcome, Refusal};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
-use roomkeeper_types::{Epoch, ShardId, Timestamp};
+use roomkeeper_types::{Epoch, ShardId, Timestamp, UserId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -198,6 +198,11 @@ impl Ownership {
             return;
         }
         self.inner.queue.submit(command, done).await;
+    }
+
+    /// Refuses all commands of these users that have [arrived](Completion::arrived_at) so far, and are not in the log yet.
+    pub fn refuse_waiting(&self, users: impl IntoIterator<Item = UserId>) {
+        self.inner.queue.erased.add(users);
     }
 
     /// The format gate: returns why the cluster's format cannot store a command, in words for its sender.

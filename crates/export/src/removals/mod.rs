@@ -9,4 +9,4 @@ mod query;
 
 pub use erased::{AsOf, Erased, NameFinder, SESSION_ROW, erased_event};
 pub use filter::{Filter, FilterError};
-pub use query::{Answer, Grant, LogPage, PAGE_MAX, Probe, Query, Question};
+pub use query::{Answer, Description, Grant, LogPage, PAGE_MAX, Probe, Query, Question};

@@ -4,7 +4,8 @@ use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::tombstones::{Removed, Tombstone, TombstoneId};
 use roomkeeper_room::{Rows, RowsError};
 use roomkeeper_types::{
-    Access, Actions, GrantStart, ItemKind, Life, LifeId, MessageId, Offset, RoomName, Timestamp, UserId,
+    Access, Actions, GrantStart, ItemKind, Life, LifeId, MessageId, NotifyLevel, NotifySetting, Offset,
+    RoomName, Timestamp, UserId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,12 @@ pub enum Question {
     Grants(Option<UserId>),
     /// The latest grants of those of these users who have lost actions. A deleted room answers too.
     Revoked(Vec<UserId>),
+    /// The room's description. From format 6 on, like the next two.
+    Description,
+    /// The notification settings of one level, after this user's.
+    Settings(NotifyLevel, Option<UserId>),
+    /// The restrictions after this user's.
+    Restrictions(Option<UserId>),
 }
 
 /// An item of the export. The digest of an id changes when its item is redacted, in every format.
@@ -59,6 +66,25 @@ pub struct Answer {
     pub redacted: Vec<MessageId>,
     /// Grants, sorted as they were asked for.
     pub grants: Vec<Grant>,
+    /// The room's description.
+    pub description: Option<Description>,
+    /// Notification settings, by user.
+    #[serde(default)]
+    pub settings: Vec<(UserId, NotifySetting)>,
+    /// The ends of restrictions, by user.
+    #[serde(default)]
+    pub restrictions: Vec<(UserId, Timestamp)>,
+}
+
+/// A room's description.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Description {
+    /// Its `meta`, byte for byte.
+    pub meta: Option<Vec<u8>>,
+    /// Whether members see how far the others have read.
+    pub receipts: bool,
+    /// See [`RoomInfo::settings_revision`].
+    pub revision: u32,
 }
 
 /// A read of the log's uncounted items, which include all removals.
@@ -97,6 +123,20 @@ impl Query {
         let mut answer = Answer { life, is_granted, ..Answer::default() };
         match (&self.question, &original) {
             (Question::Log(_) | Question::Grants(_), None) => {}
+            (Question::Description | Question::Settings(..) | Question::Restrictions(_), None) => {}
+            (Question::Description, Some(original)) => {
+                answer.description = Some(Description {
+                    meta: read::meta(rows, original)?.map(Vec::from),
+                    receipts: original.receipts,
+                    revision: original.settings_revision,
+                });
+            }
+            (Question::Settings(level, after), Some(original)) => {
+                answer.settings = read::users_at_level(rows, original, *level, after.as_ref(), PAGE_MAX)?;
+            }
+            (Question::Restrictions(after), Some(original)) => {
+                answer.restrictions = read::restrictions(rows, original, after.as_ref(), PAGE_MAX)?;
+            }
             (Question::Log(from), Some(original)) => answer.read_log(rows, original, *from)?,
             (Question::Grants(after), Some(original)) => {
                 answer.described = Some(read::describe(rows, original)?);

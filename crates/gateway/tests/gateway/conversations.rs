@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common::{Client, Served, one_node, two_nodes, uuid};
 use crate::grants::{QUIET, assert_no_grant, rest};
+use crate::transfer::export;
 
 /// The year 2100.
 const FAR: u64 = 4_102_444_800_000;
@@ -267,6 +268,46 @@ async fn restriction_is_shown_to_its_user_and_to_managers() {
     for (user, expected) in [("ann", json!(FAR)), ("bob", json!(FAR)), ("kim", Value::Null)] {
         let grants = rest(&second, user).get("/v1/rooms/team/grants").await.body["grants"].take();
         assert_eq!(pick(&grants[1], &["user", "restricted_until"]), json!(["bob", expected]), "{user}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restricted_user_neither_signals_nor_deletes_the_room() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    ann.ok("grant", in_team(json!({ "user": "bob", "actions": ["publish", "delete"] }))).await;
+    ann.ok("restrict", in_team(json!({ "user": "bob", "until": FAR }))).await;
+    let mut bob = socket(&second, "bob").await;
+    for (command, fields) in [("signal", json!({ "data": "rude" })), ("delete", json!({}))] {
+        let error = bob.call(command, in_team(fields)).await.unwrap_err();
+        assert!(error["message"].as_str().unwrap().starts_with("restricted until"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_current_settings_unless_it_is_asked_for_the_saved_ones() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    ann.ok("restrict", in_team(json!({ "user": "kim", "until": FAR }))).await;
+    let settings = |export: &str| -> Vec<Value> {
+        let lines = export.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        lines
+            .filter(|line| ["description", "notify", "restriction"].iter().any(|it| line.get(it).is_some()))
+            .collect()
+    };
+    let saved = export(&first, "team").await;
+    ann.ok("restrict", in_team(json!({ "user": "kim", "until": 0 }))).await;
+    ann.ok("restrict", in_team(json!({ "user": "bob", "until": FAR }))).await;
+    ann.ok("notify", in_team(json!({ "level": "none" }))).await;
+    ann.ok("describe", in_team(json!({ "meta": { "title": "Dinner" }, "receipts": false }))).await;
+    let current = settings(&export(&first, "team").await);
+    assert_eq!(current.len(), 3);
+
+    for (query, expected) in [("", current), ("&grants=saved", settings(&saved))] {
+        let path = format!("/v1/rooms/team/import?replace=true{query}");
+        let answer = second.rest().send(Method::POST, &path, &saved).await;
+        assert!(answer.status.is_success(), "{answer:?}");
+        assert_eq!(settings(&export(&first, "team").await), expected);
     }
 }
 

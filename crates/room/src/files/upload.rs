@@ -1,6 +1,6 @@
 //! Begins, continues and drops uploads.
 
-use roomkeeper_types::{Action, THUMBNAIL_BYTES_MAX, Timestamp, UserId, Via};
+use roomkeeper_types::{THUMBNAIL_BYTES_MAX, Timestamp, UserId, Via};
 
 use super::attach::check_retention;
 use super::pieces::check_new_file;
@@ -10,7 +10,8 @@ use crate::overlay::{Run, Slot, Stamp};
 use crate::retention::after;
 use crate::row::{FileRow, FileState, ListedUpload, RoomApp};
 use crate::{
-    NewUpload, Outcome, Piece, QuotaError, Refusal, Rows, UPLOAD_IDLE_MS, Upload, UploadError, UploadStep,
+    Act, Authority, NewUpload, Outcome, Piece, QuotaError, Refusal, Rows, UPLOAD_IDLE_MS, Upload,
+    UploadError, UploadStep,
 };
 
 impl<R: Rows> Applier<'_, R> {
@@ -27,12 +28,9 @@ impl<R: Rows> Applier<'_, R> {
             };
         };
         check_life(upload.life, room.life)?;
-        let adds = !matches!(upload.step, UploadStep::Drop);
-        if adds && !room.actions_of(run, &upload.from, upload.is_exempt)?.has(Action::Publish) {
-            return Err(Refusal::NoGrant(Action::Publish).into());
-        }
-        if adds && !upload.is_exempt {
-            room.check_unrestricted(run, &upload.from, stamp.time)?;
+        if !matches!(upload.step, UploadStep::Drop) {
+            let authority = Authority::exempt_if(upload.is_exempt);
+            room.rights(run, &upload.from, authority, stamp.time)?.check(Act::Write)?;
         }
         let found = room.file(run, upload.id)?;
         let is_id_used = found.is_some();

@@ -6,7 +6,7 @@ use roomkeeper_types::{NotifyLevel, NotifySetting, Offset, SMALL_ROOM_GRANTS, Ti
 use super::{RoomInfo, grants};
 use crate::row::{CursorRow, decode_meta, decode_restriction, decode_setting};
 use crate::scan::{Order, collect};
-use crate::{CursorId, Rows, RowsError, keys};
+use crate::{CursorId, Rows, RowsError, Table, keys};
 
 /// How many users [`first_members`] returns.
 const FIRST_MEMBERS: usize = 5;
@@ -85,6 +85,23 @@ pub fn restriction<R: Rows>(
     }
     let key = keys::restriction(room.life, user);
     rows.get(&key)?.map(|value| decode_restriction(&key, &value)).transpose()
+}
+
+/// The stored restrictions, by user, behind `after`: at most `limit`.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn restrictions<R: Rows>(
+    rows: &R,
+    room: &RoomInfo,
+    after: Option<&UserId>,
+    limit: usize,
+) -> Result<Vec<(UserId, Timestamp)>, RowsError> {
+    let (first, to) = keys::life_range(Table::Restriction, room.life);
+    let from = after.map_or(first, |after| [keys::restriction(room.life, after), vec![0]].concat());
+    collect(rows, (from, to), Order::Forward, limit, |key, value| {
+        Ok(Some((keys::read_user_key(key)?, decode_restriction(key, value)?)))
+    })
 }
 
 /// The cursors `read` of the members who have one, by user. Empty unless the room has receipts and at most [`SMALL_ROOM_GRANTS`] grants.

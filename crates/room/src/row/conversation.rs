@@ -6,6 +6,8 @@
 //! restriction    version u8 = 1 │ until u64
 //! ```
 
+use std::num::NonZeroU32;
+
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{NotifyLevel, NotifySetting, Timestamp};
 
@@ -16,11 +18,29 @@ use crate::wire::{Reader, Reason, WriteExt};
 const RECEIPTS: u8 = 1;
 const HAS_META: u8 = 2;
 const MENTIONS_OR_THREADS: u8 = 4;
+const BY_USER: u8 = 32;
+const BY_BACKEND: u8 = 64;
+const HAS_REVISION: u8 = 128;
+
+/// Whose token created a room with grants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum CreatorKind {
+    /// The room is open, older than format 6, imported, or an app's.
+    #[default]
+    Unknown,
+    /// Any client, unless it is known as a backend.
+    User,
+    /// An exempt token, with the command `create`.
+    Backend,
+}
 
 /// The part of a room's row that says which of these rows exist, so that nobody looks for the others.
 ///
 /// ```text
-/// u8: 1 receipts + 2 has meta + 4 has mentions or threads │ settings: u32 for each level │ restrictions u32
+/// flags u8 │ settings: u32 for each level │ restrictions u32 │ revision u32, unless it is 0
+///
+/// flags    1 receipts + 2 has meta + 4 has mentions or threads
+///          from format 6 on: + 32 by a user, or 64 by a backend + 128 has a revision
 /// ```
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conversation {
@@ -34,6 +54,10 @@ pub struct Conversation {
     pub settings: SettingCounts,
     /// Its restrictions, including those that have ended and are not swept yet.
     pub restrictions: u32,
+    /// Whose token created it.
+    pub creator_kind: CreatorKind,
+    /// Counts the commands that have changed its description, settings and restrictions. It wraps around.
+    pub revision: u32,
 }
 
 impl Conversation {
@@ -43,26 +67,49 @@ impl Conversation {
         self.settings.total() > 0 || self.restrictions > 0
     }
 
+    /// Whether an export has any of it.
+    pub(crate) fn is_exported(self) -> bool {
+        Self { creator_kind: CreatorKind::Unknown, revision: 0, ..self } != Self::default()
+    }
+
     pub(super) fn put(self, out: &mut impl BufMut) {
+        let creator_kind = match self.creator_kind {
+            CreatorKind::Unknown => 0,
+            CreatorKind::User => BY_USER,
+            CreatorKind::Backend => BY_BACKEND,
+        };
         let flags = u8::from(self.receipts) * RECEIPTS
             + u8::from(self.has_meta) * HAS_META
-            + u8::from(self.has_mentions_or_threads) * MENTIONS_OR_THREADS;
+            + u8::from(self.has_mentions_or_threads) * MENTIONS_OR_THREADS
+            + creator_kind
+            + u8::from(self.revision != 0) * HAS_REVISION;
         out.put_u8(flags);
         self.settings.0.into_iter().for_each(|count| out.put_u32(count));
         out.put_u32(self.restrictions);
+        if self.revision != 0 {
+            out.put_u32(self.revision);
+        }
     }
 
     pub(super) fn read(row: &mut Reader<'_>) -> Result<Self, Reason> {
         let flags = row.u8()?;
-        if flags > RECEIPTS | HAS_META | MENTIONS_OR_THREADS {
-            return Err("a room has a flag of a later version");
-        }
+        let creator_kind = match flags & !(RECEIPTS | HAS_META | MENTIONS_OR_THREADS | HAS_REVISION) {
+            0 => CreatorKind::Unknown,
+            BY_USER => CreatorKind::User,
+            BY_BACKEND => CreatorKind::Backend,
+            _ => return Err("a room has a flag of a later version"),
+        };
         Ok(Self {
             receipts: flags & RECEIPTS != 0,
             has_meta: flags & HAS_META != 0,
             has_mentions_or_threads: flags & MENTIONS_OR_THREADS != 0,
             settings: SettingCounts([row.u32()?, row.u32()?, row.u32()?, row.u32()?]),
             restrictions: row.u32()?,
+            creator_kind,
+            revision: match flags & HAS_REVISION {
+                0 => 0,
+                _ => NonZeroU32::new(row.u32()?).ok_or("a room's revision is 0")?.get(),
+            },
         })
     }
 }

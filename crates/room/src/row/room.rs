@@ -190,7 +190,7 @@ impl RoomRow {
 
     /// Enough for the value, unless the room has an app or many options.
     pub(crate) fn encoded_len_hint(&self) -> usize {
-        let conversation = if self.conversation == Conversation::default() { 0 } else { 24 };
+        let conversation = if self.conversation == Conversation::default() { 0 } else { 28 };
         let files = if self.files.is_some() { 56 } else { 0 };
         168 + conversation
             + files

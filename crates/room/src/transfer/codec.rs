@@ -6,6 +6,7 @@
 //!          3 │ life │ replace flag                                                                    finish
 //!          4 │ life                                                                                   abort
 //!          8 │ as 3 │ count u32 │ id (16) … │ (life │ next u64 │ uncounted u64)? │ grants flag        catch up
+//!          9 │ as 8 │ revision u32                                                                    catch up, with settings
 //! record   1 │ hash (32)                                  leaf
 //!          2 │ offset u64 │ value                         message
 //!          3 │ value                                      hold
@@ -74,7 +75,7 @@ impl Step {
                 out.put_flag(*replace);
             }
             Self::CatchUp { life, replace, removals } => {
-                out.put_u8(8);
+                out.put_u8(if removals.settings_revision.is_some() { 9 } else { 8 });
                 out.put_life(*life);
                 out.put_flag(*replace);
                 out.put_list(&removals.redactions, |out, id| out.put_slice(&id.0));
@@ -84,6 +85,9 @@ impl Step {
                     out.put_u64(seen.uncounted);
                 });
                 out.put_flag(removals.keeps_grants);
+                if let Some(revision) = removals.settings_revision {
+                    out.put_u32(revision);
+                }
             }
             Self::Abort(life) => {
                 out.put_u8(4);
@@ -115,7 +119,7 @@ impl Step {
             }
             3 => Self::Finish { life: step.life()?, replace: step.flag()? },
             4 => Self::Abort(step.life()?),
-            8 => Self::CatchUp {
+            tag @ (8 | 9) => Self::CatchUp {
                 life: step.life()?,
                 replace: step.flag()?,
                 removals: CatchUp {
@@ -124,6 +128,7 @@ impl Step {
                         Ok(Position { life: step.life()?, next: step.offset()?, uncounted: step.u64()? })
                     })?,
                     keeps_grants: step.flag()?,
+                    settings_revision: (tag == 9).then(|| step.u32()).transpose()?,
                 },
             },
             _ => return Err("unknown step of an import"),

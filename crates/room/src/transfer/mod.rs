@@ -209,6 +209,8 @@ pub struct CatchUp {
     pub replaced: Option<Position>,
     /// Whether those include changes of grants.
     pub keeps_grants: bool,
+    /// The revision of the replaced room's settings that was staged, and must still be the current one. From format 6 on.
+    pub settings_revision: Option<u32>,
 }
 
 /// The end of a room's log at some moment.

@@ -11,8 +11,8 @@ use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{
-    self, Conversation, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row, decode_meta,
-    decode_restriction, decode_setting,
+    self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row, decode_meta, decode_restriction,
+    decode_setting,
 };
 use crate::scan::{Order, scan_while};
 use crate::wire::{Reader, Reason};
@@ -102,7 +102,7 @@ impl Records {
     /// # Errors
     /// The rows could not be read.
     pub fn need_format_5<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
-        if self.room.conversation != Conversation::default() || self.have_files() {
+        if self.room.conversation.is_exported() || self.have_files() {
             return Ok(true);
         }
         let grants = Table::Grant.of_life(self.life);

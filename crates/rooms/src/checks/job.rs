@@ -35,6 +35,7 @@ pub(crate) struct Job {
     pub(crate) from: UserId,
     /// A publish or a hold.
     pub(crate) command: Command,
+    pub(crate) arrived: Instant,
     /// When the sender stops waiting.
     pub(crate) deadline: Instant,
     pub(crate) sequence: Sequence,
@@ -92,7 +93,7 @@ impl Job {
     /// Hands it on to be stored. `undecided` is held until the log has answered.
     pub(super) async fn store(self, undecided: Option<TaskTrackerToken>) {
         let size = (self.messages().len(), self.bytes());
-        let Self { command, sequence, trace, share, propose, reply, .. } = self;
+        let Self { command, arrived, sequence, trace, share, propose, reply, .. } = self;
         let place = match share {
             Some(share) => Some(share.enter_sized(size).await),
             None => None,
@@ -102,7 +103,7 @@ impl Job {
             reply(outcome.map_err(|error| errors::unsubmitted(&error)));
             drop(undecided);
         });
-        propose(command, done.in_sequence(sequence).traced(trace)).await;
+        propose(command, done.in_sequence(sequence).traced(trace).arrived_at(arrived)).await;
     }
 
     /// Turns a hold into a publish of its messages. Only a publish has a condition that keeps it from being stored.

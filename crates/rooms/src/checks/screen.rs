@@ -4,8 +4,8 @@
 
 use roomkeeper_protocol::{Error, RefusedItem};
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{Command, NewMessage, PublishId, Refusal, RowsError};
-use roomkeeper_types::{Access, Action, ItemKind, LifeId, RefusalCause, Timestamp, UserId, Via};
+use roomkeeper_room::{Act, Authority, Command, NewMessage, PublishId, Rights, RowsError};
+use roomkeeper_types::{Access, ItemKind, LifeId, RefusalCause, Timestamp, Via};
 
 use super::job::{Job, QueueKey};
 use crate::errors;
@@ -16,7 +16,7 @@ pub(super) struct Subject {
     pub(super) messages: Vec<NewMessage>,
     life: Option<LifeId>,
     is_hold: bool,
-    is_exempt: bool,
+    authority: Authority,
 }
 
 impl Subject {
@@ -25,7 +25,10 @@ impl Subject {
             messages: job.messages().to_vec(),
             life: job.life(),
             is_hold: matches!(job.command, Command::Hold(_)),
-            is_exempt: matches!(&job.command, Command::Publish(publish) if publish.is_exempt),
+            authority: match &job.command {
+                Command::Publish(publish) => publish.authority(),
+                _ => Authority::Member,
+            },
         }
     }
 
@@ -78,15 +81,16 @@ pub(super) fn screen(
         };
         return subjects.iter().map(decide).collect();
     };
-    let prohibition = prohibition(rows, &room, &key.from, now)?;
+    let rights = Rights::read(rows, &room, &key.from, Authority::Member, now)?;
     let mut decisions = Vec::with_capacity(subjects.len());
     for subject in subjects {
+        let rights = Rights { authority: subject.authority, ..rights };
         decisions.push(if subject.is_redaction() {
             None
         } else if let Some(probe) = probe(rows, &room, subject)? {
             Some(probe)
-        } else if let Some(error) = prohibition.as_ref().filter(|_| !subject.is_exempt) {
-            Some(Decision::Forbid(error.clone()))
+        } else if let Err(refusal) = rights.check(Act::Write) {
+            Some(Decision::Forbid(errors::refused(&refusal)))
         } else {
             earlier_refusal(rows, key, subject)?
         });
@@ -116,20 +120,4 @@ fn probe(rows: &View, room: &RoomInfo, subject: &Subject) -> Result<Option<Decis
         }
     }
     Ok(None)
-}
-
-/// Why the user may not publish without an exempt token.
-fn prohibition(
-    rows: &View,
-    room: &RoomInfo,
-    user: &UserId,
-    now: Timestamp,
-) -> Result<Option<Error>, RowsError> {
-    let may_publish = room.options.access == Access::Token
-        || read::grant(rows, room.life, user)?.is_some_and(|grant| grant.actions.has(Action::Publish));
-    if !may_publish {
-        return Ok(Some(errors::no_grant(Action::Publish)));
-    }
-    let until = read::restriction(rows, room, user)?.filter(|until| *until > now);
-    Ok(until.map(|until| errors::refused(&Refusal::Restricted { until })))
 }

@@ -488,6 +488,11 @@ impl Client {
         self.who.lock().has_lost(room, &self.rooms.access)
     }
 
+    /// Whether the connection is ending with a revoked token, so that its waiting commands must not reach an owner.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.end_reason.get().is_some() && self.rooms.access.is_revoked(self.who.lock().identity())
+    }
+
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
     pub(crate) async fn expired(&self) -> &'static str {
         let (mut revocations, mut keys) = (self.rooms.access.revocations(), self.rooms.access.key_changes());

@@ -10,6 +10,7 @@ use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
 use crate::call::Attempt;
+use crate::errors;
 use crate::limits::{Charge, Publisher, needs_turn};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
@@ -72,6 +73,11 @@ impl SingleCommand {
         address: Option<IpAddr>,
         deadline: Instant,
     ) -> Result<Reply, Failure> {
+        // The command may have waited long, also at a former owner.
+        if room.rooms.access.is_revoked(&self.identity) {
+            return Err(errors::revoked_meanwhile().into());
+        }
+        let room = room.single();
         room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
         let turn = match &self.command {
             Command::Publish(publish) if needs_turn(publish) && !attempt.may_be_done => room

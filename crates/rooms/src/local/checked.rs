@@ -18,6 +18,7 @@ use crate::host::{Completion, Sequence};
 
 /// The sender's side of a publish.
 pub(crate) struct Waiter {
+    pub(crate) arrived: Instant,
     pub(crate) deadline: Instant,
     pub(crate) sequence: Sequence,
     pub(crate) trace: Trace,
@@ -38,7 +39,7 @@ impl LocalRoom {
 
     /// Queues a publish or a hold for the checks, which propose it if they accept it. Waits while their queue is full.
     pub(crate) async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
-        let Waiter { deadline, sequence, trace, reply } = waiter;
+        let Waiter { arrived, deadline, sequence, trace, reply } = waiter;
         trace.end_stage("route");
         let room = self.clone();
         let propose = move |command: Command, done: Completion| -> BoxFuture<'static, ()> {
@@ -55,6 +56,7 @@ impl LocalRoom {
             room: self.name.clone(),
             from: identity.user().clone(),
             command,
+            arrived,
             deadline,
             sequence,
             trace,
@@ -82,7 +84,13 @@ impl LocalRoom {
             // After a timeout the receiver is gone.
             drop(done.send(outcome));
         });
-        let waiter = Waiter { deadline, sequence: Sequence::default(), trace: self.trace.clone(), reply };
+        let waiter = Waiter {
+            arrived: self.arrival(),
+            deadline,
+            sequence: Sequence::default(),
+            trace: self.trace.clone(),
+            reply,
+        };
         let ended = async {
             self.enter_checks(identity, command, waiter).await;
             outcome.await.unwrap_or_else(|_| Err(errors::no_owner()))

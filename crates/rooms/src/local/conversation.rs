@@ -100,7 +100,7 @@ impl LocalRoom {
         }
     }
 
-    fn authority(&self, identity: &Identity) -> Authority {
+    pub(super) fn authority(&self, identity: &Identity) -> Authority {
         if self.is_exempt(identity) {
             Authority::Exempt
         } else if identity.allows(Action::Manage, &self.name) {

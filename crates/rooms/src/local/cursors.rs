@@ -6,7 +6,7 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Commit, CommitOk, Error};
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_room::{Command, Commit as CommitEntry, CursorId, Outcome, RowsError, read};
+use roomkeeper_room::{Act, Command, Commit as CommitEntry, CursorId, Outcome, RowsError, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset};
 
@@ -67,8 +67,8 @@ impl LocalRoom {
     /// The log's form of a commit, if the client's grant allows it.
     async fn commit_entry(&self, identity: &Identity, commit: Commit) -> Result<Command, Error> {
         let manages = commit.reset || is_of_another(&commit, identity.user());
-        let action = if manages { Action::Manage } else { Action::Subscribe };
-        let life = self.check_grant((identity, action), commit.room.life).await?;
+        let act = if manages { Act::Manage } else { Act::Read(Action::Subscribe) };
+        let life = self.check_rights(identity, act, commit.room.life).await?;
         let Commit { consumer, offset, reset, user, .. } = commit;
         let cursor = CursorId { user: user.unwrap_or_else(|| identity.user().clone()), consumer };
         Ok(Command::Commit(CommitEntry { room: self.name.clone(), life, cursor, offset, reset }))

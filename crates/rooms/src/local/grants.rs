@@ -7,7 +7,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, GrantEntry, GrantOk, Grants, GrantsOk};
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{Command, Grant, GrantChange, Outcome};
+use roomkeeper_room::{Act, Command, Grant, GrantChange, Outcome, Rights};
 use roomkeeper_types::{Access, Action, AppName, LifeId, MessageId};
 
 use super::LocalRoom;
@@ -72,10 +72,28 @@ impl LocalRoom {
         Ok(VisibleRoom { info: visibility.narrow(info), visibility })
     }
 
-    /// Checks a client's grant for a command that goes to the log next and names `life`. Returns the life that the command must name.
-    pub(super) async fn check_grant(
+    /// The room's life in a view, if the client's rights allow this act. The caller has checked the token.
+    pub(super) async fn permitted_in(
         &self,
-        (identity, action): (&Identity, Action),
+        view: &View,
+        identity: &Identity,
+        act: Act,
+        life: Option<LifeId>,
+    ) -> Result<LifeId, Error> {
+        let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let life = info.life;
+        let user = identity.user().clone();
+        let authority = self.authority(identity);
+        let now = self.owned.now();
+        let rights = self.read(view, move |view| Rights::read(view, &info, &user, authority, now)).await?;
+        rights.check(act).map(|()| life).map_err(|refusal| errors::refused(&refusal))
+    }
+
+    /// Checks a client's rights for a command that goes to the log next and names `life`. Returns the life that the command must name.
+    pub(super) async fn check_rights(
+        &self,
+        identity: &Identity,
+        act: Act,
         life: Option<LifeId>,
     ) -> Result<Option<LifeId>, Error> {
         if identity.is_exempt(&self.name) {
@@ -85,7 +103,7 @@ impl LocalRoom {
             // A publish that creates the room may be ahead in the queue. This command does nothing but wait for it.
             self.submit(Command::Sweep(Vec::new())).await?;
         }
-        Ok(Some(self.visible_in(&self.owned.view(), identity, &[action], life).await?.info.life))
+        self.permitted_in(&self.owned.view(), identity, act, life).await.map(Some)
     }
 
     /// Whether the log has to treat the client as exempt. Format 2 cannot say so, and has no grants.
@@ -138,7 +156,7 @@ impl LocalRoom {
             return Err(errors::no_grant(Action::Subscribe));
         }
         let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
-        let is_manager = room.visibility.grant.has(Action::Manage);
+        let is_manager = room.visibility.rights().allow(Act::Read(Action::Manage));
         let own = identity.user().clone();
         let now = self.owned.now();
         let read_page = move || {

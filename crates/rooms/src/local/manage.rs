@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use roomkeeper_auth::{Action, Identity};
+use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::{Command, Delete as DeleteEntry, Outcome, RoomOptions, SetOptions, Trim};
+use roomkeeper_room::{Act, Command, Delete as DeleteEntry, Outcome, RoomOptions, SetOptions, Trim};
 use roomkeeper_types::{LifeId, OptionsChange};
 
 use super::LocalRoom;
@@ -33,7 +33,7 @@ impl LocalRoom {
         from: Option<IpAddr>,
         life: Option<LifeId>,
     ) -> Result<(), Error> {
-        let life = self.check_grant((identity, Action::Delete), life).await?;
+        let life = self.check_rights(identity, Act::Delete, life).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("DELETE", &self.name, identity, from));
         self.audited(act, async move { room.delete(life).await }).await
     }
@@ -48,7 +48,7 @@ impl LocalRoom {
         life: Option<LifeId>,
         change: OptionsChange,
     ) -> Result<RoomOptions, Error> {
-        let life = self.check_grant((identity, Action::Manage), life).await?;
+        let life = self.check_rights(identity, Act::Manage, life).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("PATCH", &self.name, identity, from));
         let act = audit::Act { note: Some(serde_json::json!(change).to_string()), ..act };
         let set = async move {

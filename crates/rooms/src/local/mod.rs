@@ -73,6 +73,8 @@ pub struct LocalRoom {
     bill: Option<Arc<Bill>>,
     /// The turn of a single command, which the log keeps until it has decided.
     turn: Option<Arc<Turn>>,
+    /// When a single command arrived. A pipeline's commands each have their own time.
+    arrived: Option<Instant>,
 }
 
 /// Facts about a room that commands have learned, shared by all clones.
@@ -89,7 +91,25 @@ struct Learned {
 impl LocalRoom {
     /// The room of this name. `owned` is the shard that holds it, or would.
     pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
-        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default(), bill: None, turn: None }
+        Self {
+            rooms,
+            owned,
+            name,
+            trace: Trace::default(),
+            learned: Arc::default(),
+            bill: None,
+            turn: None,
+            arrived: None,
+        }
+    }
+
+    /// The room for one command, which arrives now and may wait before it is submitted.
+    pub(crate) fn single(self) -> Self {
+        Self { arrived: Some(self.arrival()), ..self }
+    }
+
+    fn arrival(&self) -> Instant {
+        self.arrived.unwrap_or_else(Instant::now)
     }
 
     pub(crate) fn holding(self, turn: Option<Turn>) -> Self {

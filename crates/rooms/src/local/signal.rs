@@ -1,7 +1,8 @@
 //! Sends signals. They are not stored, so they bypass the shard's log.
 
-use roomkeeper_auth::{Action, Identity};
+use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, Push, Signal, SignalPush};
+use roomkeeper_room::Act;
 
 use super::LocalRoom;
 use crate::errors;
@@ -14,16 +15,15 @@ impl LocalRoom {
     /// miss it.
     ///
     /// # Errors
-    /// `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
+    /// `forbidden`, `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
     pub(crate) async fn signal(&self, identity: &Identity, signal: Signal) -> Result<(), Error> {
         // Without a quorum, as signals are delivered at most once anyway.
-        let info =
-            self.visible_in(&self.owned.view(), identity, &[Action::Publish], signal.room.life).await?.info;
+        let life = self.permitted_in(&self.owned.view(), identity, Act::Write, signal.room.life).await?;
         if !self.owned.is_current() {
             return Err(errors::no_owner());
         }
         let budget = Rate::new(self.rooms.config().rates.signal_deliveries_per_room);
-        if budget.is_some_and(|budget| !self.rooms.hub.admit_signal(info.life, budget)) {
+        if budget.is_some_and(|budget| !self.rooms.hub.admit_signal(life, budget)) {
             self.rooms.metrics.limited(Limit::RoomSignals);
             return Ok(());
         }
@@ -32,7 +32,7 @@ impl LocalRoom {
             from: identity.user().clone(),
             data: signal.data,
         });
-        self.rooms.hub.tell(info.life, SharedPush::new(push));
+        self.rooms.hub.tell(life, SharedPush::new(push));
         Ok(())
     }
 }

@@ -1,10 +1,10 @@
 //! The owner's part of uploads. The log checks the uploader's grant for each step that adds something.
 
-use roomkeeper_auth::{Action, Identity};
+use roomkeeper_auth::Identity;
 use roomkeeper_identity::check_uploader;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{
-    Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits, UploadStep,
+    Act, Command, NewUpload, Outcome, Piece, PieceContent, Upload, UploadError, UploadLimits, UploadStep,
     read,
 };
 use roomkeeper_types::{FILES_MAX, FileId, LifeId, THUMBNAIL_BYTES_MAX};
@@ -66,19 +66,9 @@ impl LocalRoom {
     async fn upload_status(&self, target: Target<'_>) -> Result<UploadState, Error> {
         let Target { identity, life, id } = target;
         let view = self.current_view().await?;
-        let room = self.visible_in(&view, identity, &[Action::Publish], life).await?.info;
-        let life = room.life;
+        let life = self.permitted_in(&view, identity, Act::Write, life).await?;
         let user = identity.user().clone();
-        let (restriction, file) = self
-            .read(&view, move |view| {
-                Ok((read::restriction(view, &room, &user)?, read::upload(view, life, &user, id)?))
-            })
-            .await?;
-        if let Some(until) =
-            restriction.filter(|until| *until > self.owned.now() && !self.is_exempt(identity))
-        {
-            return Err(errors::refused(&Refusal::Restricted { until }));
-        }
+        let file = self.read(&view, move |view| read::upload(view, life, &user, id)).await?;
         file.map(|file| UploadState::new(life, file)).ok_or_else(|| errors::upload(UploadError::Unknown(id)))
     }
 

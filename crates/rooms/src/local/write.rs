@@ -59,17 +59,18 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<PublishOk, Failure> {
         let count = publish.messages.len();
+        let room = self.clone().single();
         let admitted = self.admit_publish(identity, &publish, Instant::now(), None).await;
         let reservation = admitted.map_err(|denied| denied.error)?;
         let outcome = if self.is_checked(identity) {
             let command = self.publish_command(identity, publish, create);
-            Box::pin(self.submit_to_checks(identity, command, deadline, reservation)).await?
+            Box::pin(room.submit_to_checks(identity, command, deadline, reservation)).await?
         } else {
             let share = self.rooms.limiter.queue_share(self.owned.shard(), identity.user());
             let entering = OptionFuture::from(share.as_ref().map(|share| share.enter(&publish)));
             let place = tokio::time::timeout_at(deadline, entering).await.map_err(|_| errors::timed_out())?;
             let command = self.publish_command(identity, publish, create);
-            self.submit_until(command, deadline, (reservation, place)).await?
+            room.submit_until(command, deadline, (reservation, place)).await?
         };
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
@@ -88,8 +89,9 @@ impl LocalRoom {
         reservation: Reservation,
     ) -> Result<Outcome, Error> {
         let deadline = Instant::now() + self.rooms.config().command_timeout;
-        self.await_checks(deadline).await?;
-        match self.submit_until(command, deadline, reservation).await {
+        let room = self.clone().single();
+        room.await_checks(deadline).await?;
+        match room.submit_until(command, deadline, reservation).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
         }
@@ -111,7 +113,7 @@ impl LocalRoom {
                 drop(turn);
                 drop(done.send(outcome));
             });
-            self.propose(command, deadline, done.traced(self.trace.clone())).await;
+            self.propose(command, deadline, done.traced(self.trace.clone()).arrived_at(self.arrival())).await;
             outcome.await
         };
         match tokio::time::timeout_at(deadline, ended).await {

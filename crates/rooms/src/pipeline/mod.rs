@@ -200,6 +200,7 @@ impl Pipeline {
             return self.close();
         }
         match command {
+            _ if self.client.is_revoked() => responder.answer(Err(errors::revoked_meanwhile())),
             Command::Publish(publish) => self.publish(publish, responder).await,
             // Boxed, because an idle client's task is as large as its largest future.
             other => Box::pin(self.request(other, responder)).await,

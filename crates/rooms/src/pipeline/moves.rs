@@ -245,6 +245,10 @@ impl Pipeline {
                 return;
             }
         }
+        if self.client.is_revoked() {
+            self.window.give_up();
+            return;
+        }
         let next = self.window.first_deadline();
         self.arm(next);
         for (publish, answer) in self.window.again() {

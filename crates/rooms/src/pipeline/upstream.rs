@@ -187,12 +187,15 @@ impl LocalUpstream {
         let create = self.room.options_if_missing(&identity, &publish);
         let command = self.room.publish_command(&identity, publish, create);
         let (room, trace) = (self.room.clone(), answer.trace.clone());
+        let arrived = answer.arrived;
         let done = Completion::new(move |outcome| {
             drop(place);
             let outcome = outcome.map_err(|error| errors::unsubmitted(&error));
             answer.give(outcome.and_then(|outcome| room.published(outcome, count)).map(Reply::Publish));
         });
-        self.room.propose(command, deadline, done.in_sequence(sequence).traced(trace)).await;
+        self.room
+            .propose(command, deadline, done.in_sequence(sequence).traced(trace).arrived_at(arrived))
+            .await;
     }
 
     /// As [`LocalRoom::execute`].
@@ -233,6 +236,7 @@ async fn publish_checked(room: &Arc<LocalRoom>, identity: &Identity, publish: Pu
     let command = room.publish_command(identity, publish, create);
     let owner = room.clone();
     let waiter = Waiter {
+        arrived: answer.arrived,
         deadline: answer.deadline,
         sequence: answer.sequence.clone(),
         trace: answer.trace.clone(),

@@ -85,12 +85,14 @@ impl Window {
         state.next += 1;
         let handed = u32::from(!state.broken);
         let trace = responder.trace.clone();
+        let arrived = responder.taken();
         state.pending.insert(number, Pending { responder, deadline, publish, handed, cause: None });
         let (round, sequence) = (state.round, state.sequence.clone());
         (!state.broken).then(|| InFlight {
             window: Some(self.clone()),
             number,
             round,
+            arrived,
             deadline,
             sequence,
             trace,
@@ -116,6 +118,7 @@ impl Window {
                 window: Some(self.clone()),
                 number: *number,
                 round,
+                arrived: pending.responder.taken(),
                 deadline,
                 sequence,
                 trace,
@@ -295,6 +298,7 @@ pub(crate) struct InFlight {
     window: Option<Arc<Window>>,
     number: u64,
     round: u64,
+    pub(super) arrived: Instant,
     /// After this time the client is told `timeout`.
     pub(super) deadline: Instant,
     pub(super) sequence: Sequence,

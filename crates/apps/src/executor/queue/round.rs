@@ -191,8 +191,7 @@ impl Queue {
         now: Timestamp,
         count: usize,
     ) -> Result<Vec<Screened>, SubmitError> {
-        let queries: Vec<_> =
-            self.waiting.iter().take(count).map(|job| Query::of(job, found.access)).collect();
+        let queries: Vec<_> = self.waiting.iter().take(count).map(|job| Query::of(job)).collect();
         let facts = match found.life().filter(|_| !queries.iter().all(Query::is_empty)) {
             Some(life) => self.read(move |rows| Facts::read(rows, life, &queries, now)).await?,
             None => Facts::default(),
@@ -396,6 +395,7 @@ impl Queue {
             let (apps, shard) = (self.apps.clone(), self.owned.shard());
             let trace = job.done.trace().clone();
             trace.end_stage("app");
+            let arrived = job.done.arrival();
             let done = move |outcome: Result<Outcome, SubmitError>| {
                 let is_new = is_new(&outcome);
                 if is_new {
@@ -414,7 +414,7 @@ impl Queue {
                 // The queue may have ended with its node.
                 drop(settle.send(settled));
             };
-            let done = Completion::new(done).in_sequence(sequence.clone()).traced(trace);
+            let done = Completion::new(done).in_sequence(sequence.clone()).traced(trace).arrived_at(arrived);
             self.owned.submit(Command::Publish(publish), done).await;
             proposed.push(Proposed { upon: before, is_accepted, refusal, settled });
         }

@@ -2,15 +2,16 @@
 //!
 //! The log checks these again. This step keeps the app from running for a publish that is forbidden, and gives handlers their inputs.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use bytes::Bytes;
-use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender, Target as Stored, read};
+use roomkeeper_room::{
+    Act, Authority, Item, NewMessage, PayloadKind, Publish, Rights, RowsError, Sender, Target as Stored, read,
+};
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName,
-    SMALL_ROOM_GRANTS, Timestamp, UserId, Via,
+    Access, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName, Timestamp, UserId, Via,
 };
 
 use super::Job;
@@ -39,78 +40,41 @@ pub(super) fn target_of(new: &NewMessage) -> Option<(ItemKind, MessageId)> {
 
 /// What has to be read for one publish.
 pub(super) struct Query {
-    /// Its sender, if that needs a grant.
+    /// Its sender, unless that is exempt.
     user: Option<UserId>,
-    /// Its sender, if a restriction would forbid the publish.
-    restrictable: Option<UserId>,
     targets: Vec<MessageId>,
 }
 
 impl Query {
-    pub(super) fn of(job: &Job, access: Access) -> Self {
+    pub(super) fn of(job: &Job) -> Self {
         let Job { publish, is_known, .. } = job;
         let messages = publish.messages.iter().filter(|_| !is_known);
         Self {
-            user: (!is_known && needs_grant(publish, access)).then(|| publish.from.clone()),
-            restrictable: (!is_known && is_restrictable(publish)).then(|| publish.from.clone()),
+            user: (!is_known && publish.authority() != Authority::Exempt).then(|| publish.from.clone()),
             targets: messages.filter_map(target_of).map(|(_, id)| id).collect(),
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.user.is_none() && self.restrictable.is_none() && self.targets.is_empty()
+        self.user.is_none() && self.targets.is_empty()
     }
-}
-
-fn needs_grant(publish: &Publish, access: Access) -> bool {
-    access == Access::Granted && publish.via == Via::Client && !publish.is_exempt
 }
 
 /// All messages of a publish have the same kind.
-fn is_restrictable(publish: &Publish) -> bool {
-    let is_redaction = matches!(publish.messages.first().and_then(target_of), Some((ItemKind::Redaction, _)));
-    publish.via == Via::Client && !publish.is_exempt && !is_redaction
-}
-
-fn mentions_all(new: &NewMessage) -> bool {
-    new.payload.attributes().and_then(|it| it.mentions).is_some_and(|it| it.all)
-}
-
-/// What forbids publishes, besides a missing grant.
-#[derive(Default)]
-struct Prohibitions {
-    restricted: HashSet<UserId>,
-    /// Whether only managers may mention `all`.
-    is_large_room: bool,
-}
-
-impl Prohibitions {
-    fn read(rows: &View, life: LifeId, queries: &[Query], now: Timestamp) -> Result<Self, RowsError> {
-        let Some(room) = read::life(rows, life)? else { return Ok(Self::default()) };
-        let senders: HashSet<_> = queries.iter().filter_map(|query| query.restrictable.as_ref()).collect();
-        let mut restricted = HashSet::new();
-        for user in senders {
-            if read::restriction(rows, &room, user)?.is_some_and(|until| until > now) {
-                restricted.insert(user.clone());
-            }
-        }
-        Ok(Self { restricted, is_large_room: room.grants > SMALL_ROOM_GRANTS })
-    }
-
-    /// `actions`: the sender's grant, if it needs one.
-    fn forbid(&self, publish: &Publish, actions: Option<Actions>) -> bool {
-        let is_limited = self.is_large_room && actions.is_some_and(|actions| !actions.has(Action::Manage));
-        (self.restricted.contains(&publish.from) && is_restrictable(publish))
-            || (is_limited && publish.messages.iter().any(mentions_all))
+fn act_of(publish: &Publish) -> Act {
+    match publish.messages.first().and_then(target_of) {
+        Some((ItemKind::Redaction, _)) => Act::Retract,
+        Some(_) | None => Act::Write,
     }
 }
 
 /// What the rows say about the publishes of a round.
 #[derive(Default)]
 pub(super) struct Facts {
-    /// The senders' grants. `None`: there is no room yet, and its creator gets all actions.
-    grants: Option<HashMap<UserId, Actions>>,
-    prohibitions: Prohibitions,
+    /// The rights of the senders that are not exempt. Empty if there is no room.
+    rights: HashMap<UserId, Rights>,
+    /// How many grants the room has.
+    grants: u32,
     targets: HashMap<MessageId, Stored>,
     /// The first publish whose targets exceed [`TARGET_BYTES`]. Nothing more was read.
     pub(super) overflow: Option<usize>,
@@ -123,15 +87,18 @@ impl Facts {
         queries: &[Query],
         now: Timestamp,
     ) -> Result<Self, RowsError> {
-        let prohibitions = Prohibitions::read(rows, life, queries, now)?;
-        let (mut grants, mut targets, mut bytes) = (HashMap::new(), HashMap::new(), 0);
+        // The log refuses what the app makes of a life that is over.
+        let Some(room) = read::life(rows, life)? else { return Ok(Self::default()) };
+        let mut facts = Self { grants: room.grants, ..Self::default() };
+        let mut bytes = 0;
         for (place, query) in queries.iter().enumerate() {
             if let Some(user) = &query.user {
-                if !grants.contains_key(user) {
-                    let actions = read::grant(rows, life, user)?.map_or(Actions::NONE, |grant| grant.actions);
-                    grants.insert(user.clone(), actions);
+                if !facts.rights.contains_key(user) {
+                    facts
+                        .rights
+                        .insert(user.clone(), Rights::read(rows, &room, user, Authority::Member, now)?);
                 }
-                if !grants[user].has(Action::Publish) {
+                if !facts.rights[user].allow(Act::Retract) {
                     continue;
                 }
             }
@@ -141,24 +108,34 @@ impl Facts {
                     bytes += item.payload.bytes.len();
                 }
                 if bytes > TARGET_BYTES {
-                    return Ok(Self { grants: Some(grants), prohibitions, targets, overflow: Some(place) });
+                    return Ok(Self { overflow: Some(place), ..facts });
                 }
-                targets.insert(*id, stored);
+                facts.targets.insert(*id, stored);
             }
         }
-        Ok(Self { grants: Some(grants), prohibitions, targets, overflow: None })
+        Ok(facts)
+    }
+
+    fn rights_for(&self, publish: &Publish, access: Access) -> Rights {
+        let authority = publish.authority();
+        match self.rights.get(&publish.from) {
+            Some(rights) => Rights { authority, ..*rights },
+            // The sender is exempt, or creates the room and gets all actions.
+            None => Rights {
+                authority,
+                grant: authority.needs_grant(access).then_some(Actions::ALL),
+                restricted_until: None,
+            },
+        }
     }
 
     /// Decides about one of the publishes, up to the one at `overflow`.
     pub(super) fn screen(&self, job: &Job, access: Access, absence: Option<Absence>) -> Screened {
         let publish = &job.publish;
-        let actions = match &self.grants {
-            _ if !needs_grant(publish, access) => None,
-            Some(grants) => Some(grants.get(&publish.from).copied().unwrap_or(Actions::NONE)),
-            None => Some(Actions::ALL),
-        };
-        let lacks_grant = actions.is_some_and(|actions| !actions.has(Action::Publish));
-        if job.is_known || lacks_grant || self.prohibitions.forbid(publish, actions) {
+        let rights = self.rights_for(publish, access);
+        let is_allowed =
+            rights.allow(act_of(publish)) && rights.check_mentions(&publish.messages, self.grants).is_ok();
+        if job.is_known || !is_allowed {
             return Screened::Skipped;
         }
         let refuse = |index, reason: &str, cause| {
@@ -175,8 +152,7 @@ impl Facts {
             let reason = "the messages to edit or redact exceed 16 MiB together: name fewer at a time";
             return refuse(0, reason, RefusalCause::Refused);
         }
-        let has_manage = actions.map_or(publish.is_exempt, |actions| actions.has(Action::Manage));
-        let can_manage = has_manage && publish.via == Via::Client;
+        let can_manage = rights.allow(Act::Manage) && publish.via == Via::Client;
         let mut events = Vec::with_capacity(publish.messages.len());
         for (index, new) in (0..).zip(&publish.messages) {
             match self.event(new, &publish.room, can_manage) {

@@ -118,6 +118,39 @@ fn create_if_missing_brings_a_deleted_private_room_back_only_for_its_creator_or_
 }
 
 #[test]
+fn create_if_missing_refuses_the_room_of_a_stranger_who_has_left_also_after_a_restore() {
+    for rules in [Rules::Format5, Rules::Format6] {
+        let mut shard = Shard { rules, ..Shard::default() };
+        shard.ok(command(conversation("eve", &["ann", "bob"])));
+        shard.rules = Rules::Format6;
+        assert_eq!(shard.refusal(private_if_missing("ann")), Refusal::AlreadyExists);
+        shard.ok(grant("eve", 1, "kim", Actions::ALL, None));
+        shard.ok(grant("eve", 2, "eve", Actions::NONE, None));
+        let last = shard.stage();
+        shard.ok(last);
+        for from in ["ann", "backend"] {
+            assert_eq!(shard.refusal(private_if_missing(from)), Refusal::AlreadyExists);
+        }
+        let without_members =
+            CreateConversation { if_missing: true, members: None, ..conversation("ann", &[]) };
+        let is_refused = shard.run(&[command(without_members)]) == [Outcome::Refused(Refusal::AlreadyExists)];
+        assert_eq!(is_refused, rules == Rules::Format6);
+    }
+}
+
+#[test]
+fn create_if_missing_accepts_the_room_of_the_caller_a_named_member_or_a_backend() {
+    for rules in [Rules::Format5, Rules::Format6] {
+        for creator in ["ann", "bob", "backend"] {
+            let mut shard = Shard { rules, ..Shard::default() };
+            shard.ok(command(conversation(creator, &["ann", "bob", "agent"])));
+            shard.rules = Rules::Format6;
+            assert!(matches!(shard.ok(private_if_missing("ann")), Outcome::Created { existed: true, .. }));
+        }
+    }
+}
+
+#[test]
 fn malformed_create_leaves_no_room() {
     let names: Vec<_> = (0..101).map(|n| format!("u{n}")).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();

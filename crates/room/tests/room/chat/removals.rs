@@ -46,10 +46,11 @@ impl Shard {
         let present = self.info();
         let replaced =
             Some(Position { life: present.life, next: present.next, uncounted: present.uncounted });
+        let settings_revision = (self.rules >= Rules::Format6).then_some(present.settings_revision);
         import(Step::CatchUp {
             life,
             replace: true,
-            removals: CatchUp { redactions: Vec::new(), replaced, keeps_grants: true },
+            removals: CatchUp { redactions: Vec::new(), replaced, keeps_grants: true, settings_revision },
         })
     }
 }

@@ -1,7 +1,9 @@
 //! Notification settings and restrictions.
 
 use roomkeeper_room::restore::RestoreTag;
-use roomkeeper_room::{Authority, Hold, HoldRef, Notify, RESTRICTIONS_MAX, Restrict, Table, orphans};
+use roomkeeper_room::{
+    Authority, Describe, Hold, HoldRef, Notify, RESTRICTIONS_MAX, Restrict, Table, orphans,
+};
 use roomkeeper_types::{Action, ClusterId, NotifyLevel, NotifySetting};
 
 use super::*;
@@ -234,4 +236,57 @@ fn erasure_and_deletion_remove_settings_also_after_a_restore() {
     let orphans = orphans::page(&shard.rows, Table::Due, &[], usize::MAX).unwrap().orphans;
     shard.ok(Command::Sweep(orphans));
     assert!(!shard.rows.iter().any(|(key, _)| names(key, "eve")));
+}
+
+#[test]
+fn restricted_manager_manages_nothing_from_format_6_on() {
+    let mut shard = team();
+    shard.ok(grant("ann", 1, "eve", Actions::ALL, None));
+    shard.run(&[say("bob", 2, "stop"), say("ann", 3, "rude"), restrict("backend", "ann", LATER)]);
+    let meta = Some(r#"{"title":"Answer me"}"#.into());
+    let describe = Describe {
+        room: room(),
+        life: None,
+        from: user("ann"),
+        authority: Authority::Member,
+        meta,
+        receipts: None,
+    };
+    let released = shard.clone();
+    shard.rules = Rules::Format6;
+    for command in [
+        Command::Describe(describe),
+        redact("ann", 4, 2),
+        restrict("ann", "bob", LATER),
+        grant("ann", 4, "kim", Actions::ALL, None),
+        grant("ann", 4, "bob", Actions::NONE, None),
+        restrict("eve", "ann", Timestamp(0)),
+    ] {
+        released.clone().ok(command.clone());
+        shard.refusal(command);
+    }
+    shard.ok(redact("ann", 4, 3));
+    shard.ok(notify("ann", "ann", at(NotifyLevel::None)));
+    shard.ok(grant("ann", 5, "ann", Actions::NONE, None));
+}
+
+#[test]
+fn import_is_discarded_if_it_would_undo_a_setting_that_overtook_it() {
+    for change in [restrict("ann", "bob", LATER), notify("bob", "bob", at(NotifyLevel::None))] {
+        let mut shard = Shard { rules: Rules::Format6, ..team() };
+        let last = shard.stage();
+        assert!(matches!(shard.clone().ok(last.clone()), Outcome::Staged { .. }));
+        shard.ok(change);
+        assert!(matches!(shard.ok(last), Outcome::Discarded { .. }));
+    }
+}
+
+#[test]
+fn grant_is_announced_again_when_it_lets_the_room_into_lists() {
+    let mut shard = Shard { rules: Rules::Format6, ..team() };
+    shard.notices();
+    shard.ok(grant("ann", 1, "bob", [Action::Publish].into_iter().collect(), None));
+    shard.ok(grant("ann", 2, "bob", Actions::MEMBER, None));
+    shard.ok(grant("ann", 3, "bob", Actions::ALL, None));
+    assert_eq!(shard.notices(), ["~bob:grants granted chat"]);
 }

@@ -8,7 +8,7 @@ use proptest::sample::select;
 use roomkeeper_room::GrantChange;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
-use roomkeeper_room::row::{Conversation, FileTallies, SettingCounts, Tallies};
+use roomkeeper_room::row::{Conversation, CreatorKind, FileTallies, SettingCounts, Tallies};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Authority, Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind,
@@ -255,7 +255,8 @@ pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {
 
 pub(crate) fn any_batch() -> impl Strategy<Value = Batch> {
     let batch = (any_time(), any_quotas(), vec(any_command(), 0..6));
-    let rules = proptest::sample::select(vec![Rules::Format3, Rules::Format4, Rules::Format5, Rules::Format6]);
+    let rules =
+        proptest::sample::select(vec![Rules::Format3, Rules::Format4, Rules::Format5, Rules::Format6]);
     (batch, rules).prop_map(|((time, quotas, commands), rules)| Batch { time, quotas, rules, commands })
 }
 
@@ -322,6 +323,9 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
                     has_mentions_or_threads: messages & 4 != 0,
                     settings: SettingCounts([0, 1, tallies.grants, tallies.managers]),
                     restrictions: kept as u32,
+                    creator_kind: [CreatorKind::Unknown, CreatorKind::User, CreatorKind::Backend]
+                        [(messages % 3) as usize],
+                    revision: tallies.grants,
                 },
             },
         }

@@ -326,7 +326,8 @@ fn change_of_options_has_these_bytes() {
 fn first_byte_of_an_entry_names_its_rules() {
     let (batch, _) = one_of_each();
     let rest = batch.encode().slice(1..);
-    for (rules, byte) in [(Rules::Format3, 1), (Rules::Format4, 2), (Rules::Format5, 3), (Rules::Format6, 4)] {
+    for (rules, byte) in [(Rules::Format3, 1), (Rules::Format4, 2), (Rules::Format5, 3), (Rules::Format6, 4)]
+    {
         let stored = Bytes::from([&[byte], &rest[..]].concat());
         let batch = Batch { rules, ..batch.clone() };
         assert_eq!(batch.encode(), stored);
