@@ -113,7 +113,7 @@ components:
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         mentions: {$ref: "#/components/schemas/Mentions"}
         files: {$ref: "#/components/schemas/Files"}
-        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
+        thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
@@ -155,7 +155,7 @@ components:
         part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
         mentions: {$ref: "#/components/schemas/Mentions"}
         files: {$ref: "#/components/schemas/Files"}
-        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
+        thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
     Start:
       oneOf:
         - enum: [latest, beginning, committed]
@@ -336,6 +336,7 @@ components:
         user: {type: string}
         actions: {$ref: "#/components/schemas/Actions"}
         since: {enum: [beginning, now]}
+        unread: {description: "`false`: a new member starts with nothing unread. Needs format 6.", type: boolean, default: true}
     revoke:
       type: object
       additionalProperties: false

@@ -762,7 +762,7 @@ paths:
         - {name: user, in: query, description: "Whose consumer it is, if not your own. Needs the action `manage`.", schema: {type: string, minLength: 1, maxLength: 128}}
       responses:
         "200":
-          description: The cursor (0 if there is none), and the number of unread messages after it.
+          description: The cursor (0 if there is none), and its backlog. For the consumer `read`, all that is unread for the user.
           content:
             application/json:
               schema:
@@ -1212,7 +1212,7 @@ components:
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         mentions: {$ref: "#/components/schemas/Mentions"}
         files: {$ref: "#/components/schemas/Files"}
-        thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
+        thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
@@ -1328,7 +1328,7 @@ components:
               part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
               mentions: {$ref: "#/components/schemas/Mentions"}
               files: {$ref: "#/components/schemas/Files"}
-              thread: {description: "The reply stays in its thread, and summaries do not count it as unread. Needs `ref`.", type: boolean}
+              thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
         timeout_ms: {description: "The server accepts 1 or more, but a time below 500 mostly ends in `timeout`.", type: integer, minimum: 500, maximum: 60000}
@@ -1385,6 +1385,7 @@ components:
         user: {$ref: "#/components/schemas/User"}
         actions: {description: "The default is publish, subscribe, history and presence.", $ref: "#/components/schemas/Actions"}
         since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", enum: [beginning, now]}
+        unread: {description: "`false`: a new member starts with nothing unread. Needs format 6.", type: boolean, default: true}
     Revoke:
       type: object
       additionalProperties: false

@@ -24,6 +24,8 @@ export interface Meta {
   readonly user?: string | undefined;
   /** Offset of the last message marked as read. */
   readonly read: number;
+  /** How far an answer or the grant has marked the room, by its last summary. Unlike `read`, it is never committed. */
+  readonly implied?: number | undefined;
   /** Set until the server has confirmed `read`. */
   readonly isReadUnsent?: true | undefined;
   /** Whether the room is known to need no grants. */
@@ -149,7 +151,7 @@ export class RoomCache {
     ];
     const formerRows = (entries: readonly Entry[]) => rowsOf(entries).filter((row) => row.life !== life);
     this.#deleting = this.vault.rewrite((entries) => formerRows(entries).map(move), prefix);
-    return { ...former, life, current, isReplaced: true, read: Math.min(former.read, from - 1) };
+    return { ...former, life, current, isReplaced: true, read: Math.min(former.read, from - 1), implied: undefined };
   }
 
   /** Deletes everything, except for the fact that the room has existed. */

@@ -1,6 +1,6 @@
 import { Account } from "./account.js";
 import { updateOf } from "./atomic.js";
-import { ENDED, RoomCache, ROWS } from "./cache.js";
+import { ENDED, ROWS, RoomCache } from "./cache.js";
 import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
 import { askUnread, createRoom } from "./conversation/commands.js";
@@ -24,15 +24,15 @@ import { Queue } from "./queue.js";
 import { Registry } from "./room/registry.js";
 import { RoomState } from "./room/state.js";
 import { Searches } from "./search/search.js";
-import { Summaries, SUMMARY_VIEW } from "./summaries.js";
-import { Tabs } from "./tabs.js";
+import { SUMMARY_VIEW, Summaries } from "./summaries.js";
 import type { News } from "./tabs.js";
+import { Tabs } from "./tabs.js";
 import { within } from "./time.js";
 import type { Client, ClientOptions, RoomOptions, Storage } from "./types.js";
 import { uuid } from "./uuid.js";
 import { Vault } from "./vault.js";
-import { isNoGrant, isUnknown, READER } from "./wire.js";
 import type { Push } from "./wire.js";
+import { isNoGrant, isUnknown, READER } from "./wire.js";
 
 /** How long `close` and `wipe` wait for a token callback that is running, if they need to know the user. */
 const IDENTIFY_MS = 3_000;
@@ -157,7 +157,6 @@ class ClientState {
         groups.flatMap(([group, offset]) => {
           this.#rooms.remember(group.room);
           this.#delivery.reached.add(group.room);
-          this.#threads.stored(group, offset);
           this.#downloads.stored(group);
           if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
@@ -205,7 +204,9 @@ class ClientState {
       hasLast: (name) => this.#inbox.preview(name) !== undefined,
       failed: (name, error) => this.#inbox.summaryFailed(name, error),
     });
+    this.#threads = new ThreadMarks(this.#connection, this.#account, this.#vault);
     this.#inbox = new Inbox({
+      threads: this.#threads,
       account: this.#account,
       connection: this.#connection,
       vault: this.#vault,
@@ -217,7 +218,6 @@ class ClientState {
       lost: (name) => this.#searches.remove(name),
     });
     this.#pool = new SocketPool(options, this.#connection, device);
-    this.#threads = new ThreadMarks(this.#connection, this.#account, this.#vault);
     this.#searches = new Searches(this.#connection, this.#account);
     this.api = this.#makeApi();
     this.#listen(true);
@@ -317,7 +317,8 @@ class ClientState {
   /** Deletes the messages of a room that has left memory. Without its life, nothing asks the server about it any more. */
   #release(name: string, cache: RoomCache, isWhole: boolean): void {
     this.#expiry.cancel(cache, cache.metaKey);
-    if (this.#account.user !== undefined && this.#known.has(name)) void (isWhole ? cache.erase() : cache.end(!this.#known.mayBePrivate(name)));
+    if (this.#account.user !== undefined && this.#known.has(name))
+      void (isWhole ? cache.erase() : cache.end(!this.#known.mayBePrivate(name)));
     if (!isWhole) return;
     this.#known.delete(name);
     this.#delivery.reached.delete(name);

@@ -1,7 +1,7 @@
 /** The items of a room that are in memory, with their edits and redactions applied, and the gaps between them. */
-import { isCounted, isMention } from "./roles.js";
-import { gap, isListed, isRemoval, redactedIds, scrub, toAccessChange, toItem, withEdit } from "./rows.js";
+import { answeredUntil, isCounted, isMention } from "./roles.js";
 import type { Reader, Row } from "./rows.js";
+import { gap, isListed, isRemoval, redactedIds, scrub, toAccessChange, toItem, withEdit } from "./rows.js";
 import type { AccessChange, Gap, Item } from "./types.js";
 
 /** Limit of items in memory. When it is exceeded, the older half is dropped and can be loaded again. */
@@ -28,6 +28,8 @@ export class Log<T> {
   first = 1;
   /** How many messages the server counted between the read position and `next`: exactly in a summary, or else at the last join. */
   counted: { readonly unread: number; readonly mentions?: number; readonly next: number; readonly isExact?: true } | undefined;
+  /** The newest message of others that the user has read by answering. */
+  answered = 0;
   /** The newest row that `expire` has dropped. */
   expired: Pick<Row, "offset" | "time"> | undefined;
 
@@ -97,6 +99,7 @@ export class Log<T> {
   clear(): void {
     this.#cells = [];
     this.first = 1;
+    this.answered = 0;
     this.counted = undefined;
     this.expired = undefined;
   }
@@ -108,6 +111,8 @@ export class Log<T> {
     this.counted = undefined;
     if (this.#cells.length === 0) this.clear();
     this.fold(new Set());
+    this.answered = 0;
+    this.#noteAnswer(this.rows());
     return lost;
   }
 
@@ -133,6 +138,7 @@ export class Log<T> {
     this.#sum(this.#cells.length - fresh.length);
     if (!isBehind) this.#cells.sort((a, b) => a.offset - b.offset);
     else if (this.#cells.length > CELLS_MAX) this.#shrink();
+    this.#noteAnswer(fresh);
     // Edits and redactions follow their targets, so none concerns a message at the end.
     if (isBehind && !fresh.some((row) => row.kind === "edit" || isRemoval(row))) return fresh;
     const redacted = this.redacted();
@@ -163,7 +169,7 @@ export class Log<T> {
     return count + Math.min(unloaded, Math.max(0, counted.unread - loaded));
   }
 
-  /** Number of messages after an offset that mention the user. Only a summary tells of those that are not loaded. */
+  /** Number of messages after an offset that mention the user, outside threads. Only a summary tells of those that are not loaded. */
   mentionsAfter(offset: number): number {
     const count = this.#mentionsFrom(Math.max(offset + 1, this.first));
     const { counted, start = Number.POSITIVE_INFINITY } = this;
@@ -203,13 +209,22 @@ export class Log<T> {
     return low;
   }
 
+  /** Applies the user's newest direct answer among these rows. */
+  #noteAnswer(rows: readonly Row[]): void {
+    const answer = rows.findLast((row) => this.reader.isOwn(row.from) && !row.thread && answeredUntil(row) !== undefined);
+    if (!answer || this.#othersFrom(this.answered + 1) === 0) return;
+    const until = answeredUntil(answer)!;
+    const marked = this.#cells.findLast(({ row, isOthers }) => isOthers && row.offset < answer.offset && row.time <= until);
+    this.answered = Math.max(this.answered, marked?.offset ?? 0);
+  }
+
   #othersFrom(offset: number): number {
     const cell = this.#cells[this.#indexOf(offset)];
     return cell ? this.#cells.at(-1)!.total - cell.total + Number(cell.isOthers) : 0;
   }
 
   #mentionsFrom(offset: number): number {
-    return this.rows(offset).filter((row) => isMention(row, this.reader.isOwn)).length;
+    return this.rows(offset).filter((row) => !row.thread && isMention(row, this.reader.isOwn)).length;
   }
 
   /** Computes the totals from a position on. */

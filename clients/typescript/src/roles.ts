@@ -1,6 +1,9 @@
 /** What an item is to people. docs/reading.md has the table. */
 import type { Item } from "./wire.js";
 
+/** A message that is stored within this time of its writing has not waited in an outbox. */
+const DIRECT_MS_MAX = 2_000;
+
 export type Role = "message" | "part" | "reaction" | "hidden";
 
 type Traits = {
@@ -26,6 +29,14 @@ export function isCounted(item: Traits): boolean {
 /** Whether an item is another user's message that mentions this user. Only messages have mentions. */
 export function isMention({ from, mentions }: Item, isOwn: (user: string) => boolean): boolean {
   return mentions !== undefined && !isOwn(from) && (mentions.all === true || mentions.users?.some(isOwn) === true);
+}
+
+/** The item's sender has read the earlier messages up to this time. `undefined` unless it is a direct answer: see docs/unread.md. */
+export function answeredUntil(item: Item): number | undefined {
+  const { id, time, via, unread } = item;
+  if (roleOf(item) !== "message" || via !== undefined || unread === false) return undefined;
+  const written = item.sent ?? (id[14] === "7" ? Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : time);
+  return Math.abs(time - written) <= DIRECT_MS_MAX ? written : undefined;
 }
 
 /** The shortest end of `items` with `page` messages and whole streams, or else all of them. `cutStreams` are the ids that it lacks. */

@@ -264,6 +264,8 @@ export interface GrantOptions {
    * no change for an existing one.
    */
   readonly since?: "now" | "beginning";
+  /** `false`: a new member starts with nothing unread. */
+  readonly unread?: boolean;
 }
 
 /** An edit or a redaction of the message `ref`, as a consumer receives it. */

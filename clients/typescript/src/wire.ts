@@ -1,5 +1,5 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
-import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen } from "./conversation/types.js";
+import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen, UnreadThread } from "./conversation/types.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import { RoomkeeperError } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
@@ -22,6 +22,8 @@ export interface Item {
   data_b64?: string;
   /** Set in items that are not messages. */
   kind?: string;
+  /** When it was written, if its sender has said so. */
+  sent?: number;
   /** Set if an app sent it. */
   via?: string;
   ref?: string;
@@ -92,6 +94,12 @@ export interface Summary {
   /** Names this value in a later watch. Older servers give none. */
   tag?: string;
   mentions?: number;
+  replies?: number;
+  thread_unread?: number;
+  thread_mentions?: number;
+  threads?: UnreadThread[];
+  /** Set if an answer or the grant has marked more than `committed`. */
+  read?: number;
   meta?: RoomMeta;
   members?: string[];
   member_count?: number;

@@ -47,7 +47,7 @@ it("an open room, a second device and the server agree on a conversation and its
   const inThread = room.send("for all", { ref, thread: true, mentions: { all: true } });
   await ann.outbox.drained();
   const described = { meta: { title: "Lunch" }, receipts: true, memberCount: 2, firstMembers: ["ann", user] };
-  await agree({ ...described, unread: 2, mentions: 2, last: { data: "for you" } }, { rooms: 1, messages: 2, mentions: 2 });
+  await agree({ ...described, unread: 2, mentions: 2, last: { data: "for you" } }, { rooms: 1, messages: 3, mentions: 2 });
 
   room.redact(inThread);
   await Promise.all([room.describe({ meta: { title: "Dinner" } }), theirs.notify({ level: "mentions" })]);
@@ -57,6 +57,39 @@ it("an open room, a second device and the server agree on a conversation and its
   const notify = { level: "all", mutedUntil: Date.now() + 3_600_000 } as const;
   expect(await theirs.notify(notify)).toEqual(notify);
   await agree({ notify }, { rooms: 0, messages: 0, mentions: 0 });
+
+  await theirs.notify({ level: "mentions" });
+  const own = theirs.send("a question back");
+  await bob.outbox.drained();
+  room.send("quote", { ref: own });
+  room.send("answer", { ref: own, thread: true });
+  await ann.outbox.drained();
+  const channel = theirs.window();
+  await expect.poll(() => channel.getSnapshot().messages.at(-1)?.data).toBe("answer");
+  theirs.markReadUpTo(channel.getSnapshot().messages.at(-3)!.offset!);
+  const threads = { threadUnread: 1, threads: [{ root: own, unread: 1 }] };
+  await agree({ unread: 1, replies: 1, ...threads }, { rooms: 1, messages: 2, mentions: 0 });
+  theirs.markRead();
+  await agree({ unread: 0, ...threads }, { rooms: 1, messages: 1, mentions: 0 });
+  (await open(theirs.window({ ref: own }))).markRead();
+  expect(bob.grantedRooms.getSnapshot().badge.rooms).toBe(0);
+  await agree({ unread: 0 }, { rooms: 0, messages: 0, mentions: 0 });
+});
+
+it("a member can start with nothing unread, which is not the same as having seen it", async () => {
+  const { ann, user, room } = await setUp();
+  room.send("old news", { mentions: { all: true } });
+  await ann.outbox.drained();
+  await room.grant(`new-${user}`, { unread: false });
+  const newcomer = await connect(`new-${user}`);
+  const inbox = await open(newcomer.grantedRooms);
+  const theirs = await open(newcomer.room(room.name));
+  await expect.poll(theirs.getSnapshot).toMatchObject({ unread: 0, messages: [{ data: "old news" }] });
+  expect(inbox.getSnapshot().badge.rooms).toBe(0);
+  await newcomer.close();
+  room.seen.subscribe(() => {});
+  (await open(room)).markRead();
+  await expect.poll(() => Object.keys(room.seen.getSnapshot())).toEqual(["ann"]);
 });
 
 it("members see how far the others have read, and a thread has its own position", async () => {

@@ -35,10 +35,11 @@ function pageOf(query: PageQuery): object {
       own: equal.filter(({ from }) => from === "ann").map(({ id }) => id),
     };
   });
+  const read = Math.max(cursor, replies.findLast(({ from }) => from === "ann")?.offset ?? 0);
   const root = {
     ...server.items[0],
     replies: replies.length,
-    ...(query.threads && { unread_replies: replies.filter(({ offset }) => offset > cursor).length }),
+    ...(query.threads && { unread_replies: replies.filter(({ offset }) => offset > read).length }),
     reactions: reactions.length,
     latest_reactions: reactions.slice(-100),
     ...(server.features.includes("conversations") && { reaction_totals }),
@@ -144,7 +145,7 @@ describe("unread replies", () => {
     expect([first(channel).unreadReplies, cursor]).toEqual([1, 5]);
     room.send("answer", { ref, thread: true });
     await vi.advanceTimersByTimeAsync(2_000);
-    expect([first(channel).unreadReplies, cursor]).toEqual([0, 7]);
+    expect([first(channel).unreadReplies, cursor]).toEqual([0, 5]);
   });
 
   it("a mark that was made offline is sent after a reload, while its room is closed", async () => {

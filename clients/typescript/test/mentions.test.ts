@@ -152,11 +152,26 @@ describe("the inbox", () => {
     server.add({ data: "other", mentions: { users: ["zoe"] }, ref: loaded, thread: true });
     server.add({ data: "in a thread", mentions, ref: loaded, thread: true });
     await pass();
-    expect(line(client)).toMatchObject({ unread: 7, mentions: 4, last: { data: "everybody" } });
+    expect(line(client)).toMatchObject({ unread: 7, mentions: 3, last: { data: "everybody" } });
     room.markReadUpTo(7);
-    expect(client.grantedRooms.getSnapshot().badge).toEqual({ rooms: 1, messages: 0, mentions: 1 });
-    room.markRead();
     expect(line(client)).not.toHaveProperty("mentions");
+  });
+
+  it("counts a direct answer as reading without a commit, but not a message that has waited", async () => {
+    server.add({ data: "question", mentions });
+    summary = { unread: 1, mentions: 1 };
+    const { client, room } = await page();
+    await open(client);
+    client.disconnect();
+    room.send("queued");
+    await vi.advanceTimersByTimeAsync(5_000);
+    client.connect();
+    await pass();
+    expect([server.items.length, line(client)?.unread]).toEqual([2, 1]);
+    room.send("direct");
+    await pass();
+    expect([client.grantedRooms.getSnapshot().badge.rooms, room.getSnapshot().read]).toEqual([0, 1]);
+    expect(server.commands).not.toContain("commit");
   });
 
   it.each<[Partial<Summary>, number[]]>([
@@ -164,7 +179,8 @@ describe("the inbox", () => {
     [{ default_level: "mentions" }, [1, 2, 2]],
     [{ default_level: "mentions", notify: { level: "default", muted_until: 1 } }, [1, 2, 2]],
     [{ default_level: "mentions", notify: { level: "all" } }, [1, 7, 2]],
-    [{ unread: 0 }, [1, 0, 2]],
+    [{ unread: 0, thread_unread: 3, thread_mentions: 2 }, [1, 3, 2]],
+    [{ default_level: "mentions", replies: 1, thread_unread: 3, thread_mentions: 1 }, [1, 5, 2]],
     [{ actions: ["history"] }, [0, 0, 0]],
     [{ notify: { level: "mentions" }, mentions: 0 }, [0, 0, 0]],
     [{ notify: { level: "none" } }, [0, 0, 0]],

@@ -65,7 +65,7 @@ pub struct Badges {
 pub struct Badge {
     /// The rooms with unread messages.
     pub rooms: u64,
-    /// Those messages. At the level `mentions`, only mentions count.
+    /// Those messages. At the level `mentions`, only mentions and replies to the user count.
     pub messages: u64,
     /// The unread messages that mention the user.
     pub mentions: u64,

@@ -92,12 +92,13 @@ pub struct NewGrant {
     user: UserId,
     actions: Option<Actions>,
     since: Option<Since>,
+    unread: Option<bool>,
 }
 
 impl NewGrant {
     /// Gives this user [`Actions::MEMBER`].
     pub fn to(user: UserId) -> Self {
-        Self { user, actions: None, since: None }
+        Self { user, actions: None, since: None, unread: None }
     }
 
     /// Gives these actions instead.
@@ -108,6 +109,11 @@ impl NewGrant {
     /// How much of the room's past the user sees. Without it, a new grant shows all of it, and an existing one keeps its start.
     pub fn since(self, since: Since) -> Self {
         Self { since: Some(since), ..self }
+    }
+
+    /// A new member starts with nothing unread. Needs a cluster of format 6.
+    pub fn without_unread(self) -> Self {
+        Self { unread: Some(false), ..self }
     }
 }
 
@@ -204,8 +210,8 @@ impl Client {
     /// `forbidden`, `not_found`; `bad_request`: the room is not granted; `conflict`: the room would lose its last manager. After an
     /// [unknown](Error::is_unknown) outcome it is not sent again, because that could undo another client's change.
     pub async fn grant(&self, room: &RoomName, grant: NewGrant) -> Result<Offset, Error> {
-        let NewGrant { user, actions, since } = grant;
-        let grant = current::Grant { room: RoomRef::default(), user, actions, since };
+        let NewGrant { user, actions, since, unread } = grant;
+        let grant = current::Grant { room: RoomRef::default(), user, actions, since, unread };
         self.change_grant(room, &Command::Grant(grant)).await
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt};
 use roomkeeper_protocol::{CommandKind, ErrorCode, Reply};
-use roomkeeper_types::{Action, NotifyLevel, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Action, RoomName, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -56,19 +56,12 @@ impl Inbox {
         let mut badge = Badge::default();
         for summary in self.rooms.values() {
             let may_subscribe = summary.actions.is_some_and(|actions| actions.has(Action::Subscribe));
-            if !may_subscribe || summary.notify.is_muted(now) {
-                continue;
+            let messages = summary.counts().in_badge(summary.notify, summary.default_level, now);
+            if may_subscribe && messages > 0 {
+                badge.rooms += 1;
+                badge.messages += messages;
+                badge.mentions += summary.mentions;
             }
-            let chosen = summary.notify.level;
-            let level = if chosen == NotifyLevel::Default { summary.default_level } else { chosen };
-            let messages = match level {
-                NotifyLevel::Default | NotifyLevel::All => summary.unread,
-                NotifyLevel::Mentions => summary.mentions,
-                NotifyLevel::None => continue,
-            };
-            badge.rooms += u64::from(messages > 0 || summary.mentions > 0);
-            badge.messages += messages;
-            badge.mentions += summary.mentions;
         }
         badge
     }
@@ -381,8 +374,11 @@ mod tests {
             (json!({}), [1, 7, 2]),
             (json!({ "default_level": "mentions" }), [1, 2, 2]),
             (json!({ "default_level": "mentions", "notify": { "level": "all" } }), [1, 7, 2]),
-            // Only mentions in threads.
-            (json!({ "unread": 0 }), [1, 0, 2]),
+            (json!({ "unread": 0, "thread_unread": 3, "thread_mentions": 2 }), [1, 3, 2]),
+            (
+                json!({ "default_level": "mentions", "replies": 1, "thread_unread": 3, "thread_mentions": 1 }),
+                [1, 5, 2],
+            ),
             (json!({ "notify": { "level": "mentions" }, "mentions": 0 }), [0, 0, 0]),
             (json!({ "notify": { "level": "none" } }), [0, 0, 0]),
             (json!({ "notify": { "muted_until": 5 } }), [1, 7, 2]),

@@ -2,8 +2,8 @@
 
 use roomkeeper_protocol::{Data, Item, NewMessage};
 use roomkeeper_types::{
-    Attachment, Attributes, Epoch, ItemKind, ItemRole, Mentions, MessageId, Offset, StreamStep, Timestamp,
-    UserId, Via,
+    Attachment, Attributes, DirectAnswer, Epoch, ItemKind, ItemRole, Mentions, MessageId, Offset, StreamStep,
+    Timestamp, UserId, Via,
 };
 
 /// An item of a room's log, of any kind.
@@ -56,6 +56,12 @@ impl LogItem {
         self.attributes.mentions.as_ref().is_some_and(|mentions| mentions.names(user))
             && self.attributes.can_notify(self.via, self.data != Data::Withheld)
             && !self.is_sent_by(user)
+    }
+
+    /// What it marks as read for this user.
+    pub(crate) fn answer_of(&self, user: &UserId) -> Option<DirectAnswer> {
+        let is_own = self.from == *user && self.attributes.is_authored(self.via, self.data != Data::Withheld);
+        DirectAnswer::of(self.offset, self.id, self.time, self.sent).filter(|_| is_own)
     }
 
     pub(crate) fn is_sent_by(&self, user: &UserId) -> bool {

@@ -8,8 +8,8 @@ use roomkeeper_protocol::{
     self as current, CONVERSATIONS_FEATURE, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch,
 };
 use roomkeeper_types::{
-    Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UserId,
-    thread_consumer,
+    Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UnreadCounts,
+    UnreadThread, UserId, thread_consumer,
 };
 use serde::Deserialize;
 
@@ -29,10 +29,20 @@ pub struct Summary {
     pub head: Offset,
     /// The read position, which all devices of the user share, or 0.
     pub committed: Offset,
-    /// Other users' messages after it, without the replies that stay in their threads.
+    /// The room is read up to this offset: at least `committed`, and further after an own answer.
+    pub read: Offset,
+    /// Other users' messages after that, without the replies that stay in their threads.
     pub unread: u64,
-    /// Other users' messages after it that mention the user, also in threads.
+    /// The unread messages that mention the user, also in threads.
     pub mentions: u64,
+    /// The messages of `unread` that reply to the user without a mention.
+    pub replies: u64,
+    /// The unread replies in threads that concern the user.
+    pub thread_unread: u64,
+    /// The mentions among those.
+    pub thread_mentions: u64,
+    /// The 20 threads with the newest of those replies, the newest first.
+    pub threads: Vec<UnreadThread>,
     /// The newest message, without its replies and reactions. Of a stream it has the first 32 parts.
     pub last: Option<CurrentMessage>,
     /// The user's grant.
@@ -41,9 +51,9 @@ pub struct Summary {
     pub retain_ms: Option<u64>,
     /// The room's description: the text of a JSON object.
     pub meta: Option<Bytes>,
-    /// The first five users by name who have a grant. Empty unless the room has `meta`.
+    /// The first five users by name who have a grant. Empty with more than 100 grants and no `meta`.
     pub first_members: Vec<UserId>,
-    /// The number of grants. 0 unless the room has `meta`.
+    /// The number of grants. 0 without `first_members`.
     pub member_count: u32,
     /// Whether members see how far the others have read.
     pub receipts: bool,
@@ -60,6 +70,15 @@ pub struct Summary {
     pub(crate) readers: u64,
 }
 
+impl Summary {
+    /// Its counts, whose [total](UnreadCounts::total) is the number for the room's line.
+    #[must_use]
+    pub fn counts(&self) -> UnreadCounts {
+        let Self { unread, mentions, replies, thread_unread, thread_mentions, .. } = *self;
+        UnreadCounts { unread, mentions, replies, thread_unread, thread_mentions }
+    }
+}
+
 impl From<current::Summary> for Summary {
     fn from(summary: current::Summary) -> Self {
         Self {
@@ -69,6 +88,11 @@ impl From<current::Summary> for Summary {
             committed: summary.committed,
             unread: summary.unread,
             mentions: summary.mentions,
+            read: summary.read.unwrap_or(summary.committed),
+            replies: summary.replies,
+            thread_unread: summary.thread_unread,
+            thread_mentions: summary.thread_mentions,
+            threads: summary.threads,
             last: summary.last.map(Into::into),
             actions: summary.actions,
             retain_ms: summary.retain_ms,

@@ -1,7 +1,7 @@
 //! The layouts of changes of grants and of erasures in a log entry, behind the command's number and room.
 //!
 //! ```text
-//! grant     life? │ from │ exempt flag │ id (16) │ change
+//! grant     life? │ from │ flags: 1 exempt, 2 starts read │ id (16) │ change
 //! change    user │ actions u8 │ since: 0 none, 1 beginning, 2 now
 //! erase     life │ user │ offsets: u64 … │ consumers … │ hold ids … │ seed (16) │ last flag
 //! ```
@@ -12,6 +12,8 @@ use roomkeeper_types::{LifeId, Since};
 use crate::wire::{Reader, Reason, WriteExt, option_len};
 use crate::{Erase, Grant, GrantChange};
 
+const EXEMPT: u8 = 1;
+const STARTS_READ: u8 = 2;
 const SINCE: [Option<Since>; 3] = [None, Some(Since::Beginning), Some(Since::Now)];
 
 impl GrantChange {
@@ -43,17 +45,25 @@ impl Grant {
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         out.put_option(self.life, WriteExt::put_life);
         out.put_name(self.from.as_str());
-        out.put_flag(self.is_exempt);
+        out.put_u8(u8::from(self.is_exempt) * EXEMPT + u8::from(self.starts_read) * STARTS_READ);
         out.put_slice(&self.id.0);
         self.change.put(out);
     }
 
     pub(crate) fn read(entry: &mut Reader<'_>) -> Result<Self, Reason> {
+        let room = entry.room()?;
+        let life = entry.option(Reader::life)?;
+        let from = entry.user()?;
+        let flags = entry.u8()?;
+        if flags > EXEMPT | STARTS_READ {
+            return Err("a grant has an unknown flag");
+        }
         Ok(Self {
-            room: entry.room()?,
-            life: entry.option(Reader::life)?,
-            from: entry.user()?,
-            is_exempt: entry.flag()?,
+            room,
+            life,
+            from,
+            is_exempt: flags & EXEMPT != 0,
+            starts_read: flags & STARTS_READ != 0,
             id: entry.message_id()?,
             change: GrantChange::read(entry)?,
         })

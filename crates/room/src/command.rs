@@ -252,6 +252,8 @@ pub struct Grant {
     pub id: MessageId,
     /// The change.
     pub change: GrantChange,
+    /// Whether a new member starts with nothing unread. Needs format 6.
+    pub starts_read: bool,
 }
 
 /// A user's new grant.

@@ -1,6 +1,6 @@
 //! Applies commits, which move consumers' cursors.
 
-use roomkeeper_types::{Offset, Timestamp};
+use roomkeeper_types::{Offset, ReadMark, Timestamp, UserId};
 
 use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
@@ -12,8 +12,16 @@ use crate::{
 };
 
 /// A cursor that was not moved for so long, 180 days, is removed if there are messages behind it: its consumer was given
-/// up. One that has everything stays, however quiet its room is.
+/// up. One that has everything stays, however quiet its room is, and so does a member's read mark.
 pub const CURSOR_IDLE_MS: u64 = 180 * 24 * 60 * 60 * 1000;
+
+impl CursorId {
+    /// The cursor that stores a user's read mark.
+    #[must_use]
+    pub fn of_mark(user: &UserId, mark: ReadMark) -> Self {
+        Self { user: user.clone(), consumer: mark.consumer() }
+    }
+}
 
 impl<R: Rows> Applier<'_, R> {
     /// Moves a cursor forward, or to where it is reset. A consumer without one starts at the cursor of format 1, if its name
@@ -128,13 +136,39 @@ impl OpenRoom {
         let Some(cursor) = self.cursor(run, id)? else { return Ok(()) };
         let idle_at = after(cursor.time, CURSOR_IDLE_MS);
         let is_given_up = idle_at <= now && cursor.offset.next() < self.row.next;
-        if is_given_up && self.format_1_cursor(run, &id.consumer)?.is_none() {
+        if is_given_up
+            && !self.is_mark_of_member(run, id)?
+            && self.format_1_cursor(run, &id.consumer)?.is_none()
+        {
             return self.remove_cursor(run, id, cursor);
         }
         run.delete_due(self.cursor_due(id, cursor.due));
         let due = if idle_at > now { idle_at } else { after(now, CURSOR_IDLE_MS) };
         run.put_due(self.cursor_due(id, due));
         self.put_cursor(run, id, CursorRow { due, ..cursor });
+        Ok(())
+    }
+
+    fn is_mark_of_member<R: Rows>(&self, run: &mut Run<'_, R>, id: &CursorId) -> Result<bool, RowsError> {
+        if run.rules < Rules::Format6 || ReadMark::of(&id.consumer).is_none() {
+            return Ok(false);
+        }
+        Ok(self.row.name.belongs_to(&id.user) || run.grant(self.life, &id.user)?.is_some())
+    }
+
+    /// Marks all items as read for a new member. No quota refuses that.
+    pub(crate) fn mark_start<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        now: Timestamp,
+    ) -> Result<(), Stop> {
+        let id = CursorId::of_mark(user, ReadMark::Start);
+        let offset = Offset(self.row.next.get() - 1);
+        match self.cursor(run, &id)? {
+            Some(cursor) => self.put_cursor(run, &id, CursorRow { offset, time: now, ..cursor }),
+            None => self.add_cursor(run, &id, (offset, now), u32::MAX)?,
+        }
         Ok(())
     }
 

@@ -53,7 +53,7 @@ impl<R: Rows> Applier<'_, R> {
     pub(crate) fn grant(
         &mut self,
         stamp: Stamp,
-        Grant { room, life, from, is_exempt, id, change }: &Grant,
+        Grant { room, life, from, is_exempt, id, change, starts_read }: &Grant,
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
         let slot = self.enter(room, false)?;
@@ -88,6 +88,9 @@ impl<R: Rows> Applier<'_, R> {
             stamp,
             effects,
         )?;
+        if *starts_read && former.is_none() && !change.actions.is_empty() {
+            room.mark_start(run, &change.user, stamp.time)?;
+        }
         let offset = Offset(room.row.next.get() - 1);
         effects.extend(room.retain(run, 1, stamp.time)?);
         Ok(Outcome::Granted { offset })

@@ -1,7 +1,8 @@
 //! A message as readers see it.
 
 use roomkeeper_types::{
-    Attributes, Epoch, ItemKind, ItemRole, MessageId, Offset, Progress, StreamStep, Timestamp, UserId, Via,
+    Attributes, DirectAnswer, Epoch, ItemKind, ItemRole, MessageId, Offset, Progress, StreamStep, Timestamp,
+    UserId, Via,
 };
 
 use crate::{Payload, PayloadKind};
@@ -73,6 +74,18 @@ impl Item {
     #[must_use]
     pub fn can_notify(&self) -> bool {
         self.attributes().can_notify(self.via, self.has_data())
+    }
+
+    /// The user who has [written](Attributes::is_authored) it, if it is such a message.
+    #[must_use]
+    pub fn author(&self) -> Option<&UserId> {
+        self.attributes().is_authored(self.via, self.has_data()).then_some(&self.from)
+    }
+
+    /// What it marks as read for its author.
+    #[must_use]
+    pub fn direct_answer(&self) -> Option<DirectAnswer> {
+        self.author().and_then(|_| DirectAnswer::of(self.offset, self.id, self.time, self.sent))
     }
 
     /// The progress of a stream whose newest item this is.

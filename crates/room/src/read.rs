@@ -5,16 +5,19 @@ mod current;
 mod files;
 mod grants;
 mod items;
-mod mentions;
+mod news;
 mod page;
 mod reactions;
 mod search;
 mod tail;
+mod thread;
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{
+    Life, LifeId, MessageId, Offset, RoomName, SMALL_ROOM_GRANTS, ShardId, Timestamp, Via,
+};
 
 pub use conversation::{
     first_members, meta, notify_setting, restriction, restrictions, seen, users_at_level,
@@ -24,11 +27,13 @@ pub use current::{CurrentMessage, PageReader};
 pub(crate) use files::file_row;
 pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
 pub use grants::{grant, granted_names, grants};
-pub use items::{digest, last_message, message, offset_of, uncounted, unread};
+pub use items::{backlog, digest, last_message, message, offset_of, uncounted};
+pub use news::{News, Reason, UnreadMessage};
 pub use page::{Page, PageError, PageQuery, page};
 pub use reactions::ReactionTotal;
 pub use search::{SearchReader, Version};
-pub use tail::{Growth, Tail};
+pub use tail::{Concerned, Growth, Stored, Tail};
+pub use thread::is_blind_reply;
 
 use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, MessageLog};
@@ -86,6 +91,27 @@ pub struct RoomInfo {
     pub has_files: bool,
     /// The bytes that its unattached uploads have received, which `bytes` does not include.
     pub upload_bytes: u64,
+}
+
+impl RoomInfo {
+    /// The room without the items before this offset.
+    #[must_use]
+    pub fn since(&self, since: Offset) -> Self {
+        let first = self.first.max(since).min(self.next);
+        Self { first, messages: self.next.get() - first.get(), ..self.clone() }
+    }
+
+    /// False if it surely has no reply that stays in its thread.
+    #[must_use]
+    pub fn may_have_threads(&self) -> bool {
+        self.has_mentions_or_threads && self.relations.items > self.relations.parts
+    }
+
+    /// Whether its summaries name members. A large channel without a description is spared a push for each new member.
+    #[must_use]
+    pub fn names_members(&self) -> bool {
+        self.grants > 0 && (self.has_meta || self.grants <= SMALL_ROOM_GRANTS)
+    }
 }
 
 /// Messages that are neither confirmed nor dropped.

@@ -47,6 +47,7 @@ mod mirrors;
 mod router;
 mod search;
 mod summaries;
+mod tails;
 mod tenures;
 mod visibility;
 

@@ -37,6 +37,7 @@ use crate::mirrors::{Mirrors, Node};
 use crate::router::{Router, spread};
 use crate::search::Searches;
 use crate::summaries::Summaries;
+use crate::tails::Tails;
 use crate::tenures::Tenures;
 
 /// Imports that a node runs at once. Each buffers its longest possible line.
@@ -83,6 +84,7 @@ pub struct Rooms {
     /// Fan-out for the subscriptions that outlast an owner.
     pub(crate) mirrors: Mirrors,
     pub(crate) summaries: Summaries,
+    pub(crate) tails: Tails,
     /// The filters and the queue of searches.
     pub searches: Searches,
     pub(crate) tenures: Tenures,
@@ -150,6 +152,7 @@ impl Rooms {
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             summaries: Summaries::new(parts, mirrors.probes.clone(), reads.clone(), limiter.work.clone()),
+            tails: Tails::default(),
             searches: Searches::new(&hub, metrics.limited.clone()),
             customers: Customers::new(&hub),
             checks: Checks::new(reads.clone()),

@@ -115,7 +115,7 @@ pub struct Attributes {
     pub anchor: Option<Offset>,
     /// Whom the message mentions. Never `Some` of an empty value.
     pub mentions: Option<Mentions>,
-    /// `"thread": true`: the reply stays in its thread, and summaries do not count it as unread.
+    /// `"thread": true`: the reply stays in its thread, and is read there.
     pub in_thread: bool,
     /// The message's files. `Some` of an empty list is never stored: on the wire it stands for a withheld list.
     pub files: Option<Vec<Attachment>>,
@@ -231,7 +231,13 @@ impl Attributes {
         self.role(via, has_data) == ItemRole::Message && !self.is_redacted && (!self.is_quiet || is_answer)
     }
 
-    /// Whether `join` and `rooms` count the item as unread.
+    /// Whether it is a message that a user has written. A quiet one may come from a device that nobody looks at.
+    #[must_use]
+    pub fn is_authored(&self, via: Via, has_data: bool) -> bool {
+        via == Via::Client && !self.is_quiet && self.role(via, has_data) == ItemRole::Message
+    }
+
+    /// Whether the item counts in a consumer's backlog.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.kind == ItemKind::Message && !self.is_quiet

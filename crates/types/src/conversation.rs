@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{Actions, ConsumerId, MessageId, Timestamp, UserId};
+use crate::{Actions, ConsumerId, MessageId, ReadMark, Timestamp, UserId};
 
 /// Most users that one message mentions.
 pub const MENTIONS_MAX: usize = 50;
@@ -135,6 +135,16 @@ impl NotifySetting {
     pub fn is_muted(self, now: Timestamp) -> bool {
         self.muted_until.is_some_and(|until| now < until)
     }
+
+    /// The level that applies now, in a room where `default` means `default_level`. A mute makes it `none`.
+    #[must_use]
+    pub fn level_at(self, default_level: NotifyLevel, now: Timestamp) -> NotifyLevel {
+        match self.level {
+            _ if self.is_muted(now) => NotifyLevel::None,
+            NotifyLevel::Default => default_level,
+            chosen => chosen,
+        }
+    }
 }
 
 /// A user who gets a grant when a room is created.
@@ -149,7 +159,7 @@ pub struct Member {
 /// The consumer whose cursor is a user's read position in the thread of `root`.
 #[must_use]
 pub fn thread_consumer(root: MessageId) -> ConsumerId {
-    format!("thread:{root}").parse().expect("it has 43 printable characters")
+    ReadMark::Thread(root).consumer()
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod reserved;
 mod text;
 mod token;
 mod transfer;
+mod unread;
 
 pub use access::{Access, Since};
 pub use action::{Action, Actions, UnknownAction};
@@ -44,3 +45,4 @@ pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};
 pub use reserved::ReservedName;
 pub use token::Token;
 pub use transfer::{Transfer, TransferObstacle, TransferPhase};
+pub use unread::{DirectAnswer, ReadMark, UnreadCounts, UnreadThread};

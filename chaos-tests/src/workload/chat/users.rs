@@ -98,7 +98,10 @@ impl User {
     pub(super) async fn talk(self, backlog: Backlog) {
         let room = self.open();
         loop {
-            self.store(&room, &backlog, MessageId::generate(), Draft::message).await;
+            // With an old time in its id, the message marks nothing as read, so that I38 can count from the cursor.
+            let mut id = MessageId::generate();
+            id.0[0] = 0;
+            self.store(&room, &backlog, id, Draft::message).await;
             sleep(MEMBER_PAUSE).await;
         }
     }

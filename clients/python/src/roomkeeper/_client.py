@@ -324,10 +324,12 @@ class AsyncClient(ConversationCommands, FileCommands):
         actions: Sequence[types.Action] | None = None,
         *,
         since: Literal["beginning", "now"] | None = None,
+        unread: bool | None = None,
         life: str | None = None,
     ) -> int:
-        """Replaces a user's actions, and returns the offset of the change."""
-        return int(await self._post(room, "grant", life, encode_fields(user=user, actions=actions, since=since), result="offset"))
+        """Replaces a user's actions, and returns the offset of the change. With `unread=False`, a new member starts with nothing unread."""
+        body = encode_fields(user=user, actions=actions, since=since, unread=unread)
+        return int(await self._post(room, "grant", life, body, result="offset"))
 
     async def revoke(self, room: str, user: str | None = None, *, life: str | None = None) -> int:
         """Removes a grant, by default your own, and returns the offset of the change."""

@@ -244,6 +244,13 @@ class NotifySetting(TypedDict):
     muted_until: NotRequired[int]
 
 
+class UnreadThread(TypedDict):
+    root: str
+    unread: int
+    mentions: int
+    last: int
+
+
 class Summary(TypedDict, total=False):
     """One line of a user's inbox. `members` has the first five by name, and `restricted_until` may lie in the past."""
 
@@ -252,7 +259,12 @@ class Summary(TypedDict, total=False):
     head: Required[int]
     committed: Required[int]
     unread: Required[int]
+    read: int
     mentions: int
+    replies: int
+    thread_unread: int
+    thread_mentions: int
+    threads: list[UnreadThread]
     last: PageItem
     actions: list[Action]
     retain_ms: int
@@ -309,6 +321,7 @@ class Recipient(TypedDict):
     offset: int
     unread: int
     mentions: NotRequired[int]
+    replaces: NotRequired[int]
 
 
 class RoomUnread(TypedDict):

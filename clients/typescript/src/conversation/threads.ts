@@ -2,7 +2,6 @@
 import type { Account } from "../account.js";
 import type { Connection } from "../connection.js";
 import type { RoomkeeperError } from "../errors.js";
-import type { Group } from "../group.js";
 import { PAUSE_MS_MIN } from "../room/marks.js";
 import { background } from "../time.js";
 import type { Vault } from "../vault.js";
@@ -42,12 +41,7 @@ export class ThreadMarks {
     if (!this.#add(mark)) return;
     this.#pauseMs = pauseMs;
     this.#save(mark);
-    if (this.#pause === undefined) this.flush({ isLazy: true });
-  }
-
-  /** Users have read a thread up to their own reply. `first` is the offset of the stored group. */
-  stored({ room, life, messages }: Group, first: number): void {
-    for (const [at, { ref, thread }] of messages.entries()) if (thread) this.mark({ room, life, root: ref!, offset: first + at });
+    if (this.#pause === undefined) this.flush();
   }
 
   /** Commits the marks of this client, and those that an earlier one has left. */
@@ -62,9 +56,9 @@ export class ThreadMarks {
   }
 
   /** Commits the waiting marks now, if there is a connection. */
-  flush({ isLazy } = { isLazy: false }): void {
+  flush(): void {
     if (!this.connection.isOnline || !this.connection.has("conversations")) return;
-    for (const [mark, commit] of this.#unsent) if (!commit) this.#unsent.set(mark, this.#commit(mark, isLazy));
+    for (const [mark, commit] of this.#unsent) if (!commit) this.#unsent.set(mark, this.#commit(mark));
   }
 
   /** Forgets a room's marks below `end`, because a revocation or an erasure has removed the user's positions. */
@@ -79,10 +73,11 @@ export class ThreadMarks {
     this.#loading = undefined;
   }
 
-  async #commit(mark: ThreadMark, lazy: boolean): Promise<void> {
+  /** Not lazily: the server ignores a lazy mark on a reply that has waited, because earlier SDKs send one unasked. */
+  async #commit(mark: ThreadMark): Promise<void> {
     const { room, life, root, offset } = mark;
     this.#wait();
-    const mayRetry = await this.connection.request("commit", { room, life, consumer: `thread:${root}`, offset, lazy }).then(
+    const mayRetry = await this.connection.request("commit", { room, life, consumer: `thread:${root}`, offset }).then(
       () => false,
       (error: RoomkeeperError) => error.retry,
     );
@@ -99,7 +94,7 @@ export class ThreadMarks {
   #wait(): void {
     this.#pause ??= background(() => {
       this.#pause = undefined;
-      this.flush({ isLazy: true });
+      this.flush();
     }, this.#pauseMs);
   }
 

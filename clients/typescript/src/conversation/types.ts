@@ -52,14 +52,31 @@ export interface NotifyOptions {
   readonly user?: string | undefined;
 }
 
+/** A thread with unread replies that concern the user. `room.window({ ref: root })` shows and marks them. */
+export interface UnreadThread {
+  readonly root: string;
+  readonly unread: number;
+  readonly mentions: number;
+  /** The offset of the newest unread reply. */
+  readonly last: number;
+}
+
 /** What a line of the inbox has of its conversation. Each field is missing if it is empty. */
 export interface ConversationInfo {
   /** Number of unread messages that mention the user or everybody, including replies that stay in their threads. */
   readonly mentions?: number;
+  /** How many of `unread` reply to the user without a mention. */
+  readonly replies?: number;
+  /** Number of unread replies in threads that concern the user. `unread` lacks them, so show the sum of both. */
+  readonly threadUnread?: number;
+  /** The mentions among those. */
+  readonly threadMentions?: number;
+  /** The 20 threads with the newest of those replies, the newest first. */
+  readonly threads?: readonly UnreadThread[];
   readonly meta?: RoomMeta;
-  /** The first five users with a grant, by name. Only in rooms with `meta`. */
+  /** The first five users with a grant, by name. Only in rooms with `meta` or at most 100 grants. */
   readonly firstMembers?: readonly string[];
-  /** Number of grants, in rooms with `meta`. `members` counts who is present. */
+  /** Number of grants, in the same rooms. `members` counts who is present. */
   readonly memberCount?: number;
   /** Set if `room.seen` shows how far the members have read. */
   readonly receipts?: true;
@@ -71,7 +88,7 @@ export interface ConversationInfo {
   readonly restrictedUntil?: number;
 }
 
-/** What a user has not read, over the granted rooms that are not muted. At the level `mentions`, only mentions count. */
+/** What a user has not read, over the granted rooms that are not muted. At the level `mentions`, only mentions and replies to the user count. */
 export interface Badge {
   readonly rooms: number;
   readonly messages: number;

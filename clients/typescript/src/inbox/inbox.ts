@@ -4,6 +4,7 @@
  */
 import type { Account } from "../account.js";
 import type { Connection } from "../connection.js";
+import type { ThreadMarks } from "../conversation/threads.js";
 import type { Badge } from "../conversation/types.js";
 import { RoomkeeperError } from "../errors.js";
 import type { Expiry } from "../expiry.js";
@@ -17,7 +18,7 @@ import type { Summaries } from "../summaries.js";
 import { background, LEAVE_MS } from "../time.js";
 import type { Vault } from "../vault.js";
 import { type Current, isGone, isNoGrant, type Summary } from "../wire.js";
-import { badgeOf, toConversation, withCounts, withoutEnded } from "./conversation.js";
+import { badgeOf, toConversation, withCounts, withoutEnded, withoutReadThreads } from "./conversation.js";
 import { Lines } from "./lines.js";
 import { ParkedSummaries } from "./parked.js";
 import { previewOf } from "./preview.js";
@@ -42,6 +43,7 @@ export interface InboxHost {
   known: KnownRooms;
   expiry: Expiry;
   summaries: Summaries;
+  threads: ThreadMarks;
   /** Returns a room if it is in memory. */
   loaded: (name: string) => RoomState<unknown> | undefined;
   /** The user's grant has ended, or the room was deleted. */
@@ -251,8 +253,9 @@ export class Inbox {
 
   /** Shows a line, with what its room knows sooner than the server. */
   #setLine(reported: RoomInfo): void {
-    const line = withoutEnded(reported, this.host.connection.now());
-    const room = this.host.loaded(line.name);
+    const room = this.host.loaded(reported.name);
+    const marks = room && reported.threads ? this.host.threads.of(reported.name, room.copy.meta.life) : [];
+    const line = withoutReadThreads(withoutEnded(reported, this.host.connection.now()), marks);
     if (room?.subscription.status !== "live" || room.subscription.skipsItems) {
       const hasMarked = room?.subscription.status === "stale" && room.copy.meta.isReadUnsent;
       this.#lines.set(hasMarked ? withCounts(line, room.copy) : line);

@@ -26,6 +26,7 @@ export class RoomCopy<T> {
   isIncomplete = false;
   /** The offset of the next new item at the last join. */
   joinedAt = 0;
+  #replies = 0;
   #loading: Promise<void> | undefined;
 
   constructor(
@@ -37,12 +38,24 @@ export class RoomCopy<T> {
     this.log = new Log(reader);
   }
 
+  /** The messages outside threads are read up to this offset. */
+  get position(): number {
+    return Math.max(this.meta.read, this.meta.implied ?? 0, this.log.answered);
+  }
+
+  /** At most this many unread messages reply to the user. `undefined` without a summary, which the server pushes for each reply. */
+  get replies(): number | undefined {
+    const { counted } = this.log;
+    if (!counted?.isExact) return undefined;
+    return Math.min(this.#replies, this.unread - this.log.othersAfter(Math.max(this.position, counted.next - 1)));
+  }
+
   get unread(): number {
-    return this.log.othersAfter(this.meta.read);
+    return this.log.othersAfter(this.position);
   }
 
   get mentions(): number {
-    return this.log.mentionsAfter(this.meta.read);
+    return this.log.mentionsAfter(this.position);
   }
 
   /** What the user has written, and the subscription has not delivered. */
@@ -63,11 +76,13 @@ export class RoomCopy<T> {
   }
 
   /** Takes what has changed since the join: the read position of the user's other devices, and what was trimmed. */
-  summary({ life, first, head, committed, unread, mentions = 0 }: Summary): void {
+  summary({ life, first, head, committed, unread, read, mentions = 0, thread_mentions = 0, replies = 0 }: Summary): void {
     const { log, meta } = this;
     if (life !== meta.life) return;
     log.first = Math.max(first, (log.expired?.offset ?? 0) + 1);
-    log.counted = { unread, mentions, next: head, isExact: true };
+    log.counted = { unread, mentions: mentions - thread_mentions, next: head, isExact: true };
+    this.#replies = replies;
+    if (read !== meta.implied) this.save({ implied: read });
     if (committed > meta.read) this.save({ read: committed, isReadUnsent: undefined });
     this.changed();
   }

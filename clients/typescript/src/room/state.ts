@@ -365,7 +365,7 @@ export class RoomState<T> {
   }
 
   #snapshot(): RoomSnapshot<T> {
-    const { log, meta, restored } = this.copy;
+    const { log, restored } = this.copy;
     const { status, error, owner, isRevoked } = this.subscription;
     const own = this.copy.undelivered();
     const items = withChanges(this.copy.itemsWith(own.items), own.acked, own.unsent);
@@ -380,7 +380,7 @@ export class RoomState<T> {
       hasOlder: this.#older.hasMore,
       loadingOlder: this.#older.isLoading,
       unread: this.copy.unread,
-      read: meta.read,
+      read: this.copy.position,
       ...(error && { error }),
       ...(owner !== undefined && { owner }),
     };

@@ -26,8 +26,7 @@ export function withItem(message: Current, row: Row, isOwn: IsOwn): Current {
   }
   if (row.redacted) return message;
   if (role === "message") {
-    // The device that sent it moves the thread's cursor.
-    const unread = row.thread && isOwn(row.from) ? 0 : Math.min(unread_replies + 1, UNREAD_REPLIES_MAX);
+    const unread = isOwn(row.from) ? unread_replies : Math.min(unread_replies + 1, UNREAD_REPLIES_MAX);
     return { ...message, replies: replies + 1, unread_replies: unread };
   }
   if (role === "reaction") {

@@ -153,7 +153,9 @@ export class MessageRange<T> {
       const slot = this.#byId.get(root);
       if (!slot?.message.unread_replies) continue;
       const later = this.log.rows(offset + 1, slot.head - 1);
-      const unread = later.filter((row) => row.ref === root && roleOf(row) === "message" && !row.redacted).length;
+      const unread = later.filter(
+        (row) => row.ref === root && roleOf(row) === "message" && !row.redacted && !this.reader.isOwn(row.from),
+      ).length;
       if (later.length >= slot.head - 1 - offset) {
         if (unread < slot.message.unread_replies) this.#set(slot, { ...slot.message, unread_replies: unread });
       } else if (offset > (slot.mark ?? 0)) {
@@ -209,6 +211,8 @@ export class MessageRange<T> {
       if (slot && advance(slot, row)) {
         const former = slot.message;
         this.#set(slot, withItem(former, row, this.reader.isOwn));
+        // Only the server knows which replies an answer marks.
+        if (former.unread_replies && this.reader.isOwn(row.from) && roleOf(row) === "message") this.#doubt(slot);
         // The same user may have an equal reaction that is not listed.
         if (hasUnlistedReactions(former) && slot.message.reaction_totals !== former.reaction_totals) this.#doubt(slot);
       } else if (!slot && row.kind === "edit" && this.hasExactCounts) this.#outdate(row, hasUnlistedReactions);

@@ -139,6 +139,7 @@ export class LiveWindow<T> {
     if (host.threads.of(name, life).some((mark) => mark.root === root && mark.offset >= range.next - 1)) return;
     host.threads.mark({ room: name, life, root, offset: this.#lastOffset(range) }, subscription.marks.pauseMs);
     changed();
+    host.summarize();
   }
 
   /** The last offset that the messages cover. */
@@ -237,13 +238,13 @@ export class LiveWindow<T> {
 
   /** Shows the copy's messages, unless the window starts before them. */
   #showCopy(): void {
-    const { log, meta, reader } = this.room.copy;
+    const { log, position, reader } = this.room.copy;
     const { around, time, unread } = this.options;
     const range = new MessageRange(this.options, log, reader);
     range.addLog();
     const isStart = (message: Current) => {
       if (around !== undefined) return message.id === around;
-      return time === undefined ? unread === true && message.offset > meta.read : message.time >= time;
+      return time === undefined ? unread === true && message.offset > position : message.time >= time;
     };
     const start = range.findIndex(isStart);
     const isOutside = around === undefined ? time !== undefined && start === 0 && log.missing() : !log.findLast(isStart);
@@ -311,7 +312,7 @@ export class LiveWindow<T> {
     if (this.#focus !== undefined) return Number.isFinite(this.#focus) ? { offset: this.#focus } : "latest";
     if (around !== undefined) return { id: around };
     if (time !== undefined) return { time: Math.max(0, Math.floor(time)) };
-    return unread && copy.unread > 0 ? { offset: copy.meta.read + 1 } : "latest";
+    return unread && copy.unread > 0 ? { offset: copy.position + 1 } : "latest";
   }
 
   /** Reads messages again whose counts or parts the items do not tell. */
@@ -420,7 +421,7 @@ export class LiveWindow<T> {
       loadingOlder: this.#tasks.has("backward"),
       loadingNewer: this.#tasks.has("forward"),
       unread: this.active.has(this) ? copy.unread : 0,
-      read: this.active.has(this) ? copy.meta.read : 0,
+      read: this.active.has(this) ? copy.position : 0,
     };
   }
 }

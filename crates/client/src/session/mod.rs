@@ -17,7 +17,6 @@
 mod features;
 mod recovery;
 mod subscription;
-mod threads;
 mod views;
 
 use std::collections::VecDeque;
@@ -372,9 +371,6 @@ impl<W> Session<W> {
                 }
                 self.calls.ease();
                 self.learn_access(kind);
-                if let (Command::Publish(publish), Reply::Publish(ok)) = (&entry.request.command, &reply) {
-                    self.mark_own_replies(publish, ok);
-                }
                 match (entry.origin, reply) {
                     (Origin::Session, Reply::Hello(ok)) => self.greeted(ok, now),
                     (Origin::Session, Reply::Join(ok)) => self.joined(ok, now),

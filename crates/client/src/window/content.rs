@@ -210,13 +210,15 @@ impl Content {
         }
         let message = Arc::make_mut(&mut entry.message);
         // Its sender may have an equal reaction that is not listed.
-        let is_doubted = item.role() == ItemRole::Reaction && !lists_all_reactions(message);
+        let mut is_doubted = item.role() == ItemRole::Reaction && !lists_all_reactions(message);
         add_relation(message, item, reader);
         if counts_unread && item.role() == ItemRole::Message && item.data != Data::Withheld {
-            // The device that sent such a reply moves the thread's cursor.
-            let marks_read = item.attributes.in_thread && item.is_sent_by(reader);
-            message.unread_replies =
-                if marks_read { 0 } else { UNREAD_REPLIES_MAX.min(message.unread_replies + 1) };
+            if !item.is_sent_by(reader) {
+                message.unread_replies = UNREAD_REPLIES_MAX.min(message.unread_replies + 1);
+            } else if message.unread_replies > 0 {
+                // Only the server knows which replies the answer marks.
+                is_doubted = true;
+            }
         }
         if is_doubted {
             self.doubted.insert(target);

@@ -137,11 +137,12 @@ fn message_with_unlisted_reactions_is_read_again() {
 }
 
 #[test]
-fn replies_are_unread_until_the_reader_answers_in_the_thread() {
+fn unread_replies_are_read_again_when_the_reader_answers() {
     let mut content = Content::new(PageQuery::newest().with_unread_replies(), page(1..2, 2));
     let reply = Attributes::of_message(Some(id(1)), false).staying_in_thread(true);
-    for (offset, from, unread) in [(2, "bob", 1), (3, "cy", 2), (4, "ann", 0), (5, "bob", 1)] {
+    for (offset, from, unread) in [(2, "bob", 1), (3, "cy", 2), (4, "ann", 2)] {
         content.apply(LogItem { from: from.parse().unwrap(), ..item(offset, reply.clone()) }, &ann());
         assert_eq!(shown(&content).messages[0].unread_replies, unread, "offset {offset}");
+        assert_eq!(content.doubted.contains(&id(1)), from == "ann");
     }
 }

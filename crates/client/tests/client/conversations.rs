@@ -4,7 +4,7 @@ use roomkeeper_client::protocol::{Data, ErrorCode, From};
 use roomkeeper_client::types::{Actions, Attributes, ItemKind, Mentions, Offset, UserId, thread_consumer};
 use roomkeeper_client::{Draft, NewRoom, Outbox, SummaryQuery};
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::edits::{on_disk, redact, say, shows, text};
 use crate::outbox::{offline, online};
@@ -31,7 +31,7 @@ async fn refusals(outbox: &Outbox, drafts: Vec<Draft>) -> Vec<Option<ErrorCode>>
 }
 
 #[tokio::test]
-async fn thread_reply_keeps_its_mentions_over_a_restart_and_marks_its_thread() {
+async fn thread_reply_keeps_its_mentions_over_a_restart_and_commits_nothing() {
     let (cluster, folder) = (cluster_with_conversations().await, TempDir::new().unwrap());
     let root = say(&cluster, "bob", "question");
     let outbox = offline(folder.path()).await;
@@ -40,17 +40,13 @@ async fn thread_reply_keeps_its_mentions_over_a_restart_and_marks_its_thread() {
     outbox.close().await;
     assert!(on_disk(folder.path()).contains(r#""format":4"#), "an older release would drop both");
 
-    let _outbox = online(&cluster, folder.path()).await;
-    let marked = async {
-        while cluster.cursor(&thread_consumer(root)) != Offset(2) {
-            sleep(PATIENCE / 10_000).await;
-        }
-    };
-    timeout(PATIENCE, marked).await.expect("a commit");
+    let outbox = online(&cluster, folder.path()).await;
+    timeout(PATIENCE, outbox.drained()).await.unwrap();
     let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
     let mentions = Some(Mentions { users: vec![user("bob")], all: false });
     let expected = Attributes::of_message(Some(root), false).mentioning(mentions).staying_in_thread(true);
     assert_eq!(log[1].attributes, expected);
+    assert_eq!(cluster.cursor(&thread_consumer(root)), Offset(0));
 }
 
 #[tokio::test]
@@ -63,7 +59,11 @@ async fn timeline_counts_mentions_until_they_are_redacted_or_erased() {
     let outbox = online(&cluster, folder.path()).await;
     let timeline = outbox.timeline(&room());
     shows(&timeline, "a b").await;
-    assert_eq!((timeline.snapshot().unread, timeline.snapshot().mentions), (1, 2));
+    assert_eq!(
+        (timeline.snapshot().unread, timeline.snapshot().mentions),
+        (1, 1),
+        "only a summary counts threads"
+    );
 
     redact(&cluster, root);
     cluster.append("op", Attributes::of_user(ItemKind::Erasure, user("cy"), Actions::NONE), Data::Withheld);

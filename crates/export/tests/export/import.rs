@@ -95,7 +95,7 @@ fn grants_and_edits_of_a_copy_work_as_those_of_its_original() {
     shard.sweep_after(0);
     let (team, bob) = (shard.room("team").unwrap(), "bob".parse().unwrap());
     let grant = read::grant(&shard.rows, team.life, &bob).unwrap().unwrap();
-    assert_eq!((grant.since.offset(), read::unread(&shard.rows, &team, Offset(0)).unwrap()), (Offset(3), 2));
+    assert_eq!((grant.since.offset(), read::backlog(&shard.rows, &team, Offset(0)).unwrap()), (Offset(3), 2));
     let listed = read::granted_names(&shard.rows, &bob, read::NameRange::default(), (9, 9), |_, _| Ok(true));
     assert_eq!((listed.unwrap().found.len(), shard.outbox().len()), (1, 2));
 

@@ -372,3 +372,32 @@ async fn cluster_of_format_4_neither_offers_nor_accepts_conversations() {
         assert!(error["code"] == "bad_request" && names_the_cure, "{command}: {error}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn reply_in_a_thread_counts_everywhere_and_outlasts_a_queued_answer() {
+    let (_cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    let mut bob = socket(&second, "bob").await;
+    let question = message("team", json!({}));
+    let root = question["messages"][0]["id"].as_str().unwrap().to_owned();
+    let thread = format!("thread:{root}");
+    bob.ok("publish", question).await;
+    let mut joined = socket(&second, "bob").await;
+    watch(&mut joined, json!({ "joined": true })).await;
+    ann.ok("publish", message("team", json!({ "ref": root, "thread": true }))).await;
+    let threads = json!([{ "root": root, "unread": 1, "mentions": 0, "last": 4 }]);
+    let line = settled(&mut joined).await;
+    assert_eq!(pick(&line["value"], &["unread", "thread_unread", "threads"]), json!([0, 1, threads]));
+
+    // What an SDK of ef52f7c sends when its outbox drains.
+    bob.ok("publish", message("team", json!({ "ref": root, "thread": true, "sent": 1 }))).await;
+    bob.ok("commit", in_team(json!({ "consumer": thread, "offset": 5, "lazy": true }))).await;
+    for (consumer, unread) in [("read", 1), (thread.as_str(), 0)] {
+        mark_read(&mut bob, consumer, 5).await;
+        let badge = bob.ok("unread", json!({})).await;
+        let list = bob.ok("rooms", json!({ "granted": true, "consumer": "read" })).await;
+        let join = socket(&second, "bob").await.ok("join", in_team(json!({ "consumer": "read" }))).await;
+        let counts = [&badge["users"]["bob"]["messages"], &list["rooms"][0]["unread"], &join["unread"]];
+        assert_eq!(counts, [&json!(unread); 3]);
+    }
+}

@@ -21,6 +21,9 @@ pub struct Grant {
     /// `None`: the beginning for a new grant, and no change otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Since>,
+    /// `false`: a new member starts with nothing unread.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread: Option<bool>,
 }
 
 /// Remove a user's grant. JSON refuses unknown fields, as a misspelt `user` would remove the sender's.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, ConsumerId, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, Timestamp, UserId,
+    Actions, ConsumerId, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, ReadMark, Timestamp,
+    UnreadThread, UserId,
 };
 pub use roomkeeper_types::{Direction, Only, Progress, Start};
 use serde::{Deserialize, Serialize};
@@ -148,7 +149,7 @@ impl SummaryArgs {
     /// The consumer whose cursor is meant.
     #[must_use]
     pub fn consumer(&self) -> ConsumerId {
-        self.consumer.clone().unwrap_or_else(|| "read".parse().expect("it is a valid name"))
+        self.consumer.clone().unwrap_or_else(|| ReadMark::Room.consumer())
     }
 }
 
@@ -164,7 +165,7 @@ pub struct Summary {
     pub head: Offset,
     /// The user's cursor, or 0.
     pub committed: Offset,
-    /// Other users' messages after the cursor.
+    /// The unread messages outside threads.
     pub unread: u64,
     /// The newest message that would be unread for another user.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -181,13 +182,28 @@ pub struct Summary {
     /// Other users' unread messages that mention the user or everyone.
     #[serde(default, skip_serializing_if = "fields::is_default")]
     pub mentions: u64,
+    /// The messages of `unread` that reply to the user without a mention.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub replies: u64,
+    /// The unread replies in threads that concern the user.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub thread_unread: u64,
+    /// The mentions among those.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub thread_mentions: u64,
+    /// The 20 threads with the newest of those replies, the newest first.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub threads: Vec<UnreadThread>,
+    /// How far the room is read, if an answer or the grant has marked more than the cursor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read: Option<Offset>,
     /// The room's description: the text of a JSON object.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::text")]
     pub meta: Option<Bytes>,
-    /// The first five users by name who have a grant, if the room has `meta`.
+    /// The first five users by name who have a grant, if the room has `meta` or at most 100 grants.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<UserId>,
-    /// The number of grants, if the room has `meta`.
+    /// The number of grants, under the same condition.
     #[serde(default, skip_serializing_if = "fields::is_default")]
     pub member_count: u32,
     /// Whether members see how far the others have read.

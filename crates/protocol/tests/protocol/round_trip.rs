@@ -133,6 +133,7 @@ fn command_with_as_few_fields_as_can_be_returns() {
         user: user("bob"),
         actions: None,
         since: None,
+        unread: Some(false),
     }));
     request_returns(Command::Revoke(Revoke::default()));
     request_returns(Command::Grants(Grants::default()));

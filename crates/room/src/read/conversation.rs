@@ -1,7 +1,7 @@
 //! Reading a room's description, and its users' notification settings, restrictions and receipts. A room without them costs no read.
 
 use bytes::Bytes;
-use roomkeeper_types::{NotifyLevel, NotifySetting, Offset, SMALL_ROOM_GRANTS, Timestamp, UserId};
+use roomkeeper_types::{NotifyLevel, NotifySetting, Offset, ReadMark, SMALL_ROOM_GRANTS, Timestamp, UserId};
 
 use super::{RoomInfo, grants};
 use crate::row::{CursorRow, decode_meta, decode_restriction, decode_setting};
@@ -24,12 +24,12 @@ pub fn meta<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Option<Bytes>, RowsErr
     decode_meta(&key, &value).map(Some)
 }
 
-/// The first five users with a grant, by name, if the room has a `meta`.
+/// The first five users with a grant, by name, if the room [names them](RoomInfo::names_members).
 ///
 /// # Errors
 /// The rows could not be read.
 pub fn first_members<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Vec<UserId>, RowsError> {
-    if !room.has_meta || room.grants == 0 {
+    if !room.names_members() {
         return Ok(Vec::new());
     }
     Ok(grants(rows, room.life, None, FIRST_MEMBERS)?.into_iter().map(|(user, _)| user).collect())
@@ -114,7 +114,7 @@ pub fn seen<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Vec<(UserId, Offset)>,
         return Ok(seen);
     }
     for (user, _) in grants(rows, room.life, None, SMALL_ROOM_GRANTS as usize)? {
-        let cursor = CursorId { user, consumer: "read".parse().expect("it is a valid name") };
+        let cursor = CursorId { user, consumer: ReadMark::Room.consumer() };
         let key = keys::cursor(room.life, &cursor);
         if let Some(value) = rows.get(&key)? {
             seen.push((cursor.user, CursorRow::decode(&key, &value)?.offset));

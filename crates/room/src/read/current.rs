@@ -3,22 +3,22 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset, Progress, Timestamp, UserId, thread_consumer};
+use roomkeeper_types::{LifeId, MessageId, Offset, Progress, Timestamp, UserId};
 
 use super::RoomInfo;
 use super::items::apply_latest_edit;
+use super::news::UnreadReplies;
 use super::reactions::{ReactionTotal, totals};
 use crate::keys::{self, Relation};
 use crate::message_log::MessageLog;
-use crate::row::{CursorRow, RelationCounts};
+use crate::row::RelationCounts;
 use crate::scan::{Budget, Order, collect};
-use crate::{CursorId, Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
+use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
 
 /// Bytes of the reactions that accompany a message, or of the parts in a preview.
 const EXCERPT_BYTES: usize = 64 << 10;
 const REACTIONS_MAX: usize = 100;
 const PREVIEW_PARTS: usize = 32;
-const UNREAD_REPLIES_MAX: usize = 100;
 /// What reading a part or counting a reply costs a page besides any data, in bytes.
 const ROW_OVERHEAD: usize = 32;
 
@@ -31,7 +31,7 @@ pub struct CurrentMessage {
     pub edited: Option<Timestamp>,
     /// Its replies that are not redacted.
     pub replies: u64,
-    /// Those after the reader's thread cursor, at most 100. 0 unless the [reader](PageReader::threads) asks for it.
+    /// Those of others that the reader has not read in the thread, at most 100. 0 unless the [reader](PageReader::threads) asks for it.
     pub unread_replies: u64,
     /// Its reactions that are not redacted.
     pub reactions: u64,
@@ -121,25 +121,10 @@ impl CurrentMessage {
         }
         self.cost += self.reaction_totals.iter().map(ReactionTotal::size).sum::<usize>();
         if reader.threads && self.replies > 0 {
-            self.count_unread_replies(rows, room, &reader.user)?;
+            let unread = UnreadReplies::read(rows, room, &reader.user, self.item.id)?;
+            self.unread_replies = unread.count;
+            self.cost += unread.bytes_read + unread.count as usize * ROW_OVERHEAD;
         }
-        Ok(())
-    }
-
-    fn count_unread_replies<R: Rows>(
-        &mut self,
-        rows: &R,
-        room: &RoomInfo,
-        user: &UserId,
-    ) -> Result<(), RowsError> {
-        let id = CursorId { user: user.clone(), consumer: thread_consumer(self.item.id) };
-        let key = keys::cursor(room.life, &id);
-        let cursor = rows.get(&key)?.map(|value| CursorRow::decode(&key, &value)).transpose()?;
-        let from = cursor.map_or(room.first, |cursor| cursor.offset.next().max(room.first));
-        let replies = Related { life: room.life, target: self.item.id, relation: Relation::Reply };
-        let unread = replies.offsets(rows, from..room.next, Order::Forward, UNREAD_REPLIES_MAX)?.len();
-        self.unread_replies = unread as u64;
-        self.cost += unread * ROW_OVERHEAD;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Reading single messages, and counting unread ones.
+//! Reading single messages, and counting a consumer's backlog.
 
 use roomkeeper_types::{Attributes, LifeId, MessageId, Offset, Timestamp};
 
@@ -66,11 +66,11 @@ fn item<R: Rows>(rows: &R, life: LifeId, offset: Offset) -> Result<Option<Item>,
     Ok(history(rows, life, offset, offset, 1, 0)?.pop())
 }
 
-/// How many of the room's messages above `committed` count as unread. Reads at most one row.
+/// A consumer's backlog: the messages above `committed`, except quiet ones. Reads at most one row.
 ///
 /// # Errors
 /// The rows could not be read.
-pub fn unread<R: Rows>(rows: &R, room: &RoomInfo, committed: Offset) -> Result<u64, RowsError> {
+pub fn backlog<R: Rows>(rows: &R, room: &RoomInfo, committed: Offset) -> Result<u64, RowsError> {
     let from = room.first.max(committed.next()).min(room.next);
     let range = (keys::uncounted(room.life, from), keys::uncounted(room.life, room.next));
     let limit = usize::from(room.uncounted > 0 && from < room.next);

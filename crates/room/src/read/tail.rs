@@ -1,153 +1,271 @@
-//! Counts unread messages for many users, while reading each of a room's newest items once.
+//! Indexes a room's newest items, so that each is read once for all users. [`Tail::news`] counts from this index.
 //!
 //! A stored count would have to know each message's author and follow redactions, which every publish would pay for.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 
-use roomkeeper_types::{ItemKind, LifeId, Mentions, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    DirectAnswer, ItemKind, LifeId, Mentions, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
+};
 
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail};
-use super::items::unread;
-use super::mentions::MentionIndex;
+use super::thread::Thread;
 use crate::message_log::MessageLog;
 use crate::scan::Order;
 use crate::{Item, Rows, RowsError};
 
-/// How far back a tail reaches.
+/// How far back a tail reaches. It begins again when it has grown to twice as many items or names.
 const ITEMS_MAX: u64 = 10_000;
 const BYTES_MAX: usize = 16 << 20;
-/// Most users in [`Growth::mentioned`].
-const MENTIONED_MAX: usize = 1_000;
+const NAMES_MAX: usize = 10_000;
+/// Most users that a [`Growth`] lists.
+const LISTED_MAX: usize = 1_000;
 
-/// Which of a room's newest items are [unread](Item::is_unread), whose they are, and whom they mention. It reaches only as far back as its users
-/// need. Replace it after a step of an erasure, which appends no item, and after an error.
+/// A room's newest messages: whose they are, and whom they address. It reaches only as far back as its users need. It notices an
+/// erasure only at its last step. Replace it after an error.
 #[derive(Debug, Default)]
 pub struct Tail {
     life: Option<LifeId>,
+    /// Replaces the bound on items.
+    lowest: Option<Offset>,
+    /// The room's end when the tail began. An older snapshot may lack a redaction.
+    began: Offset,
     covered: Range<Offset>,
+    /// The room's first offset.
+    pub(super) first: Offset,
     /// It may not reach below this offset.
     floor: Offset,
+    /// The time of the first covered item, once it has read backward.
+    pub(super) oldest_time: Option<Timestamp>,
     bytes_read_backward: usize,
-    messages: VecDeque<Offset>,
-    by_author: HashMap<UserId, VecDeque<Offset>>,
-    mentions: MentionIndex,
+    /// The bytes that it may read until its next advance.
+    allowance: usize,
+    /// The messages that can be unread, outside threads.
+    pub(super) messages: VecDeque<Stored>,
+    pub(super) authors: HashMap<UserId, Author>,
+    /// The messages that can be unread, and have mentions or a `ref`.
+    pub(super) addressed: BTreeMap<Offset, Addressed>,
+    /// How many users those mention, and how many earlier replies `threads` has.
+    names: usize,
+    earlier_replies: usize,
+    pub(super) threads: BTreeMap<MessageId, Thread>,
+    stream_openings: BTreeMap<Offset, MessageId>,
+    stream_ends: BTreeMap<MessageId, Offset>,
+}
+
+/// Where and when a message was stored.
+#[derive(Debug, Clone, Copy)]
+pub struct Stored {
+    /// Its offset.
+    pub offset: Offset,
+    /// Its time.
+    pub time: Timestamp,
+}
+
+/// What one user has sent outside threads, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Author {
+    /// Their part of [`Tail::messages`].
+    pub(super) messages: VecDeque<Offset>,
+    pub(super) answers: VecDeque<DirectAnswer>,
+}
+
+/// A message with mentions or a `ref`.
+#[derive(Debug)]
+pub(super) struct Addressed {
+    pub(super) time: Timestamp,
+    pub(super) sender: Option<UserId>,
+    pub(super) mentions: Mentions,
+    pub(super) reference: Option<MessageId>,
+    pub(super) in_thread: bool,
 }
 
 /// What the items since a tail's last advance mean for unread counts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Growth {
-    /// How many are unread for users other than their senders.
+    /// How many are unread in the room for users other than their senders.
     pub messages: u64,
     /// How many of those each user has sent.
     pub authors: BTreeMap<UserId, u64>,
     /// The users whose grants the items change.
     pub grantees: BTreeSet<UserId>,
-    /// The users whom the messages of others name. Empty if `mentions_all`.
-    pub mentioned: BTreeSet<UserId>,
-    /// Whether any user's count of mentions may have grown: a message mentions everyone, or the messages name too many users to list.
-    pub mentions_all: bool,
+    /// Whose counts have also changed by a mention or their own answer, which a subscriber can tell from the items.
+    pub in_room: Concerned,
+    /// Whose counts have changed by a reply, which only the owner can tell.
+    pub by_replies: Concerned,
+}
+
+/// Some users, or all.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Concerned {
+    /// The users, unless `is_everyone`.
+    pub users: BTreeSet<UserId>,
+    /// Whether any other user may be concerned too.
+    pub is_everyone: bool,
+}
+
+impl Concerned {
+    fn add(&mut self, Self { users, is_everyone }: Self) {
+        self.users.extend(users);
+        self.is_everyone |= is_everyone || self.users.len() > LISTED_MAX;
+        if self.is_everyone {
+            self.users.clear();
+        }
+    }
 }
 
 impl Growth {
     fn add(&mut self, item: &Item) {
-        self.grantees.extend(item.attributes().user);
+        let attributes = item.attributes();
+        self.grantees.extend(attributes.user);
         if item.is_unread() {
             self.messages += 1;
-            if let Some(author) = author_of(item) {
-                *self.authors.entry(author.clone()).or_default() += 1;
+            if let Some(sender) = sender_of(item) {
+                *self.authors.entry(sender.clone()).or_default() += 1;
             }
         }
-        if let Some(mentions) = mentions_of(item).filter(|_| !self.mentions_all) {
-            self.mentioned.extend(mentions.users.into_iter().filter(|user| Some(user) != author_of(item)));
-            self.mentions_all = mentions.all || self.mentioned.len() > MENTIONED_MAX;
-            if self.mentions_all {
-                self.mentioned.clear();
-            }
+        if item.direct_answer().is_some() {
+            self.concerned_by(attributes.reference).users.insert(item.from.clone());
         }
+    }
+
+    fn concerned_by(&mut self, reference: Option<MessageId>) -> &mut Concerned {
+        if reference.is_some() { &mut self.by_replies } else { &mut self.in_room }
     }
 }
 
 impl Tail {
-    /// Catches up with the room. Call it before the other methods, with their rows and the room's true `first`. Returns `None` if
-    /// the tail begins again, so that earlier counts cannot be continued: after a redaction, in another life, or after very many items.
+    /// A tail that reaches back to this offset at most.
+    #[must_use]
+    pub fn down_to(lowest: Offset) -> Self {
+        Self { lowest: Some(lowest), ..Self::default() }
+    }
+
+    /// Catches up with the room. Call it before the other methods, with their rows and the room's true `first`. The rows may be older
+    /// than those of the last call.
     ///
     /// # Errors
     /// The rows could not be read.
-    pub fn advance<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<Option<Growth>, RowsError> {
-        let floor = room.first.max(Offset(room.next.get().saturating_sub(ITEMS_MAX)));
+    pub fn advance<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<(), RowsError> {
+        self.advance_within(rows, room, 2 * BYTES_MAX)
+    }
+
+    /// The same, but it reads only about this many bytes until its next advance.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn advance_within<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        bytes: usize,
+    ) -> Result<(), RowsError> {
+        self.read_forward(rows, room, bytes, |_| {}).map(drop)
+    }
+
+    /// As [`Tail::advance`]. Returns `None` if earlier counts cannot be continued: after a redaction, in another life, or after very
+    /// many items.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn grow<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<Option<Growth>, RowsError> {
+        let from = self.covered.end;
         let mut growth = Growth::default();
-        if self.life == Some(room.life) && self.covered.end >= floor {
-            let mut bytes = 0;
+        if !self.read_forward(rows, room, 2 * BYTES_MAX, |item| growth.add(item))? {
+            return Ok(None);
+        }
+        let new: Vec<_> = self.addressed.range(from..).map(|(offset, it)| (*offset, it.reference)).collect();
+        for (offset, reference) in new {
+            let concerned = growth.concerned_by(reference);
+            concerned.is_everyone |= self.allowance == 0;
+            if !concerned.is_everyone {
+                concerned.add(self.addressees(rows, room, offset)?);
+            }
+        }
+        Ok(Some(growth))
+    }
+
+    /// Returns false if the tail begins again.
+    fn read_forward<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        allowance: usize,
+        mut visit: impl FnMut(&Item),
+    ) -> Result<bool, RowsError> {
+        let lowest = self.lowest.unwrap_or(Offset(room.next.get().saturating_sub(ITEMS_MAX)));
+        let floor = lowest.max(room.first).min(room.next);
+        let is_usable = self.life == Some(room.life)
+            && self.began <= room.next
+            && self.covered.end >= floor
+            && room.next.get() - self.covered.start.get() <= 2 * ITEMS_MAX;
+        let mut bytes = 0;
+        if is_usable {
             MessageLog::scan(rows, room.life, self.covered.end..room.next, Order::Forward, |item| {
-                // Its target may be among the counted messages, so the tail begins again below.
-                if item.attributes().kind == ItemKind::Redaction {
+                // Their targets may be among the counted messages.
+                let removes = matches!(item.attributes().kind, ItemKind::Redaction | ItemKind::Erasure);
+                if removes || self.names + self.earlier_replies > 2 * NAMES_MAX {
                     return false;
                 }
                 self.covered.end = item.offset.next();
                 bytes += item.size();
-                growth.add(&item);
-                self.add(&item, VecDeque::push_back);
-                bytes < BYTES_MAX
+                visit(&item);
+                self.add(&item, Order::Forward);
+                bytes < allowance / 2
             })?;
         }
-        let continues = self.life == Some(room.life) && self.covered.end == room.next;
+        let continues = is_usable && self.covered.end >= room.next;
         if !continues {
-            *self = Self { life: Some(room.life), covered: room.next..room.next, ..Self::default() };
+            let covered = room.next..room.next;
+            *self = Self {
+                life: Some(room.life),
+                lowest: self.lowest,
+                began: room.next,
+                covered,
+                ..Self::default()
+            };
         }
+        self.first = room.first;
         self.floor = floor;
-        self.covered.start = self.covered.start.max(floor);
-        self.mentions.trim(floor);
-        if self.messages.front().is_some_and(|oldest| *oldest < floor) {
-            let trim = |offsets: &mut VecDeque<Offset>| drop(offsets.drain(..count_below(offsets, floor)));
-            trim(&mut self.messages);
-            self.by_author.values_mut().for_each(trim);
-            self.by_author.retain(|_, offsets| !offsets.is_empty());
-        }
-        Ok(continues.then_some(growth))
+        self.allowance = allowance.saturating_sub(bytes);
+        Ok(continues)
     }
 
-    /// The user's unread messages above `committed`, from `room.first` on. Those before the tail are counted as `join` counts them.
-    ///
-    /// # Errors
-    /// The rows could not be read.
-    pub fn unread<R: Rows>(
-        &mut self,
-        rows: &R,
-        room: &RoomInfo,
-        user: &UserId,
-        committed: Offset,
-    ) -> Result<u64, RowsError> {
-        let from = room.first.max(committed.next());
-        self.reach_back(rows, room.life, |tail| tail.covered.start <= from)?;
-        let count = |offsets: &VecDeque<Offset>| (offsets.len() - count_below(offsets, from)) as u64;
-        let covered = count(&self.messages) - self.by_author.get(user).map_or(0, count);
-        if self.covered.start <= from {
-            return Ok(covered);
-        }
-        let before = Offset(self.covered.start.get() - 1);
-        Ok(covered + unread(rows, room, committed)?.saturating_sub(unread(rows, room, before)?))
+    /// The bytes that it may still read.
+    #[must_use]
+    pub fn allowance(&self) -> usize {
+        self.allowance
     }
 
-    /// How many messages of others above `committed` mention the user, from `room.first` on. Replies that stay in their thread count
-    /// too. Messages before the tail do not, nor those before its newest 10,000 mentions.
-    ///
-    /// # Errors
-    /// The rows could not be read.
-    pub fn mentions<R: Rows>(
-        &mut self,
-        rows: &R,
-        room: &RoomInfo,
-        user: &UserId,
-        committed: Offset,
-    ) -> Result<u64, RowsError> {
-        if !room.has_mentions_or_threads {
-            return Ok(0);
-        }
-        let from = room.first.max(committed.next());
-        self.reach_back(rows, room.life, |tail| tail.covered.start <= from)?;
-        Ok(self.mentions.count(user, from))
+    /// Its approximate bytes in memory.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let items = (self.covered.end.get() - self.covered.start.get()) as usize;
+        let small = items + self.names + self.earlier_replies + self.stream_openings.len();
+        1_024 * (1 + self.threads.len()) + 384 * (self.authors.len() + self.addressed.len()) + 64 * small
+    }
+
+    /// The first offset that it has examined.
+    pub(super) fn start(&self) -> Offset {
+        self.covered.start.max(self.floor)
+    }
+
+    /// The examined messages outside threads that can be unread, within these offsets.
+    pub fn messages(
+        &self,
+        within: Range<Offset>,
+    ) -> impl DoubleEndedIterator<Item = Stored> + ExactSizeIterator {
+        let index = |offset: Offset| self.messages.partition_point(|message| message.offset < offset);
+        let end = index(within.end);
+        self.messages.range(index(within.start.max(self.floor)).min(end)..end).copied()
+    }
+
+    /// The offset that completes an examined message: its own, or that of its stream's end.
+    #[must_use]
+    pub fn completion(&self, offset: Offset) -> Option<Offset> {
+        self.stream_openings.get(&offset).map_or(Some(offset), |id| self.stream_ends.get(id).copied())
     }
 
     /// A preview of the newest message that is unread for users other than its sender.
@@ -160,54 +278,118 @@ impl Tail {
         room: &RoomInfo,
         now: Timestamp,
     ) -> Result<Option<CurrentMessage>, RowsError> {
-        self.reach_back(rows, room.life, |tail| !tail.messages.is_empty())?;
-        let Some(offset) = self.messages.back() else { return Ok(None) };
-        let item = MessageLog::new(room.life).item(rows, *offset)?;
+        let newest = |tail: &Self| tail.messages(room.first..room.next).next_back();
+        self.read_backward(rows, room.life, |tail| newest(tail).is_some())?;
+        let Some(message) = newest(self) else { return Ok(None) };
+        let item = MessageLog::new(room.life).item(rows, message.offset)?;
         CurrentMessage::read(rows, room, item, Detail::Preview, now).map(Some)
     }
 
-    fn reach_back<R: Rows>(
+    /// Examines the items from this offset on. Returns whether its bounds allow that.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn reach<R: Rows>(&mut self, rows: &R, room: &RoomInfo, from: Offset) -> Result<bool, RowsError> {
+        self.read_backward(rows, room.life, |tail| tail.covered.start <= from)?;
+        Ok(self.start() <= from)
+    }
+
+    fn read_backward<R: Rows>(
         &mut self,
         rows: &R,
         life: LifeId,
         is_enough: impl Fn(&Self) -> bool,
     ) -> Result<(), RowsError> {
-        let goes_on = |tail: &Self| !is_enough(tail) && tail.bytes_read_backward < BYTES_MAX;
+        let goes_on = |tail: &Self| {
+            tail.allowance > 0
+                && tail.bytes_read_backward < BYTES_MAX
+                && tail.names < NAMES_MAX
+                && !is_enough(tail)
+        };
         if !goes_on(self) {
             return Ok(());
         }
         MessageLog::scan(rows, life, self.floor..self.covered.start, Order::Backward, |item| {
             self.covered.start = item.offset;
+            self.oldest_time = Some(item.time);
             self.bytes_read_backward += item.size();
-            self.add(&item, VecDeque::push_front);
+            self.allowance = self.allowance.saturating_sub(item.size());
+            self.add(&item, Order::Backward);
             goes_on(self)
         })
     }
 
-    fn add(&mut self, item: &Item, push: fn(&mut VecDeque<Offset>, Offset)) {
-        if let Some(mentions) = mentions_of(item) {
-            self.mentions.add(item.offset, author_of(item), mentions);
+    /// Reads what the reply at this offset needs from before the examined items.
+    pub(super) fn complete_thread<R: Rows>(
+        &mut self,
+        rows: &R,
+        life: LifeId,
+        offset: Offset,
+    ) -> Result<(), RowsError> {
+        let Some(&Addressed { reference: Some(root), in_thread, .. }) = self.addressed.get(&offset) else {
+            return Ok(());
+        };
+        let thread = self.threads.entry(root).or_default();
+        let mut bytes = thread.read_root(rows, life, root)?;
+        if in_thread {
+            let earlier = thread.read_replies(rows, life, root, self.first..self.covered.start)?;
+            bytes += earlier.bytes;
+            self.earlier_replies += earlier.replies;
         }
-        if !item.is_unread() {
+        self.allowance = self.allowance.saturating_sub(bytes);
+        Ok(())
+    }
+
+    fn add(&mut self, item: &Item, order: Order) {
+        let attributes = item.attributes();
+        let Item { offset, time, .. } = *item;
+        let can_be_unread = item.can_notify();
+        let answer = item.direct_answer();
+        if let Some(thread) = self.threads.get_mut(&item.id) {
+            thread.set_root(item);
+        }
+        match (attributes.stream, attributes.reference) {
+            (Some(StreamStep::Open), _) => self.stream_openings.extend([(offset, item.id)]),
+            (Some(StreamStep::End), Some(stream)) => self.stream_ends.extend([(stream, offset)]),
+            _ => {}
+        }
+        if !can_be_unread && answer.is_none() {
             return;
         }
-        push(&mut self.messages, item.offset);
-        if let Some(author) = author_of(item) {
-            push(self.by_author.entry(author.clone()).or_default(), item.offset);
+        if let Some(root) = attributes.reference {
+            self.threads.entry(root).or_default().add_reply(item);
+        }
+        if !attributes.in_thread {
+            push(&mut self.messages, can_be_unread.then_some(Stored { offset, time }), order);
+            if let Some(sender) = sender_of(item) {
+                let author = self.authors.entry(sender.clone()).or_default();
+                push(&mut author.messages, can_be_unread.then_some(offset), order);
+                push(&mut author.answers, answer, order);
+            }
+        }
+        if can_be_unread && (attributes.mentions.is_some() || attributes.reference.is_some()) {
+            let message = Addressed {
+                time,
+                sender: sender_of(item).cloned(),
+                mentions: attributes.mentions.unwrap_or_default(),
+                reference: attributes.reference,
+                in_thread: attributes.in_thread,
+            };
+            self.names += message.mentions.users.len();
+            self.addressed.insert(offset, message);
         }
     }
 }
 
+fn push<T>(list: &mut VecDeque<T>, value: Option<T>, order: Order) {
+    match (value, order) {
+        (Some(value), Order::Forward) => list.push_back(value),
+        (Some(value), Order::Backward) => list.push_front(value),
+        (None, _) => {}
+    }
+}
+
 /// The user who has sent an item. A room may have the name of a user.
-fn author_of(item: &Item) -> Option<&UserId> {
+pub(super) fn sender_of(item: &Item) -> Option<&UserId> {
     (item.via == Via::Client).then_some(&item.from)
-}
-
-/// Whom an item mentions, if it can notify them.
-fn mentions_of(item: &Item) -> Option<Mentions> {
-    item.payload.attributes()?.mentions.filter(|_| item.can_notify())
-}
-
-fn count_below(offsets: &VecDeque<Offset>, end: Offset) -> usize {
-    offsets.partition_point(|offset| *offset < end)
 }

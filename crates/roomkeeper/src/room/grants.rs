@@ -24,12 +24,18 @@ pub(super) struct GrantArgs {
     /// `now` hides all earlier messages from a new member; `beginning` shows them again
     #[arg(long, value_parser = ["now", "beginning"])]
     since: Option<String>,
+    /// A new member starts with nothing unread
+    #[arg(long)]
+    no_unread: bool,
 }
 
 pub(super) async fn grant(client: &Client, args: GrantArgs, json: bool) -> Result<()> {
     let mut grant = NewGrant::to(args.member).actions(args.actions);
     if let Some(since) = args.since {
         grant = grant.since(if since == "now" { Since::Now } else { Since::Beginning });
+    }
+    if args.no_unread {
+        grant = grant.without_unread();
     }
     show_change("granted", client.grant(&args.room, grant).await?, json);
     Ok(())

@@ -74,7 +74,7 @@ fn show_all(inbox: &Inbox, json: bool) {
         let cells = [
             Some(room.to_string()),
             is_wide.then(|| title(summary.meta.as_deref()).unwrap_or_else(|| "-".to_owned())),
-            Some(print::number(summary.unread)),
+            Some(print::number(summary.counts().total())),
             is_wide.then(|| print::number(summary.mentions)),
             Some(time),
             Some(preview(summary)),
@@ -112,7 +112,11 @@ fn line(room: &RoomName, summary: &Summary, json: bool) -> String {
         let title = title(meta.as_deref()).map(|title| format!(" {}", json!(title))).unwrap_or_default();
         let mentions =
             if *mentions > 0 { format!(", {}", print::count(*mentions, "mention")) } else { String::new() };
-        return format!("{room}{title}: {} unread{mentions}  {}", print::number(*unread), preview(summary));
+        return format!(
+            "{room}{title}: {} unread{mentions}  {}",
+            print::number(summary.counts().total()),
+            preview(summary)
+        );
     }
     let last = last.as_ref().map_or_else(|| "null".to_owned(), message_json);
     format!(
@@ -127,6 +131,10 @@ fn line(room: &RoomName, summary: &Summary, json: bool) -> String {
 fn conversation_fields(summary: &Summary) -> String {
     let fields = [
         ("mentions", json!((summary.mentions > 0).then_some(summary.mentions))),
+        ("replies", json!((summary.replies > 0).then_some(summary.replies))),
+        ("thread_unread", json!((summary.thread_unread > 0).then_some(summary.thread_unread))),
+        ("thread_mentions", json!((summary.thread_mentions > 0).then_some(summary.thread_mentions))),
+        ("threads", json!((!summary.threads.is_empty()).then_some(&summary.threads))),
         ("meta", json!(summary.meta.as_deref().map(meta_json))),
         ("members", json!((!summary.first_members.is_empty()).then_some(&summary.first_members))),
         ("member_count", json!((summary.member_count > 0).then_some(summary.member_count))),

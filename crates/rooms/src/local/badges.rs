@@ -1,5 +1,6 @@
 //! The command `unread`. Each owner counts in the rooms of its shards, and the node that was asked adds the counts.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,21 +8,26 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Badge, Error, ErrorCode, Reply, SummaryArgs, Unread, UnreadOk};
+use roomkeeper_protocol::{Badge, Error, ErrorCode, Reply, Unread, UnreadOk};
 use roomkeeper_room::read::{self, NameRange, RoomInfo, Tail};
 use roomkeeper_room::{CursorId, RowsError};
-use roomkeeper_types::{Action, LifeId, NotifyLevel, RoomName, ShardId, Timestamp, UserId};
+use roomkeeper_types::{Action, LifeId, NotifyLevel, ReadMark, RoomName, ShardId, Timestamp, UserId};
 use tokio::time::{Instant, timeout};
 
 use super::current_view;
 use super::list::split;
 use crate::errors;
 use crate::host::{Owned, Owner, View};
-use crate::limits::{Bill, Payer};
+use crate::limits::Payer;
 use crate::rooms::Rooms;
+use crate::tails::Tails;
 
-/// Most [work](roomkeeper_room::work) of one node for one command. It suffices for about 5,000 grants.
-const UNITS_MAX: u64 = 32_768;
+/// Most grants that one node counts for one command.
+const GRANTS_MAX: usize = 5_000;
+/// Most names that it looks at to find them.
+const LOOKS_MAX: usize = 8_192;
+/// It reads this many bytes of items in equal shares for the rooms, and as many again for the first rooms that need more.
+const BYTES_MAX: usize = 16 << 20;
 /// How long the command waits for each node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -70,19 +76,15 @@ impl Rooms {
         let views = try_join_all(shards.iter().map(|owned| current_view(self, owned))).await?;
         let shards: Vec<(View, Timestamp)> =
             views.into_iter().zip(shards).map(|(view, owned)| (bill.meter(view), owned.now())).collect();
-        let mut count = Count {
+        let count = Count {
             asker: asker.clone(),
             prefix: ask.prefix.clone().unwrap_or_default(),
-            bill,
+            tails: self.tails.clone(),
+            grants_left: GRANTS_MAX,
+            looks_left: Cell::new(LOOKS_MAX),
             badges: empty_badges(asker, ask),
         };
-        let read_all = move || {
-            for (rows, now) in &shards {
-                count.add_shard(rows, *now)?;
-            }
-            Ok(count.badges)
-        };
-        self.read_rows(read_all).await
+        self.read_rows(move || count.run(&shards)).await
     }
 
     async fn badges_at(
@@ -120,54 +122,56 @@ fn add(badges: &mut UnreadOk, user: &UserId, more: Badge) {
 struct Count {
     asker: Identity,
     prefix: String,
-    bill: Arc<Bill>,
+    tails: Tails,
+    grants_left: usize,
+    looks_left: Cell<usize>,
     badges: UnreadOk,
 }
 
 impl Count {
     /// Goes room by room, so that a room's messages are read once for all its users.
-    fn add_shard(&mut self, rows: &View, now: Timestamp) -> Result<(), RowsError> {
-        for (life, users) in self.users_by_room(rows)? {
-            if self.is_exhausted() {
-                return Ok(());
-            }
-            let Some(room) = read::life(rows, life)? else { continue };
-            let mut tail = Tail::default();
-            tail.advance(rows, &room)?;
-            for user in &users {
-                add(&mut self.badges, user, badge_in(rows, &room, &mut tail, user, now)?);
-            }
+    fn run(mut self, shards: &[(View, Timestamp)]) -> Result<UnreadOk, RowsError> {
+        let mut rooms = Vec::new();
+        for shard in shards {
+            rooms.extend(self.users_by_room(&shard.0)?.into_iter().map(|room| (shard, room)));
         }
-        Ok(())
+        let share = BYTES_MAX / rooms.len().max(1);
+        let mut spare = BYTES_MAX;
+        for ((rows, now), (life, users)) in rooms {
+            let Some(room) = read::life(rows, life)? else { continue };
+            spare = self.tails.with(life, |tail| {
+                tail.advance_within(rows, &room, share + spare)?;
+                for user in &users {
+                    add(&mut self.badges, user, badge_in(rows, &room, tail, user, *now)?);
+                }
+                Ok(tail.allowance())
+            })?;
+        }
+        Ok(self.badges)
     }
 
     /// The rooms that the asker may count, each with the users who have or had a grant there.
     fn users_by_room(&mut self, rows: &View) -> Result<BTreeMap<LifeId, Vec<UserId>>, RowsError> {
         let mut rooms: BTreeMap<LifeId, Vec<UserId>> = BTreeMap::new();
-        let users: Vec<UserId> = self.badges.users.keys().cloned().collect();
-        for user in users {
-            if self.is_exhausted() {
+        for user in self.badges.users.keys() {
+            if self.badges.incomplete {
                 break;
             }
-            let needed = if user == *self.asker.user() { Action::Subscribe } else { Action::Manage };
-            let is_allowed = |name: &RoomName, _: LifeId| Ok(self.asker.allows(needed, name));
+            let needed = if user == self.asker.user() { Action::Subscribe } else { Action::Manage };
+            let is_allowed = |name: &RoomName, _: LifeId| {
+                self.looks_left.set(self.looks_left.get().saturating_sub(1));
+                Ok(self.asker.allows(needed, name))
+            };
             let range = NameRange { prefix: &self.prefix, below: None, after: None };
-            // Looking at a name costs at least one unit, and counting in its room several more.
-            let looks = (UNITS_MAX.saturating_sub(self.bill.units()) / 4) as usize;
-            let names = read::granted_names(rows, &user, range, (usize::MAX, looks), is_allowed)?;
-            self.badges.incomplete |= names.next.is_some();
+            let bounds = (self.grants_left + 1, self.looks_left.get());
+            let names = read::granted_names(rows, user, range, bounds, is_allowed)?;
+            self.badges.incomplete = names.next.is_some();
+            self.grants_left = self.grants_left.saturating_sub(names.found.len());
             for (_, life) in names.found {
                 rooms.entry(life).or_default().push(user.clone());
             }
         }
         Ok(rooms)
-    }
-
-    /// Whether the work has reached its bound. The caller has more to count, so the badges then become incomplete.
-    fn is_exhausted(&mut self) -> bool {
-        let is_exhausted = self.bill.units() >= UNITS_MAX;
-        self.badges.incomplete |= is_exhausted;
-        is_exhausted
     }
 }
 
@@ -184,15 +188,12 @@ fn badge_in(
         return Ok(Badge::default());
     };
     let setting = read::notify_setting(rows, whole, user)?;
-    let level = setting.level.effective(whole.grants);
-    if level == NotifyLevel::None || setting.is_muted(now) {
+    let default_level = NotifyLevel::Default.effective(whole.grants);
+    if setting.level_at(default_level, now) == NotifyLevel::None {
         return Ok(Badge::default());
     }
-    let room = RoomInfo { first: grant.since.offset().clamp(whole.first, whole.next), ..whole.clone() };
-    let cursor = CursorId { user: user.clone(), consumer: SummaryArgs::default().consumer() };
-    let committed = read::cursor(rows, room.life, &cursor)?.unwrap_or_default();
-    let mentions = tail.mentions(rows, &room, user, committed)?;
-    let messages =
-        if level == NotifyLevel::All { tail.unread(rows, &room, user, committed)? } else { mentions };
-    Ok(Badge { rooms: u64::from(messages + mentions > 0), messages, mentions })
+    let room = whole.since(grant.since.offset());
+    let counts = tail.news(rows, &room, &CursorId::of_mark(user, ReadMark::Room))?.counts;
+    let messages = counts.in_badge(setting, default_level, now);
+    Ok(Badge { rooms: u64::from(messages > 0), messages, mentions: counts.mentions })
 }

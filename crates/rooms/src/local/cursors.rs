@@ -5,29 +5,54 @@ use std::sync::Arc;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Commit, CommitOk, Error};
-use roomkeeper_room::read::RoomInfo;
+use roomkeeper_room::read::{RoomInfo, Tail};
 use roomkeeper_room::{Act, Command, Commit as CommitEntry, CursorId, Outcome, RowsError, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{LifeId, Offset};
+use roomkeeper_types::{LifeId, Offset, ReadMark};
 
 use super::LocalRoom;
 use super::write::unexpected;
 use crate::errors;
 use crate::host::{Completion, View};
+use crate::tails::Tails;
 
 /// How far a consumer has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cursor {
     /// The last offset it has committed; 0: none yet.
     pub committed: Offset,
-    /// Messages above it that the room keeps, and that count as unread.
+    /// For the consumer `read`, all that is new for its user. For any other, its backlog.
     pub unread: u64,
 }
 
 impl Cursor {
-    pub(super) fn read(view: &View, info: &RoomInfo, id: &CursorId) -> Result<Self, RowsError> {
+    /// `info` is the room as the asker sees it. May block.
+    pub(super) fn read(
+        view: &View,
+        tails: &Tails,
+        info: &RoomInfo,
+        id: &CursorId,
+    ) -> Result<Self, RowsError> {
+        match Self::read_quickly(view, info, id)? {
+            Some(cursor) => Ok(cursor),
+            None => tails.with(info.life, |tail| Self::read_news(view, tail, info, id)),
+        }
+    }
+
+    /// `None`: that takes the room's items.
+    fn read_quickly(view: &View, info: &RoomInfo, id: &CursorId) -> Result<Option<Self>, RowsError> {
         let committed = read::cursor(view, info.life, id)?.unwrap_or_default();
-        Ok(Self { committed, unread: read::unread(view, info, committed)? })
+        let may_have_news = committed.next().max(info.first) < info.next || info.may_have_threads();
+        if ReadMark::of(&id.consumer) == Some(ReadMark::Room) && may_have_news {
+            return Ok(None);
+        }
+        Ok(Some(Self { committed, unread: read::backlog(view, info, committed)? }))
+    }
+
+    fn read_news(view: &View, tail: &mut Tail, info: &RoomInfo, id: &CursorId) -> Result<Self, RowsError> {
+        tail.advance(view, read::life(view, info.life)?.as_ref().unwrap_or(info))?;
+        let news = tail.news(view, info, id)?;
+        Ok(Self { committed: news.committed, unread: news.counts.total() })
     }
 }
 
@@ -69,9 +94,22 @@ impl LocalRoom {
         let manages = commit.reset || is_of_another(&commit, identity.user());
         let act = if manages { Act::Manage } else { Act::Read(Action::Subscribe) };
         let life = self.check_rights(identity, act, commit.room.life).await?;
-        let Commit { consumer, offset, reset, user, .. } = commit;
+        let Commit { consumer, mut offset, reset, user, lazy, .. } = commit;
         let cursor = CursorId { user: user.unwrap_or_else(|| identity.user().clone()), consumer };
+        if lazy && !reset && self.is_automatic_mark(&cursor, offset).await? {
+            offset = Offset(0);
+        }
         Ok(Command::Commit(CommitEntry { room: self.name.clone(), life, cursor, offset, reset }))
+    }
+
+    /// Whether a lazy commit is the one that an SDK of ef52f7c sends after a queued reply. Later SDKs mark threads without `lazy`.
+    async fn is_automatic_mark(&self, cursor: &CursorId, offset: Offset) -> Result<bool, Error> {
+        let Some(ReadMark::Thread(root)) = ReadMark::of(&cursor.consumer) else { return Ok(false) };
+        let view = self.owned.view();
+        let Some(RoomInfo { life, .. }) = self.find_in(&view, None).await? else { return Ok(false) };
+        let user = cursor.user.clone();
+        let now = self.owned.now();
+        self.read(&view, move |view| read::is_blind_reply(view, life, (&user, root), offset, now)).await
     }
 
     fn committed(&self, outcome: Outcome) -> Result<CommitOk, Error> {
@@ -108,7 +146,19 @@ impl LocalRoom {
         info: &RoomInfo,
         id: &CursorId,
     ) -> Result<Cursor, Error> {
-        let (info, id) = (info.clone(), id.clone());
-        self.read(view, move |view| Cursor::read(view, &info, &id)).await
+        let asked = Arc::new((info.clone(), id.clone()));
+        let quick = asked.clone();
+        if let Some(cursor) =
+            self.read(view, move |view| Cursor::read_quickly(view, &quick.0, &quick.1)).await?
+        {
+            return Ok(cursor);
+        }
+        let view = view.clone();
+        let tails = self.rooms.tails.clone();
+        let read_news = move || {
+            let (info, id) = &*asked;
+            tails.with(info.life, |tail| Cursor::read_news(&view, tail, info, id))
+        };
+        self.wait_for_rows(read_news).await
     }
 }

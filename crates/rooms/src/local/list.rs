@@ -23,6 +23,7 @@ use crate::fanout::to_protocol;
 use crate::host::{Owned, Owner, Route, View};
 use crate::limits::{Payer, REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
+use crate::tails::Tails;
 use crate::visibility::Reader;
 
 /// Rooms of a list that names no limit.
@@ -64,6 +65,7 @@ async fn own_rooms(
     let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
     let (shards, settling) = (shards.to_vec(), rooms.config().presence_settling);
+    let tails = rooms.tails.clone();
     let read = move || {
         let mut found = Vec::new();
         let mut next: Option<RoomName> = None;
@@ -90,7 +92,7 @@ async fn own_rooms(
             let members = info.options.presence.then(members).flatten();
             let room = RoomSummary {
                 owner: Some(node),
-                ..summary(&views[index], &reader, &ask, info, members, bytes_left)?
+                ..summary(&views[index], &tails, &reader, &ask, info, members, bytes_left)?
             };
             bytes_left = bytes_left.saturating_sub(room_size(&room));
             page.rooms.push(room);
@@ -153,6 +155,7 @@ fn is_shown(
 /// A room as the reader sees it, with the messages that it asks for: up to `bytes` after the first one.
 fn summary(
     rows: &View,
+    tails: &Tails,
     identity: &Identity,
     ask: &ListRooms,
     info: RoomInfo,
@@ -171,7 +174,7 @@ fn summary(
     let mut items: Vec<_> = items.into_iter().map(to_protocol).collect();
     visibility.conceal(rows, info.life, &mut items)?;
     let id = ask.consumer.clone().map(|consumer| CursorId { user: user.clone(), consumer });
-    let cursor = id.map(|id| Cursor::read(rows, &info, &id)).transpose()?;
+    let cursor = id.map(|id| Cursor::read(rows, tails, &info, &id)).transpose()?;
     let last = if ask.last { read::last_message(rows, &info)? } else { None };
     let mut last = last.map(to_protocol);
     // A call's result repeats its answer, which may have begun before the grant.

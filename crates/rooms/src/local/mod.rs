@@ -274,12 +274,12 @@ impl LocalRoom {
                 self.admit_change(identity).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
-                Reply::Grant(self.change_grant(identity, grant.room.life, change).await?)
+                Reply::Grant(self.change_grant(identity, grant.room.life, change, grant.unread).await?)
             }
             Command::Revoke(revoke) => {
                 let change =
                     GrantChange { user: revoke.user.unwrap_or(user), actions: Actions::NONE, since: None };
-                Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
+                Reply::Revoke(self.change_grant(identity, revoke.room.life, change, None).await?)
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
             Command::Describe(describe) => {

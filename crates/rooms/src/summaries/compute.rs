@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use super::conversation::SentConversation;
 use super::value::{LineArgs, Shared};
 use super::wire::{
-    Answer, Ask, Conversation, Counts, Interest, Position, Preview, Report, RoomState, Settings, Update,
+    Answer, Ask, Conversation, Counts, Interest, Position, Preview, Replies, Report, RoomState, Settings,
+    Update,
 };
 use crate::errors;
 use crate::fanout::current_to_protocol;
@@ -75,6 +76,8 @@ struct Found {
     state: Option<RoomState>,
     forward: Option<ShardId>,
     growth: Option<Growth>,
+    /// Whether any user may have new replies.
+    has_replies_for_all: bool,
     preview: Option<Preview>,
     conversation: Option<Conversation>,
     /// One for each ask.
@@ -143,7 +146,7 @@ impl Job {
             let positions = self.asks.iter().map(|(_, ask)| Err(error(ask))).collect();
             return Ok(Found { forward, positions, ..Found::default() });
         };
-        let growth = tail.advance(rows, &room)?;
+        let growth = tail.grow(rows, &room)?;
         let has_inboxes = self.interests.values().any(|interest| interest.has_inboxes);
         let is_unchanged = growth.is_some() && self.memory.state == Some(state_of(&room));
         let is_asked_first = self.asks.iter().any(|(_, ask)| ask.first.is_some());
@@ -159,7 +162,17 @@ impl Job {
         let position = |ask: &Ask| read_position(rows, &room, &mut tail, &ask.reader, ask.consumer.clone());
         let positions = self.asks.iter().map(|(_, ask)| ask).map(position).collect::<Result<_, _>>()?;
         self.memory.tail = tail;
-        Ok(Found { state: Some(state_of(&room)), forward: None, growth, preview, conversation, positions })
+        let has_replies = room.relations.items > room.relations.parts;
+        let has_replies_for_all = growth.as_ref().map_or(has_replies, |growth| growth.by_replies.is_everyone);
+        Ok(Found {
+            state: Some(state_of(&room)),
+            forward: None,
+            growth,
+            has_replies_for_all,
+            preview,
+            conversation,
+            positions,
+        })
     }
 
     /// The remembered conversation, without the parts that have to be read again.
@@ -177,12 +190,13 @@ impl Job {
     }
 
     fn report(&mut self, found: Found, mut answers: Answers) -> Vec<(FollowerId, Report)> {
-        let Found { state, forward, growth, preview, conversation, .. } = found;
+        let Found { state, forward, growth, has_replies_for_all, preview, conversation, .. } = found;
         let memory = &mut *self.memory;
         let former = std::mem::replace(&mut memory.state, state);
         let was_known = std::mem::replace(&mut memory.is_known, true);
         let lasting = |state: Option<RoomState>| state.map(|state| (state.life, state.retain_ms));
-        let is_rewritten = was_known && (self.is_rewritten || lasting(former) != lasting(state));
+        let is_rewritten =
+            was_known && (self.is_rewritten || has_replies_for_all || lasting(former) != lasting(state));
         if preview != memory.preview {
             memory.preview = preview;
             memory.previewed.clear();
@@ -194,10 +208,11 @@ impl Job {
         }
         let mut users = std::mem::take(&mut self.users);
         // The snapshot may be ahead of the effects, and no line may pass a revocation.
-        let counts = growth.and_then(|Growth { messages, authors, grantees, mentioned, mentions_all }| {
+        let counts = growth.and_then(|Growth { messages, authors, grantees, in_room, by_replies }| {
             users.extend(grantees);
+            users.extend(by_replies.users);
             // After a mention of everyone, each line asks in its turn.
-            (!mentions_all).then_some(Counts { messages, authors, mentioned })
+            (!in_room.is_everyone).then_some(Counts { messages, authors, mentioned: in_room.users })
         });
         let has_changed = is_rewritten || former != state || has_new_conversation || !users.is_empty();
         let readers = self.interests.values().map(|interest| interest.readers).sum();
@@ -280,18 +295,34 @@ fn read_position(
     }
     let room = visibility.narrow(whole.clone());
     let cursor = CursorId { user: reader.user.clone(), consumer };
-    let committed = read::cursor(rows, room.life, &cursor)?.unwrap_or_default();
     let actions = match access {
         Access::Granted if reader.needs_grant(access) => Some(visibility.grant),
         Access::Granted => read::grant(rows, room.life, &reader.user)?.map(|grant| grant.actions),
         Access::Token => None,
     };
-    let unread = tail.unread(rows, &room, &reader.user, committed)?;
-    let mentions = u32::try_from(tail.mentions(rows, &room, &reader.user, committed)?).unwrap_or(u32::MAX);
+    let news = tail.news(rows, &room, &cursor)?;
+    let counts = news.counts;
+    let mentions = u32::try_from(counts.mentions).unwrap_or(u32::MAX);
+    let replies = Replies {
+        in_room: counts.replies,
+        in_threads: counts.thread_unread,
+        thread_mentions: counts.thread_mentions,
+        threads: news.threads(),
+    };
+    let replies = (replies != Replies::default()).then(|| Box::new(replies));
     let settings = Settings {
         notify: read::notify_setting(rows, &room, &reader.user)?,
         restricted_until: read::restriction(rows, &room, &reader.user)?,
     };
     let settings = (settings != Settings::default()).then(|| Box::new(settings));
-    Ok(Ok(Position { first: room.first, committed, unread, actions, mentions, settings }))
+    Ok(Ok(Position {
+        first: room.first,
+        committed: news.committed,
+        read: news.read,
+        unread: counts.unread,
+        actions,
+        mentions,
+        replies,
+        settings,
+    }))
 }

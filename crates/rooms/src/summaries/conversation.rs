@@ -30,21 +30,21 @@ impl Conversation {
     ) -> Result<Option<Self>, RowsError> {
         let default_level =
             Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
-        if !room.has_meta && !room.receipts && default_level.is_none() {
+        if !room.has_meta && !room.names_members() && !room.receipts && default_level.is_none() {
             return Ok(None);
         }
         let meta = match self.meta {
             Some(meta) if room.has_meta => Some(meta),
             Some(_) | None => read_meta(rows, room)?.map(|json| Meta(json.into())),
         };
-        let has_members = room.has_meta && !self.members.is_empty();
+        let has_members = room.names_members() && !self.members.is_empty();
         let members = if has_members { self.members } else { read::first_members(rows, room)? };
         let seen: Option<Arc<Seen>> = match self.seen {
             _ if !wants_seen || !room.receipts || room.grants > SMALL_ROOM_GRANTS => None,
             Some(seen) => Some(with_moves(seen, rows, room, moved)?),
             None => Some(Arc::new(read::seen(rows, room)?.into_iter().collect())),
         };
-        let member_count = if room.has_meta { room.grants } else { 0 };
+        let member_count = if room.names_members() { room.grants } else { 0 };
         Ok(Some(Self { meta, members, member_count, receipts: room.receipts, default_level, seen }))
     }
 

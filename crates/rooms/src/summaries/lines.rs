@@ -360,8 +360,9 @@ impl Lines {
             Err(error) => return Some(Err(Error::clone(error))),
         };
         let first = self.room.as_ref()?.state.first.max(position.first);
-        // Which of the trimmed items were unread is not known here.
-        if first > position.first.max(position.committed.next()) {
+        // Which of the trimmed items were unread, or were replied to, is not known here.
+        let read = if position.replies.is_some() { Offset(0) } else { position.committed.max(position.read) };
+        if first > position.first.max(read.next()) {
             return None;
         }
         Some(Ok(Position {
@@ -375,7 +376,7 @@ impl Lines {
     fn show(&mut self, id: &LineId, position: Result<Position, Error>, calls: &mut Calls) {
         let line = self.all.get_mut(id).expect("only a line has a value");
         line.committed = match &position {
-            Ok(position) if !line.args.trims => position.committed,
+            Ok(position) if !line.args.trims && position.replies.is_none() => position.committed,
             Ok(_) | Err(_) => Offset(0),
         };
         let first = line.first.take();

@@ -26,6 +26,8 @@ const BEHIND: Position = Position {
     actions: None,
     mentions: 0,
     settings: None,
+    read: Offset(0),
+    replies: None,
 };
 
 /// Ann's line in a room of three messages.

@@ -98,7 +98,12 @@ impl Room {
         match *change {
             Change::Appended(items) => {
                 self.users.extend(items.iter().filter_map(|item| item.payload.attributes()?.user));
-                self.is_stale |= self.interests.values().any(|interest| interest.has_inboxes);
+                // A joined client cannot tell whom a reply concerns.
+                let is_reply = |item: &Item| {
+                    item.payload.attributes().is_some_and(|it| it.reference.is_some()) && item.can_notify()
+                };
+                self.is_stale |= self.interests.values().any(|interest| interest.has_inboxes)
+                    || items.iter().any(is_reply);
             }
             Change::Trimmed => self.is_stale = true,
             Change::OfUser(user) => drop(self.users.insert(user.clone())),

@@ -63,6 +63,7 @@ impl Shared {
         let plain = Conversation::default();
         let conversation = self.conversation.as_deref().unwrap_or(&plain);
         let Settings { notify, restricted_until } = position.settings.as_deref().copied().unwrap_or_default();
+        let replies = position.replies.as_deref().cloned().unwrap_or_default();
         let summary = Summary {
             life: self.state.life,
             first: position.first,
@@ -74,6 +75,11 @@ impl Shared {
             retain_ms: self.state.retain_ms,
             readers: if args.joined { self.readers - self.readers % READERS_STEP } else { 0 },
             mentions: position.mentions.into(),
+            replies: replies.in_room,
+            thread_unread: replies.in_threads,
+            thread_mentions: replies.thread_mentions,
+            threads: replies.threads,
+            read: Some(position.read).filter(|read| *read > position.committed),
             meta: None,
             members: conversation.members.clone(),
             member_count: conversation.member_count,

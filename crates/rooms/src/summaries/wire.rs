@@ -15,7 +15,7 @@ use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, SummaryArgs};
 use roomkeeper_types::{
     Actions, ConsumerId, LifeId, NodeId, NotifyLevel, NotifySetting, Offset, RoomName, ShardId, Timestamp,
-    UserId,
+    UnreadThread, UserId,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -118,7 +118,7 @@ pub(super) struct Update {
     /// Whether stored items, its options or its life have changed, which concerns every line.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_rewritten: bool,
-    /// The users whose cursor, grant or settings have changed.
+    /// The users whose cursor, grant, settings or unread replies have changed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) users: BTreeSet<UserId>,
     /// Whether the last report's preview still holds, and is left out.
@@ -144,13 +144,13 @@ pub(super) struct ConversationUpdate {
     pub(super) keeps_seen: bool,
 }
 
-/// The part of a summary that a room with `meta`, receipts or many grants adds for all users.
+/// The part of a summary that a room with `meta` or grants adds for all users.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Conversation {
     pub(super) meta: Option<Meta>,
-    /// The first ones by name. Empty without `meta`.
+    /// The first ones by name. Empty in a large room without `meta`.
     pub(super) members: Vec<UserId>,
-    /// 0 without `meta`.
+    /// 0 without `members`.
     pub(super) member_count: u32,
     pub(super) receipts: bool,
     /// `None`: the level `default` means `all`.
@@ -189,7 +189,7 @@ pub(super) struct Counts {
     pub(super) messages: u64,
     /// How many of them each user has sent.
     pub(super) authors: BTreeMap<UserId, u64>,
-    /// The users whom new messages name. Only the owner counts mentions, so their lines have to ask.
+    /// The users whom new messages name, or who have answered. Only the owner counts that, so their lines have to ask.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) mentioned: BTreeSet<UserId>,
 }
@@ -227,6 +227,21 @@ pub(super) struct Position {
     /// Boxed, because each line keeps a position and few users have settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) settings: Option<Box<Settings>>,
+    /// Counts only if it is above `committed`. Owners of ef52f7c send none.
+    #[serde(default)]
+    pub(super) read: Offset,
+    /// `None`: the user has no unread replies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) replies: Option<Box<Replies>>,
+}
+
+/// A user's unread replies.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Replies {
+    pub(super) in_room: u64,
+    pub(super) in_threads: u64,
+    pub(super) thread_mentions: u64,
+    pub(super) threads: Vec<UnreadThread>,
 }
 
 /// A user's notification setting and restriction in one room.

@@ -6,7 +6,7 @@ use roomkeeper_rooms::host::Owned;
 use roomkeeper_types::{Offset, Timestamp};
 
 use super::{Attempt, Attempted, Jobs, unencodable, unreadable};
-use crate::notify::notified::Check;
+use crate::notify::check::{Check, Checked};
 use crate::notify::{Next, Query, decide, events};
 use crate::transport::Failure;
 
@@ -33,6 +33,7 @@ impl Jobs {
     pub(super) async fn notify(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {
         let Attempt { room, life, next: start, rest, items_max: users_max, .. } = attempt;
         let jobs = self.clone();
+        let name = room.clone();
         let view = owned.view();
         let now = owned.now();
         // A decision reads thousands of rows in a busy room, which is too much for a runtime thread.
@@ -40,6 +41,7 @@ impl Jobs {
             decide(
                 &view,
                 Query { webhook: &jobs.webhook, life, start, rest: rest.as_deref(), users_max, now },
+                |user| jobs.notified.lock().covered((&name, life), user),
             )
         });
         let decision = match deciding.await {
@@ -64,18 +66,37 @@ impl Jobs {
         Attempted::Stepped(Step { next: decision.next, room_end: decision.room_end, now, posted })
     }
 
-    /// Posts `room.cleared` if the check finds any. A failure is not retried.
+    /// Posts `room.cleared` if the check finds any, and then their replacements. A failure is not retried.
     pub(crate) async fn clear(self: Arc<Self>, owned: Owned, check: Check) -> Result<(), Failure> {
         let room = check.room.clone();
         let life = check.life;
         let view = owned.view();
-        let mut cleared = self.reads.wait(move || check.run(&view)).await.map_err(unreadable)?;
+        let now = owned.now();
+        let jobs = self.clone();
+        let checking = self.reads.wait(move || check.run(&view, &jobs.webhook, now));
+        let Checked { mut cleared, replacements } = checking.await.map_err(unreadable)?;
         self.notified.lock().clear(&room, &mut cleared);
         if cleared.is_empty() {
             return Ok(());
         }
         let request = events::cleared(&self.webhook, (&room, life), &cleared, owned.now());
         let request = request.map_err(|error| unencodable(&error))?;
-        self.post(&owned, request).await.unwrap_or(Ok(()))
+        self.post(&owned, request).await.unwrap_or(Ok(()))?;
+        for mut decision in replacements {
+            // Another check or a newer notification may have come first.
+            decision.recipients.retain(|recipient| {
+                cleared.iter().any(|it| it.user == recipient.user)
+                    && self.notified.lock().covered((&room, life), &recipient.user) == Offset(0)
+            });
+            decision.messages.retain(|offset, _| decision.recipients.iter().any(|it| it.offset == *offset));
+            if decision.recipients.is_empty() || !owned.is_current() {
+                continue;
+            }
+            let request = events::unread(&self.webhook, (&room, life), &decision, owned.now());
+            let request = request.map_err(|error| unencodable(&error))?;
+            self.post(&owned, request).await.unwrap_or(Ok(()))?;
+            self.notified.lock().remember(owned.shard(), (&room, life), &decision);
+        }
+        Ok(())
     }
 }

@@ -1,10 +1,9 @@
-//! Which users of a room may be notified, and how far they have read.
+//! Which users of a room may be notified, and about which of their unread messages.
 
-use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::read::{self, News, Reason, RoomInfo, Tail, UnreadMessage};
 use roomkeeper_room::{CursorId, Rows, RowsError};
 use roomkeeper_types::{
-    Access, Action, LifeId, MessageId, NotifyLevel, Offset, SMALL_ROOM_GRANTS, Timestamp, UserId,
-    thread_consumer,
+    Access, Action, LifeId, NotifyLevel, Offset, ReadMark, SMALL_ROOM_GRANTS, Timestamp, UserId,
 };
 
 /// In a room with at most this many grants, every round with an unread message notifies.
@@ -32,7 +31,7 @@ pub(super) enum Pace {
 }
 
 /// Whom a round concerns, besides the users that it names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
     Nobody,
     LevelAll,
@@ -41,11 +40,12 @@ pub(super) enum Reach {
 
 /// A user who may be notified now.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Listener {
+pub(super) struct Listener<'u> {
+    user: &'u UserId,
     /// The first offset that the user may read.
-    pub(super) since: Offset,
+    since: Offset,
     /// Whether ordinary messages notify too.
-    pub(super) wants_all: bool,
+    wants_all: bool,
 }
 
 impl Audience {
@@ -116,36 +116,56 @@ impl Audience {
     }
 
     /// `None`: the user has no access, is muted, or wants no notifications.
-    pub(super) fn listener<R: Rows>(
+    pub(super) fn listener<'u, R: Rows>(
         &self,
         rows: &R,
         room: &RoomInfo,
-        user: &UserId,
+        user: &'u UserId,
         now: Timestamp,
-    ) -> Result<Option<Listener>, RowsError> {
+    ) -> Result<Option<Listener<'u>>, RowsError> {
         let Some(since) = self.since(rows, room.life, user)? else { return Ok(None) };
         let setting = read::notify_setting(rows, room, user)?;
-        let level = match self {
-            Self::Grantees | Self::Owner(_) => setting.level.effective(room.grants),
-            Self::Volunteers => setting.level,
+        let default_level = match self {
+            Self::Grantees | Self::Owner(_) => NotifyLevel::Default.effective(room.grants),
+            Self::Volunteers => NotifyLevel::None,
         };
-        let wants_all = match level {
-            NotifyLevel::All => true,
-            NotifyLevel::Mentions => false,
-            NotifyLevel::None | NotifyLevel::Default => return Ok(None),
-        };
-        Ok((!setting.is_muted(now)).then_some(Listener { since, wants_all }))
+        let level = setting.level_at(default_level, now);
+        Ok((level != NotifyLevel::None).then_some(Listener {
+            user,
+            since,
+            wants_all: level == NotifyLevel::All,
+        }))
     }
 }
 
-/// The last offset that a user has read in a thread, or else in the room.
-pub(super) fn read_position<R: Rows>(
-    rows: &R,
-    life: LifeId,
-    user: &UserId,
-    thread: Option<MessageId>,
-) -> Result<Offset, RowsError> {
-    let consumer =
-        thread.map_or_else(|| "read".parse().expect("it is a valid consumer name"), thread_consumer);
-    Ok(read::cursor(rows, life, &CursorId { user: user.clone(), consumer })?.unwrap_or_default())
+impl Listener<'_> {
+    pub(super) fn news<R: Rows>(self, rows: &R, tail: &mut Tail, room: &RoomInfo) -> Result<News, RowsError> {
+        tail.news(rows, &room.since(self.since), &CursorId::of_mark(self.user, ReadMark::Room))
+    }
+
+    /// The unread messages outside threads, oldest first, if all of them notify this user.
+    pub(super) fn ordinary(
+        self,
+        tail: &Tail,
+        room: &RoomInfo,
+        news: &News,
+    ) -> impl DoubleEndedIterator<Item = Offset> {
+        let from = if self.wants_all { news.read.next().max(self.since) } else { room.next };
+        tail.messages_of_others(self.user, from..room.next)
+    }
+
+    /// The newest of the eligible unread messages with the strongest reason.
+    pub(super) fn choose(
+        self,
+        tail: &Tail,
+        room: &RoomInfo,
+        news: &News,
+        is_eligible: impl Fn(Offset) -> bool,
+    ) -> Option<UnreadMessage> {
+        let addressed = news.addressed.iter().filter(|message| is_eligible(message.offset));
+        addressed.min_by_key(|message| message.reason).copied().or_else(|| {
+            let offset = self.ordinary(tail, room, news).rfind(|offset| is_eligible(*offset))?;
+            Some(UnreadMessage { offset, reason: Reason::Message, thread: None })
+        })
+    }
 }

@@ -11,7 +11,7 @@ const CHANGES_MAX: usize = 20_000;
 
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// The user's cursor or grant has changed.
+    /// The user's cursor or grant has changed, or the user has answered.
     User(UserId),
     Redaction(MessageId),
     /// Any message may be gone, by an erasure or with its room.
@@ -46,7 +46,12 @@ impl Changes {
                     changes.push((room.clone(), Change::Removal));
                 }
                 Effect::Appended { room, items, .. } if webhook.matches(room) => {
-                    let found = items.iter().filter_map(Change::of).take(space);
+                    // The items of one command have one sender. Answers leave half of the space to the rarer changes.
+                    let answer = items.iter().find(|item| item.direct_answer().is_some());
+                    let author = answer
+                        .filter(|_| space > CHANGES_MAX / 2)
+                        .map(|item| Change::User(item.from.clone()));
+                    let found = items.iter().filter_map(Change::of).chain(author).take(space);
                     changes.extend(found.map(|change| (room.clone(), change)));
                 }
                 _ => {}

@@ -4,22 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 
 use bytes::Bytes;
-use roomkeeper_room::read::{self, CurrentMessage, PageQuery, RoomInfo, Tail};
+use roomkeeper_room::read::{self, CurrentMessage, News, PageQuery, Reason, RoomInfo, Tail, UnreadMessage};
 use roomkeeper_room::{Rows, RowsError};
-use roomkeeper_types::{Direction, MessageId, Offset, SMALL_ROOM_GRANTS, Start, UserId};
-use serde::Serialize;
+use roomkeeper_types::{Direction, Offset, Start, UserId};
+use serde::{Serialize, Serializer};
 
-use super::audience::{Audience, read_position};
+use super::audience::Audience;
 use super::query::{Next, Query, Rest};
-use super::round::{Reason, Round};
+use super::round::Round;
 use crate::rows::{BATCH_BYTES, counted_bytes};
 
 /// Most users that one decision considers.
 const CANDIDATES_MAX: usize = 500;
 /// The bytes of a recipient in a request, without the user's name.
 const RECIPIENT_BYTES: usize = 100;
-/// In a small room, the counts examine this many items before the round. A large room reads none.
-const COUNTED_BEFORE: u64 = 200;
 /// A stream is shown with its first parts, up to this size.
 const PARTS_BYTES_MAX: usize = 4 << 10;
 
@@ -44,38 +42,77 @@ pub struct Recipient {
     /// The user.
     pub user: UserId,
     /// Why.
+    #[serde(serialize_with = "serialize_reason")]
     pub reason: Reason,
     /// The only message of the request that this user may be shown.
     pub offset: Offset,
-    /// The user's unread messages in the room, and the message at `offset` if that stays in its thread.
+    /// The user's unread messages in the room and its threads.
     pub unread: u64,
-    /// The user's unread mentions among the recent items.
+    /// The mentions among those.
     pub mentions: u64,
-    /// The thread whose cursor marks the message as read.
+    /// The redacted message that the user's last notification showed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<Offset>,
+    /// The notification covers the items below this offset.
     #[serde(skip)]
-    pub(super) thread: Option<MessageId>,
+    pub covered: Offset,
+}
+
+impl Recipient {
+    pub(super) fn new(user: &UserId, message: UnreadMessage, news: &News, covered: Offset) -> Self {
+        Self {
+            user: user.clone(),
+            reason: message.reason,
+            offset: message.offset,
+            unread: news.counts.total(),
+            mentions: news.counts.mentions,
+            replaces: None,
+            covered,
+        }
+    }
+}
+
+fn serialize_reason<S: Serializer>(reason: &Reason, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(reason.name())
 }
 
 /// Reads a round, and returns its next users. The rows that it reads do not depend on the room's size. `None`: the room was deleted.
 ///
+/// `covered` returns [`Recipient::covered`] of a user's last notification, or 0.
+///
 /// # Errors
 /// The rows could not be read.
-pub fn decide<R: Rows>(rows: &R, query: Query<'_>) -> Result<Option<Decision>, RowsError> {
+pub fn decide<R: Rows>(
+    rows: &R,
+    query: Query<'_>,
+    covered: impl Fn(&UserId) -> Offset,
+) -> Result<Option<Decision>, RowsError> {
     let Some(room) = read::life(rows, query.life)? else { return Ok(None) };
     let audience = Audience::of(&room);
-    let round = Round::read(rows, &room, query, audience.pace(rows, &room)?)?;
+    let mut round = Round::read(rows, &room, query, audience.pace(rows, &room)?)?;
     let after = query.rest.map(|rest| &rest.after);
-    let named = round.named().filter(|user| Some(*user) > after).take(CANDIDATES_MAX);
+    let named = round.named.iter().filter(|user| Some(*user) > after).take(CANDIDATES_MAX);
     let mut candidates: BTreeSet<UserId> = named.cloned().collect();
-    candidates.extend(audience.candidates(rows, &room, round.reach(), after, CANDIDATES_MAX)?);
+    candidates.extend(audience.candidates(rows, &room, round.reach, after, CANDIDATES_MAX)?);
 
-    let mut draft = Draft::new(rows, &room, query, &audience, &round)?;
+    // After an outage, the round may end far before the room does.
+    let mut newest = Tail::default();
+    newest.advance(rows, &room)?;
+    let mut draft = Draft::new(rows, &room, query, &audience);
     let mut has_more = candidates.len() >= CANDIDATES_MAX;
     let mut considered = None;
     for user in candidates.into_iter().take(CANDIDATES_MAX) {
-        if !draft.consider(&user)? {
-            has_more = true;
-            break;
+        if let Some(listener) = audience.listener(rows, &room, &user, query.now)?
+            && let news = listener.news(rows, &mut round.tail, &round.room)?
+            && let Some(message) = round.choose(listener, &news, covered(&user))
+        {
+            let news =
+                if round.room.next < room.next { listener.news(rows, &mut newest, &room)? } else { news };
+            let recipient = Recipient::new(&user, message, &news, round.room.next);
+            if recipient.unread > 0 && !draft.add(recipient, round.completed[&message.offset])? {
+                has_more = true;
+                break;
+            }
         }
         considered = Some(user);
     }
@@ -84,75 +121,44 @@ pub fn decide<R: Rows>(rows: &R, query: Query<'_>) -> Result<Option<Decision>, R
         Some(after) => Next::Users(Rest { end: round.end, wait_from, after }),
         None => Next::Round { start: round.end, wait_from },
     };
-    let Draft { recipients, messages, has_content, .. } = draft;
-    let meta = if has_content && !recipients.is_empty() { read::meta(rows, &room)? } else { None };
-    Ok(Some(Decision { recipients, messages, meta, next, room_end: room.next }))
+    draft.finish(next).map(Some)
 }
 
 /// A decision that is being filled.
-struct Draft<'a, R> {
+pub(super) struct Draft<'a, R> {
     rows: &'a R,
     room: &'a RoomInfo,
     query: Query<'a>,
-    audience: &'a Audience,
-    round: &'a Round,
     has_content: bool,
-    tail: Tail,
     recipients: Vec<Recipient>,
     messages: BTreeMap<Offset, CurrentMessage>,
     bytes: usize,
 }
 
 impl<'a, R: Rows> Draft<'a, R> {
-    fn new(
-        rows: &'a R,
-        room: &'a RoomInfo,
-        query: Query<'a>,
-        audience: &'a Audience,
-        round: &'a Round,
-    ) -> Result<Self, RowsError> {
-        let before = if room.grants <= SMALL_ROOM_GRANTS { COUNTED_BEFORE } else { 0 };
-        let first = Offset(query.start.get().saturating_sub(before)).clamp(room.first, room.next);
-        let mut tail = Tail::default();
-        tail.advance(rows, &RoomInfo { first, ..room.clone() })?;
+    pub(super) fn new(rows: &'a R, room: &'a RoomInfo, query: Query<'a>, audience: &Audience) -> Self {
         let has_content =
             query.webhook.notify.unwrap_or_default().content && *audience != Audience::Volunteers;
-        Ok(Self {
-            rows,
-            room,
-            query,
-            audience,
-            round,
-            has_content,
-            tail,
-            recipients: Vec::new(),
-            messages: BTreeMap::new(),
-            bytes: 0,
-        })
+        Self { rows, room, query, has_content, recipients: Vec::new(), messages: BTreeMap::new(), bytes: 0 }
     }
 
-    /// Adds the user, if the round notifies them. Returns `false` if that does not fit. The first recipient always fits.
-    fn consider(&mut self, user: &UserId) -> Result<bool, RowsError> {
-        let Self { rows, room, query, .. } = *self;
-        let Some(listener) = self.audience.listener(rows, room, user, query.now)? else { return Ok(true) };
-        let committed = read_position(rows, room.life, user, None)?;
-        let Some(lead) = self.round.choose(rows, room, user, listener, committed)? else { return Ok(true) };
+    /// Returns `false` if the recipient does not fit. The first always fits. `completion` is the last offset of its message.
+    pub(super) fn add(&mut self, recipient: Recipient, completion: Offset) -> Result<bool, RowsError> {
+        let offset = recipient.offset;
         let message =
-            if self.messages.contains_key(&lead.offset) { None } else { Some(self.preview(lead.offset)?) };
-        if !self.reserve(user, message.as_ref()) {
+            if self.messages.contains_key(&offset) { None } else { Some(self.preview(offset, completion)?) };
+        if !self.reserve(&recipient.user, message.as_ref()) {
             return Ok(false);
         }
-        self.messages.extend(message.map(|message| (lead.offset, message)));
-        let visible = RoomInfo { first: listener.since.clamp(room.first, room.next), ..room.clone() };
-        self.recipients.push(Recipient {
-            user: user.clone(),
-            reason: lead.reason,
-            offset: lead.offset,
-            unread: self.tail.unread(rows, &visible, user, committed)? + u64::from(lead.thread.is_some()),
-            mentions: self.tail.mentions(rows, &visible, user, committed)?,
-            thread: lead.thread,
-        });
+        self.messages.extend(message.map(|message| (offset, message)));
+        self.recipients.push(recipient);
         Ok(true)
+    }
+
+    pub(super) fn finish(self, next: Next) -> Result<Decision, RowsError> {
+        let Self { rows, room, recipients, messages, has_content, .. } = self;
+        let meta = if has_content && !recipients.is_empty() { read::meta(rows, room)? } else { None };
+        Ok(Decision { recipients, messages, meta, next, room_end: room.next })
     }
 
     /// Counts a recipient, and a message that no earlier one has, against the request's limits.
@@ -173,10 +179,9 @@ impl<'a, R: Rows> Draft<'a, R> {
         self.recipients.len() < users_max && self.bytes <= bytes_max
     }
 
-    /// A message of the round, with its latest edit.
-    fn preview(&self, offset: Offset) -> Result<CurrentMessage, RowsError> {
+    /// A message with its latest edit.
+    fn preview(&self, offset: Offset, last: Offset) -> Result<CurrentMessage, RowsError> {
         // In a room that has only this message, a page reads neither its neighbours nor its reactions.
-        let last = self.round.completed.get(&offset).copied().unwrap_or(offset);
         let alone = RoomInfo { first: offset, next: last.next(), ..self.room.clone() };
         let query = PageQuery {
             from: Start::Beginning,

@@ -19,7 +19,7 @@ const TAG_BYTES: usize = 8;
 /// A notification that no longer applies.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Cleared {
-    pub(super) user: UserId,
+    pub(crate) user: UserId,
     pub(super) offset: Offset,
 }
 
@@ -45,7 +45,8 @@ pub(crate) fn unread(
     let messages = decision.messages.values().map(encode_message).collect::<Result<_, _>>()?;
     let data = Data { room, life, tag: tag(room), meta, messages, users: &decision.recipients[..] };
     let users: Vec<_> = decision.recipients.iter().map(|it| (&it.user, it.offset)).collect();
-    let name = format!("unread {life} {}", serde_json::to_string(&users)?);
+    let mut name = format!("unread {life} {}", serde_json::to_string(&users)?);
+    name.extend(decision.recipients.iter().filter_map(|it| Some(format!(" {}", it.replaces?))));
     sign(webhook, &name, &Event::new("room.unread", now, data), now)
 }
 

@@ -10,9 +10,9 @@ mod audience;
 mod query;
 
 pub(crate) mod changes;
+pub(crate) mod check;
 pub(crate) mod events;
 pub(crate) mod notified;
 
 pub use decision::{Decision, Recipient, decide};
 pub use query::{Next, Query, Rest};
-pub use round::Reason;

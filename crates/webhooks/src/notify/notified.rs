@@ -1,13 +1,11 @@
-//! Remembers recent notifications in memory, and finds those that a read, a redaction, a revocation or a deletion has cleared.
+//! Remembers recent notifications in memory, and schedules a check of those that a change may have cleared.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use roomkeeper_room::{Rows, RowsError, read};
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, UserId};
 
-use super::audience::{Audience, read_position};
 use super::changes::Change;
+use super::check::{Check, Shown};
 use super::decision::Decision;
 use super::events::Cleared;
 
@@ -17,16 +15,6 @@ const NOTIFIED_MAX: usize = 100_000;
 const CHECK_USERS_MAX: usize = 400;
 
 type Key = (RoomName, UserId);
-
-/// The message that a user was last notified about.
-#[derive(Debug, Clone, Copy)]
-struct Shown {
-    shard: ShardId,
-    life: LifeId,
-    offset: Offset,
-    id: MessageId,
-    thread: Option<MessageId>,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Notified {
@@ -47,10 +35,20 @@ impl Notified {
     ) {
         for recipient in &decision.recipients {
             let offset = recipient.offset;
-            let id = decision.messages[&offset].item.id;
+            let message = &decision.messages[&offset].item;
+            let in_thread = message.attributes().in_thread;
             let key = (room.clone(), recipient.user.clone());
-            self.add(key, Shown { shard, life, offset, id, thread: recipient.thread });
+            self.add(
+                key,
+                Shown { shard, life, offset, id: message.id, in_thread, covered: recipient.covered },
+            );
         }
+    }
+
+    /// The user's outstanding notification covers the items below this offset. 0 without one.
+    pub(crate) fn covered(&self, (room, life): (&RoomName, LifeId), user: &UserId) -> Offset {
+        let shown = self.shown.get(&(room.clone(), user.clone())).filter(|shown| shown.life == life);
+        shown.map_or(Offset(0), |shown| shown.covered)
     }
 
     fn add(&mut self, key: Key, shown: Shown) {
@@ -123,45 +121,6 @@ struct Removals {
     concerns_all: bool,
 }
 
-/// Some notifications of one room that may have been cleared.
-#[derive(Debug)]
-pub(crate) struct Check {
-    pub(crate) shard: ShardId,
-    pub(crate) room: RoomName,
-    pub(crate) life: LifeId,
-    users: Vec<(UserId, Shown)>,
-}
-
-impl Check {
-    /// Those that are cleared in these rows.
-    pub(crate) fn run<R: Rows>(self, rows: &R) -> Result<Vec<Cleared>, RowsError> {
-        let life = self.life;
-        let Some(room) = read::life(rows, life)? else {
-            let all = self.users.into_iter().map(|(user, shown)| Cleared { user, offset: shown.offset });
-            return Ok(all.collect());
-        };
-        let audience = Audience::of(&room);
-        let mut redacted = BTreeMap::new();
-        let mut cleared = Vec::new();
-        for (user, Shown { offset, thread, .. }) in self.users {
-            let is_redacted = match redacted.entry(offset) {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(unknown) => {
-                    let message = read::history(rows, life, offset, offset, 1, 0)?.pop();
-                    *unknown.insert(message.is_some_and(|message| !message.has_content()))
-                }
-            };
-            if is_redacted
-                || audience.since(rows, life, &user)?.is_none_or(|since| since > offset)
-                || read_position(rows, life, &user, thread)? >= offset
-            {
-                cleared.push(Cleared { user, offset });
-            }
-        }
-        Ok(cleared)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,8 +128,14 @@ mod tests {
     #[test]
     fn only_the_newest_notifications_are_remembered() {
         let life = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
-        let shown =
-            Shown { shard: ShardId(0), life, offset: Offset::FIRST, id: MessageId([1; 16]), thread: None };
+        let shown = Shown {
+            shard: ShardId(0),
+            life,
+            offset: Offset::FIRST,
+            id: MessageId([1; 16]),
+            in_thread: false,
+            covered: Offset(2),
+        };
         let room: RoomName = "a".parse().unwrap();
         let key = |number: usize| -> Key { (room.clone(), format!("{number:06}").parse().unwrap()) };
         let mut notified = Notified::default();

@@ -80,6 +80,7 @@ impl Chat {
             is_exempt: true,
             id: MessageId::generate(),
             change: GrantChange { user: user.parse().unwrap(), actions, since },
+            starts_read: false,
         }));
     }
 
@@ -121,12 +122,16 @@ impl Chat {
     }
 
     pub(crate) fn send(&self, from: &str, payload: Payload) -> Said {
+        self.send_written_at(from, payload, self.node.now())
+    }
+
+    pub(crate) fn send_written_at(&self, from: &str, payload: Payload, written: Timestamp) -> Said {
         let id = MessageId::generate();
         let outcome = self.node.apply(Command::Publish(Publish {
             room: self.room.clone(),
             life: None,
             from: from.parse().unwrap(),
-            messages: vec![NewMessage { id, sent: None, payload }],
+            messages: vec![NewMessage { id, sent: Some(written), payload }],
             expect: None,
             create: None,
             placed: false,

@@ -63,7 +63,7 @@ async fn user_who_has_not_read_is_named_after_the_delay() {
         "tag": "ca8b22d0db83a22d",
         "meta": { "title": "Team" },
         "messages": [
-            { "offset": 3, "epoch": 1, "id": message.id, "from": "ann", "time": time, "mentions": { "users": ["bob"] }, "data": "ready?" }
+            { "offset": 3, "epoch": 1, "id": message.id, "from": "ann", "time": time, "sent": time, "mentions": { "users": ["bob"] }, "data": "ready?" }
         ],
         "users": [{ "user": "bob", "reason": "mention", "offset": 3, "unread": 1, "mentions": 1 }],
     });
@@ -75,7 +75,7 @@ async fn user_who_has_not_read_is_named_after_the_delay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn twenty_messages_to_ten_absent_members_make_at_most_two_requests() {
+async fn twenty_messages_to_ten_absent_members_make_one_request() {
     // With Ann, these rooms are on both sides of the size up to which every round notifies.
     for members in [9, 10] {
         let chat = Chat::of_many(members).await;
@@ -87,12 +87,12 @@ async fn twenty_messages_to_ten_absent_members_make_at_most_two_requests() {
         pass(60).await;
         let users: BTreeSet<String> = named(&chat.node, UNREAD).into_iter().map(|(user, _)| user).collect();
         assert_eq!(users.len(), members);
-        assert!(chat.node.receiver.seen().len() <= 2);
+        assert_eq!(chat.node.receiver.seen().len(), 1);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn busy_room_has_one_round_in_each_delay_even_if_it_cannot_wait_in_memory() {
+async fn busy_room_notifies_within_two_delays_even_if_it_cannot_wait_in_memory() {
     for rooms_max in [10_000, 1] {
         let mut chat = Chat::of(&["bob"]).await;
         chat.node.rooms_max = rooms_max;
@@ -104,7 +104,7 @@ async fn busy_room_has_one_round_in_each_delay_even_if_it_cannot_wait_in_memory(
         let last = chat.say("ann", "bye");
         pass(30).await;
         let times: Vec<Instant> = accepted(&chat.node, UNREAD).iter().map(|seen| seen.at).collect();
-        assert!(times.windows(2).all(|pair| (10..=14).contains(&(pair[1] - pair[0]).as_secs())), "{times:?}");
+        assert!(times.windows(2).all(|pair| (10..=28).contains(&(pair[1] - pair[0]).as_secs())), "{times:?}");
         assert_eq!(named(&chat.node, UNREAD).pop(), Some(about("bob", last)));
     }
 }
@@ -279,6 +279,54 @@ async fn read_revocation_and_redaction_each_clear_a_notification_once() {
     pass(1).await;
     assert_eq!(named(&chat.node, CLEARED)[2..], [about("dan", message)]);
     assert_eq!(accepted(&chat.node, CLEARED)[0].data["tag"], accepted(&chat.node, UNREAD)[0].data["tag"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn burst_is_covered_only_for_those_who_were_notified() {
+    let chat = Chat::of(&["bob", "cat"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let first = chat.say("ann", "one");
+    chat.mark_read("cat", None, first);
+    pass(8).await;
+    let second = chat.say("ann", "two");
+    pass(4).await;
+    assert_eq!(named(&chat.node, UNREAD), [about("bob", second)]);
+    pass(30).await;
+    assert_eq!(named(&chat.node, UNREAD), [about("bob", second), about("cat", second)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn direct_answer_clears_a_notification_and_a_queued_one_does_not() {
+    let chat = Chat::of(&["bob", "cat"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let question = chat.say("ann", "question");
+    let written = chat.node.now();
+    pass(12).await;
+    chat.send_written_at("cat", text("queued"), written);
+    chat.say("bob", "answer");
+    pass(2).await;
+    assert_eq!(named(&chat.node, CLEARED), [about("bob", question)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn redaction_brings_back_the_notification_of_another_unread_message() {
+    let chat = Chat::of(&["bob", "cat"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let question = chat.say("ann", "question");
+    let slip = chat.say("ann", "slip");
+    chat.mark_read("cat", None, question);
+    pass(12).await;
+    chat.redact(slip);
+    pass(30).await;
+    let [_, cleared, again] = &chat.node.receiver.seen()[..] else {
+        panic!("{:?}", chat.node.receiver.seen())
+    };
+    let bob =
+        json!({ "user": "bob", "reason": "message", "offset": 3, "unread": 1, "mentions": 0, "replaces": 4 });
+    assert_eq!((&cleared.event, &again.data["users"]), (&json!(CLEARED), &json!([bob])));
+    chat.mark_read("bob", None, question);
+    pass(2).await;
+    assert_eq!(named(&chat.node, CLEARED), [about("bob", slip), about("cat", slip), about("bob", question)]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -259,7 +259,13 @@ impl Inner {
         // After a reconnect, the better count of the summary may have arrived first.
         if state.log.counted.as_ref().is_none_or(|counted| counted.reader.is_none()) {
             let offsets = state.committed.next()..ok.next;
-            state.log.counted = ok.unread.map(|count| Counted { offsets, count, mentions: 0, reader: None });
+            state.log.counted = ok.unread.map(|count| Counted {
+                offsets,
+                count,
+                mentions: 0,
+                thread_mentions: 0,
+                reader: None,
+            });
         }
         // Without a message to come, it is up to date already.
         state.head = if ok.from < ok.next { Offset(ok.next.get() - 1) } else { Offset(0) };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 use roomkeeper_protocol::Data;
-use roomkeeper_types::{ItemKind, ItemRole, Offset, UserId};
+use roomkeeper_types::{DirectAnswer, ItemKind, ItemRole, Offset, UserId};
 
 use super::{Gap, GapReason};
 use crate::LogItem;
@@ -28,9 +28,11 @@ pub(super) struct Log {
 pub(super) struct Counted {
     pub(super) offsets: Range<Offset>,
     pub(super) count: u64,
-    /// The mentions of `reader` among these offsets.
+    /// The mentions of `reader` among these offsets, outside threads.
     pub(super) mentions: u64,
-    /// The user of a summary. `None`: the count is a join's, which includes own and redacted messages, and threads.
+    /// The unread ones in threads. The server pushes each change.
+    pub(super) thread_mentions: u64,
+    /// The user of a summary. `None`: the count is a join's, which serves as an estimate.
     pub(super) reader: Option<UserId>,
 }
 
@@ -45,8 +47,13 @@ impl Counted {
     }
 
     fn mentions_among<'a>(&self, items: impl Iterator<Item = &'a LogItem>) -> u64 {
-        items.filter(|item| self.reader.as_ref().is_some_and(|reader| item.mentions(reader))).count() as u64
+        items.filter(|item| self.reader.as_ref().is_some_and(|reader| mentions_in_room(item, reader))).count()
+            as u64
     }
+}
+
+fn mentions_in_room(item: &LogItem, user: &UserId) -> bool {
+    !item.attributes.in_thread && item.mentions(user)
 }
 
 /// A message, or what is missing before the next one.
@@ -165,6 +172,20 @@ impl Log {
         None
     }
 
+    /// How far the room is read: up to the user's mark, the server's position, or the newest item that an own answer marks.
+    pub(super) fn read_position(&self, marked: Offset, user: Option<&UserId>) -> Offset {
+        let reported = self.counted.as_ref().map_or(0, |counted| counted.offsets.start.get() - 1);
+        let known = marked.max(Offset(reported));
+        let mut answers: Vec<DirectAnswer> = Vec::new();
+        for (offset, item) in self.items.range(known.next()..).rev() {
+            if answers.iter().any(|answer| answer.marks(*offset, item.time)) {
+                return *offset;
+            }
+            answers.extend(user.and_then(|user| item.answer_of(user)).filter(|_| !item.attributes.in_thread));
+        }
+        known
+    }
+
     /// Messages of others behind an offset. Those that are not loaded yet count as theirs.
     pub(super) fn others_after(&self, offset: Offset, user: Option<&UserId>) -> u64 {
         let Some((start, _)) = self.items.first_key_value() else { return 0 };
@@ -186,11 +207,13 @@ impl Log {
 
     /// Messages after an offset that mention the user. Only a summary of that read position tells of those that are not loaded.
     pub(super) fn mentions_after(&self, offset: Offset, user: &UserId) -> u64 {
-        let loaded =
-            self.items_from(offset.next().max(self.first)).filter(|item| item.mentions(user)).count();
+        let loaded = self
+            .items_from(offset.next().max(self.first))
+            .filter(|item| mentions_in_room(item, user))
+            .count();
         let counted = self.counted.as_ref().filter(|counted| offset < counted.offsets.start);
         let reported = counted.map(|it| it.mentions + it.mentions_among(self.items_from(it.offsets.end)));
-        reported.unwrap_or(0).max(loaded as u64)
+        reported.unwrap_or(0).max(loaded as u64) + self.counted.as_ref().map_or(0, |it| it.thread_mentions)
     }
 
     fn items_from(&self, first: Offset) -> impl Iterator<Item = &LogItem> {
@@ -297,8 +320,13 @@ mod tests {
     #[test]
     fn count_of_a_summary_survives_the_dropping_of_items() {
         let ann: UserId = "ann".parse().unwrap();
-        let counted =
-            Counted { offsets: Offset(1)..Offset(11), count: 2, mentions: 0, reader: Some(ann.clone()) };
+        let counted = Counted {
+            offsets: Offset(1)..Offset(11),
+            count: 2,
+            mentions: 0,
+            thread_mentions: 0,
+            reader: Some(ann.clone()),
+        };
         let mut counting = Log { counted: Some(counted), ..log(1, &[9, 10]) };
         counting.add(log(1, &(11..).take(ITEMS_MAX).collect::<Vec<_>>()).newest(ITEMS_MAX));
         assert_eq!(counting.others_after(Offset(0), Some(&ann)), 2 + ITEMS_MAX as u64 / 2);
@@ -317,8 +345,26 @@ mod tests {
         };
         assert_eq!(counts(&copy, 0), (3, 1));
         let reader = Some(ann.clone());
-        copy.counted = Some(Counted { offsets: Offset(1)..Offset(4), count: 1, mentions: 1, reader });
+        copy.counted = Some(Counted {
+            offsets: Offset(1)..Offset(4),
+            count: 1,
+            mentions: 1,
+            thread_mentions: 0,
+            reader,
+        });
         assert_eq!([counts(&copy, 0), counts(&copy, 6)], [(2, 2), (0, 0)]);
+    }
+
+    #[test]
+    fn own_answer_reads_unless_it_has_waited() {
+        let ann: UserId = "ann".parse().unwrap();
+        let mut copy = log(1, &[3, 4, 5]);
+        assert_eq!(copy.read_position(Offset(1), Some(&ann)), Offset(3));
+        for item in copy.items_mut() {
+            item.sent = Some(Timestamp(0));
+            item.time = Timestamp(5_000);
+        }
+        assert_eq!(copy.read_position(Offset(1), Some(&ann)), Offset(1));
     }
 
     #[test]
@@ -328,7 +374,13 @@ mod tests {
         assert_eq!(log(1, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 4);
         assert_eq!(log(2, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 3);
         assert_eq!(log(1, &[]).others_after(Offset(0), Some(&ann)), 0);
-        let counted = Counted { offsets: Offset(1)..Offset(6), count: 4, mentions: 0, reader: None };
+        let counted = Counted {
+            offsets: Offset(1)..Offset(6),
+            count: 4,
+            mentions: 0,
+            thread_mentions: 0,
+            reader: None,
+        };
         let one_edit_before = Log { counted: Some(counted), ..log(1, &[3, 4, 5]) };
         assert_eq!(one_edit_before.others_after(Offset(0), Some(&ann)), 3);
     }

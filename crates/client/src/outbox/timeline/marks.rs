@@ -77,10 +77,12 @@ impl Inner {
             state.readers = summary.readers;
             state.committed = state.committed.max(summary.committed);
             state.read = state.read.max(summary.committed);
-            let offsets = summary.committed.next()..summary.head;
+            let offsets = summary.read.next()..summary.head;
+            let thread_mentions = summary.thread_mentions;
+            let mentions = summary.mentions.saturating_sub(thread_mentions);
             let reader = Some(user.clone());
             state.log.counted =
-                Some(Counted { offsets, count: summary.unread, mentions: summary.mentions, reader });
+                Some(Counted { offsets, count: summary.unread, mentions, thread_mentions, reader });
             drop(state);
             self.changes.send_replace(());
         }

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use roomkeeper_protocol::Data;
 use roomkeeper_types::{
-    Access, Attributes, ConsumerId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId,
+    Access, Attributes, ConsumerId, MessageId, NodeId, Offset, ReadMark, RoomName, Timestamp, UserId,
 };
 use tokio::sync::{Notify, watch};
 
@@ -41,7 +41,7 @@ const ACKED_MAX: usize = 1_000;
 
 /// The consumer whose cursor is a user's read position. All SDKs use the same one.
 pub(crate) fn read_position() -> ConsumerId {
-    "read".parse().expect("a valid name")
+    ReadMark::Room.consumer()
 }
 
 /// A room as an application shows it, also offline and after a restart. It is joined, and kept up to date, as long as somebody
@@ -321,11 +321,12 @@ impl Live {
             }
             status => status.clone(),
         };
+        let read = state.log.read_position(state.read, user);
         TimelineSnapshot {
             status,
             lines: fold::lines(stored, unsent, user),
-            unread: state.log.others_after(state.read, user),
-            mentions: user.map_or(0, |user| state.log.mentions_after(state.read, user)),
+            unread: state.log.others_after(read, user),
+            mentions: user.map_or(0, |user| state.log.mentions_after(read, user)),
             has_older: state.log.missing().is_some(),
             owner: state.owner,
             restored: state.restored.clone(),

@@ -30,6 +30,7 @@ impl Convert for Grant {
             user: self.user.write(),
             actions: self.actions.write(),
             since: self.since.write(),
+            unread: self.unread,
         }
     }
 
@@ -40,6 +41,7 @@ impl Convert for Grant {
             user: read("user", form.user)?,
             actions: actions.map_err(|why| Wrong::new(why).at("actions"))?,
             since: read("since", form.since)?,
+            unread: form.unread,
         })
     }
 }

@@ -270,6 +270,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
             user: user("bob"),
             actions: Some([Action::Subscribe, Action::Manage].into_iter().collect()),
             since: Some(Since::Now),
+            unread: None,
         }),
         Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
         Command::Page(crate::pages::page()),

@@ -201,7 +201,7 @@ fn restored_room_has_its_grants_and_edits() {
     shard.rows = MemRows::default();
     shard.rows.apply_writes(&writes);
     assert!(shard.lists("bob"));
-    assert_eq!(read::unread(&shard.rows, &shard.info(), Offset(0)).unwrap(), 1);
+    assert_eq!(read::backlog(&shard.rows, &shard.info(), Offset(0)).unwrap(), 1);
     shard.ok(redact("bob", 4, 2));
     shard.ok(revoke("ann", 5, "bob"));
     assert!(!shard.stores("second"));

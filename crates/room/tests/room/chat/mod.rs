@@ -14,6 +14,7 @@ mod removals;
 mod search;
 mod settings;
 mod streams;
+mod unread;
 mod work;
 
 use roomkeeper_room::garbage::{KeyRange, removed_ranges};
@@ -275,6 +276,7 @@ fn grant(from: &str, number: u32, to: &str, actions: Actions, since: Option<Sinc
         is_exempt: from == "backend",
         id: id(number),
         change,
+        starts_read: false,
     })
 }
 

@@ -7,6 +7,7 @@ use roomkeeper_room::Table;
 use roomkeeper_room::read::{CurrentMessage, Tail};
 use roomkeeper_types::{ItemRole, Only};
 
+use super::unread::mark_of;
 use super::*;
 
 const USERS: [&str; 2] = ["ann", "bob"];
@@ -82,17 +83,19 @@ proptest! {
                 tail = Tail::default();
             }
             let (info, items) = (shard.info(), shard.items());
-            let committed = Offset(start % info.next.get());
+            let answer = items.iter().rfind(|item| item.author() == Some(&user("bob")));
+            let visible = info.since(Offset(start % info.next.get()));
+            let from = answer.map_or(visible.first, |answer| answer.offset.max(visible.first));
             let unread = || items.iter().filter(|item| item.is_unread());
-            if let Some(growth) = tail.advance(&shard.rows, &info).unwrap() {
+            if let Some(growth) = tail.grow(&shard.rows, &info).unwrap() {
                 let new = || unread().filter(|item| item.offset >= head);
                 prop_assert_eq!(growth.messages, new().count() as u64);
                 let of_bob = growth.authors.get(&user("bob")).copied().unwrap_or_default();
                 prop_assert_eq!(of_bob, new().filter(|item| item.from == user("bob")).count() as u64);
             }
             head = info.next;
-            let expected = unread().filter(|item| item.offset > committed && item.from != user("bob")).count();
-            prop_assert_eq!(tail.unread(&shard.rows, &info, &user("bob"), committed).unwrap(), expected as u64);
+            let expected = unread().filter(|item| item.offset >= from && item.from != user("bob")).count();
+            prop_assert_eq!(tail.news(&shard.rows, &visible, &mark_of("bob")).unwrap().counts.unread, expected as u64);
             let last = tail.last(&shard.rows, &info, Timestamp(0)).unwrap();
             prop_assert_eq!(last.map(|last| last.item.id), unread().next_back().map(|item| item.id));
         }
@@ -173,5 +176,8 @@ fn long_runs_of_hidden_items_and_of_replies_take_several_bounded_steps() {
 
     let mut tail = Tail::default();
     tail.advance(&shard.rows, &shard.info()).unwrap();
-    assert_eq!(tail.unread(&shard.rows, &shard.info(), &user("bob"), Offset(1)).unwrap(), 2_000);
+    assert_eq!(
+        tail.news(&shard.rows, &shard.info().since(Offset(2)), &mark_of("kim")).unwrap().counts.unread,
+        2_000
+    );
 }

@@ -46,7 +46,7 @@ proptest! {
         let counted = || items.iter().filter(|item| item.payload.attributes().is_none_or(|it| it.is_counted()));
         for committed in (0..info.next.get()).map(Offset) {
             let unread = counted().filter(|item| item.offset > committed).count() as u64;
-            prop_assert_eq!(read::unread(&shard.rows, &info, committed).unwrap(), unread);
+            prop_assert_eq!(read::backlog(&shard.rows, &info, committed).unwrap(), unread);
         }
         let last = read::last_message(&shard.rows, &info).unwrap();
         prop_assert_eq!(last.map(|item| item.id), counted().next_back().map(|item| item.id));

@@ -1,0 +1,109 @@
+//! Finds the notifications that no longer apply, and replaces those whose message was redacted while another one is unread.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use roomkeeper_room::read::{self, Tail};
+use roomkeeper_room::{CursorId, Rows, RowsError};
+use roomkeeper_types::{LifeId, MessageId, Offset, ReadMark, RoomName, ShardId, Timestamp, UserId};
+
+use super::audience::Audience;
+use super::decision::{Decision, Draft, Recipient};
+use super::events::Cleared;
+use super::query::{Next, Query};
+use super::round::LOOK_BACK;
+use crate::webhook::Webhook;
+
+/// Most items that a check examines.
+const ITEMS_MAX: u64 = 10_000;
+
+/// The message that a user was last notified about.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shown {
+    pub(super) shard: ShardId,
+    pub(super) life: LifeId,
+    pub(super) offset: Offset,
+    pub(super) id: MessageId,
+    pub(super) in_thread: bool,
+    /// The notification covers the items below this offset.
+    pub(super) covered: Offset,
+}
+
+/// Some notifications of one room that may have been cleared.
+#[derive(Debug)]
+pub(crate) struct Check {
+    pub(crate) shard: ShardId,
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    pub(super) users: Vec<(UserId, Shown)>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Checked {
+    pub(crate) cleared: Vec<Cleared>,
+    /// The requests that follow for some of those users.
+    pub(crate) replacements: Vec<Decision>,
+}
+
+impl Check {
+    pub(crate) fn run<R: Rows>(
+        self,
+        rows: &R,
+        webhook: &Webhook,
+        now: Timestamp,
+    ) -> Result<Checked, RowsError> {
+        let Self { life, users, .. } = self;
+        let Some(room) = read::life(rows, life)? else {
+            let all = users.into_iter().map(|(user, shown)| Cleared { user, offset: shown.offset });
+            return Ok(Checked { cleared: all.collect(), replacements: Vec::new() });
+        };
+        let mut redacted: BTreeMap<Offset, bool> = BTreeMap::new();
+        let mut lowest = room.next.get();
+        for (_, Shown { offset, .. }) in &users {
+            if let Entry::Vacant(unknown) = redacted.entry(*offset) {
+                let message = read::history(rows, life, *offset, *offset, 1, 0)?.pop();
+                let is_redacted = *unknown.insert(message.is_some_and(|message| !message.has_content()));
+                lowest = lowest.min(offset.get().saturating_sub(if is_redacted { LOOK_BACK } else { 0 }));
+            }
+        }
+        let mut tail = Tail::down_to(Offset(lowest.max(room.next.get().saturating_sub(ITEMS_MAX))));
+        tail.advance(rows, &room)?;
+
+        let audience = Audience::of(&room);
+        let query = Query { webhook, life, start: room.next, rest: None, users_max: usize::MAX, now };
+        let next = Next::Round { start: room.next, wait_from: now };
+        let mut draft = Draft::new(rows, &room, query, &audience);
+        let mut checked = Checked::default();
+        for (user, Shown { offset, in_thread, covered, .. }) in users {
+            let Some(since) = audience.since(rows, life, &user)?.filter(|since| *since <= offset) else {
+                checked.cleared.push(Cleared { user, offset });
+                continue;
+            };
+            let news = tail.news(rows, &room.since(since), &CursorId::of_mark(&user, ReadMark::Room))?;
+            let is_unread = if in_thread {
+                news.addressed.iter().any(|it| it.offset == offset)
+            } else {
+                offset > news.read
+            };
+            if is_unread && !redacted[&offset] {
+                continue;
+            }
+            let is_covered = |other: Offset| tail.completion(other).is_some_and(|at| at < covered);
+            if redacted[&offset]
+                && let Some(listener) = audience.listener(rows, &room, &user, now)?
+                && let Some(other) = listener.choose(&tail, &room, &news, is_covered)
+            {
+                let recipient =
+                    Recipient { replaces: Some(offset), ..Recipient::new(&user, other, &news, covered) };
+                let completion = tail.completion(other.offset).unwrap_or(other.offset);
+                while !draft.add(recipient.clone(), completion)? {
+                    let full = std::mem::replace(&mut draft, Draft::new(rows, &room, query, &audience));
+                    checked.replacements.push(full.finish(next.clone())?);
+                }
+            }
+            checked.cleared.push(Cleared { user, offset });
+        }
+        checked.replacements.push(draft.finish(next)?);
+        Ok(checked)
+    }
+}
