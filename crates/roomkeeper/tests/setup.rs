@@ -88,6 +88,15 @@ fn keys_are_private_whatever_the_umask() {
 }
 
 #[test]
+fn init_overrides_the_unsafe_defaults() {
+    let machine = Machine::new();
+    machine.init("");
+    let text = fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap();
+    let settings: toml::Table = text.parse().unwrap();
+    assert_eq!(settings["centrifuge"]["visitor_scopes"].as_array(), Some(&Vec::new()));
+}
+
+#[test]
 fn shards_follow_the_expected_nodes() {
     for (flags, shards) in [
         ("--expected-nodes 8", None),

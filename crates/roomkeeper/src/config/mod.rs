@@ -317,7 +317,7 @@ settings! {
         key: Option<String>,
         /// Scopes of those tokens, such as [{ rooms = "chat:*", actions = ["subscribe", "create"] }].
         scopes: Vec<ScopeConfig>,
-        /// Scopes of such tokens that name no user (sub); []: none. Unset: visitors get all of centrifuge.scopes.
+        /// Scopes of such tokens that name no user (sub); [], as `init` writes: none. Unset: visitors get all of centrifuge.scopes.
         visitor_scopes: Option<Vec<ScopeConfig>>,
         /// Whether those tokens are refused without an expiry.
         require_exp: bool,

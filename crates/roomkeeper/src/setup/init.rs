@@ -8,7 +8,7 @@ use clap::Args;
 use roomkeeper_backup::Place;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 use roomkeeper_types::ShardCount;
-use toml::Table;
+use toml::{Table, Value};
 
 use super::backups;
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
@@ -142,6 +142,7 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     };
     let mut settings = machine.new_settings(&generations)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
+    set_safe_values(&mut settings)?;
     let may_ask = args.backup_place.is_none() && !args.machine.start.serve;
     let place = if may_ask { backups::ask_for_place().await? } else { args.backup_place.clone() };
     backups::schedule(&mut settings, place)?;
@@ -184,6 +185,12 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
     machine.folder.create_for_node(&machine.data_dir)?;
     println!("Keeping the set-up in {}.", dir.display());
     Ok(keys)
+}
+
+/// Overrides the defaults that only existing clusters need. Not for `--peers`, which rewrites an existing cluster's set-up at each start.
+fn set_safe_values(settings: &mut Table) -> Result<()> {
+    set(settings, "centrifuge.visitor_scopes", Value::Array(Vec::new()))?;
+    Ok(())
 }
 
 /// Sets the initial nodes, and enough shards that the expected nodes can share the load.
