@@ -156,12 +156,15 @@ async fn service_is_added_called_restored_replaced_and_removed() {
     ask(&restored, 4, false).await;
     assert_eq!(results(&restored, 4).await[3], json!([4, "not_configured"]));
     run(&restored, &add(&["--replace", "--all-apps"]), 0).await;
+    ask(&restored, 5, false).await;
+    let (socket, sent) = request(&service, 5).await;
+    assert!(sent.contains(&format!("Bearer {KEY}")), "{sent}");
+    answer(socket).await;
+    run(&restored, &add(&["--replace", "--no-headers"]), 0).await;
     assert_eq!(
         listed(&restored).await,
         json!([{ "name": "model", "url": shown_url, "headers": [], "apps": null }])
     );
-    ask(&restored, 5, false).await;
-    answer(request(&service, 5).await.0).await;
     assert_eq!(results(&restored, 5).await[4], json!([5, null]));
 
     run(&restored, &["service", "remove", "model"], 0).await;

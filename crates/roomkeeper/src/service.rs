@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roomkeeper_services::{Definition, Listed, Listing, PATH, ServiceName};
+use roomkeeper_services::{AddService, Listed, Listing, PATH, ServiceName};
 use roomkeeper_types::AppName;
 use roomkeeper_webhooks::Endpoint;
 
@@ -34,13 +34,16 @@ enum ServiceCommand {
         /// Send the headers in this file, one on each line, such as `Authorization: Bearer KEY`
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         header_file: Option<PathBuf>,
+        /// With --replace: remove its headers
+        #[arg(long, conflicts_with = "header_file")]
+        no_headers: bool,
         /// Only these apps may call it, comma-separated. By default all may call a new service, and --replace keeps the apps
         #[arg(long, value_delimiter = ',', value_name = "APP,…", value_parser = input::value::<AppName>)]
         apps: Vec<AppName>,
         /// With --replace: let all apps call it again
         #[arg(long, conflicts_with = "apps")]
         all_apps: bool,
-        /// Replace the URL and headers of an existing service
+        /// Change an existing service. It keeps its headers and apps, unless a flag changes them
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
@@ -75,7 +78,7 @@ struct Cluster {
 /// Runs it. Exit code 1: refused.
 pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
     let (reply, done) = match command {
-        ServiceCommand::Add { name, to, header_file, apps, all_apps, replace, cluster } => {
+        ServiceCommand::Add { name, to, header_file, no_headers, apps, all_apps, replace, cluster } => {
             let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
             let Cluster { admin, connect } = &cluster;
             let listing: Listing = admin.get(connect, PATH).await?;
@@ -84,14 +87,19 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
                 eprintln!("refused: the service {name} exists: use another name, or --replace");
                 return Ok(NO);
             }
+            let kept = former.as_ref().filter(|_| header_file.is_none() && !no_headers);
+            let keep_headers =
+                kept.is_some_and(|former| !former.headers.is_empty() || former.error.is_some());
+            let header_names =
+                kept.map_or_else(|| headers.keys().cloned().collect(), |former| former.headers.clone());
             let apps = allowed_apps(apps, all_apps, former)?;
             let done = format!(
                 "The service {name} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
                 print::harmless(&to.to_string()),
-                list_or("none", headers.keys().map(String::as_str)),
+                list_or("none", header_names.iter().map(String::as_str)),
                 list_or("all", apps.iter().flatten().map(AppName::as_str))
             );
-            let service = Definition { url: to, headers, apps };
+            let service = AddService { url: to, headers, keep_headers, apps };
             (admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), &service).await?, done)
         }
         ServiceCommand::List { json, cluster: Cluster { admin, connect } } => {

@@ -14,7 +14,7 @@ use roomkeeper_types::AppName;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::users_of;
-use crate::definition::{Definition, ServiceName};
+use crate::definition::{AddService, Definition, ServiceName};
 
 /// The list of services on the admin port. Each service is below it, by name.
 pub const PATH: &str = "/v1/services";
@@ -47,7 +47,7 @@ const ADD: Route = Route::new(
     Put,
     "/v1/services/{name}",
     Role::Admin,
-    r#"Takes `{"url", "headers"?, "apps"?}`, and adds or replaces the service."#,
+    r#"Takes `{"url", "headers"?, "keep_headers"?, "apps"?}`, and adds or replaces the service."#,
 );
 const REMOVE: Route =
     Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service, unless a check uses it.");
@@ -79,18 +79,31 @@ async fn add(
     body: Bytes,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
     check_name(&name)?;
-    let definition: Definition = serde_json::from_slice(&body).map_err(|error| {
+    let AddService { url, headers, keep_headers, apps } = serde_json::from_slice(&body).map_err(|error| {
         // The parser quotes misplaced strings and unknown fields, which may be credentials.
         let why = error.to_string();
         let expected =
             r#"expected {"url": "https://…", "headers": {"Authorization": "…"}, "apps": ["chat"]}"#;
         Refused::bad_request(if why.contains(['"', '`']) { expected } else { &why })
     })?;
+    if keep_headers && !headers.is_empty() {
+        return Err(Refused::bad_request("expected either headers or keep_headers"));
+    }
+    let present = record_of(&node, &name);
+    let headers = match present.as_deref().filter(|_| keep_headers) {
+        Some(record) => {
+            let unreadable =
+                |why| Refused::conflict(format!("{name}: {why}: pass --header-file or --no-headers"));
+            Definition::decode(record).map_err(unreadable)?.headers_for(&url).map_err(Refused::conflict)?
+        }
+        None => headers,
+    };
+    let definition = Definition { url, headers, apps };
     definition.header_map().map_err(Refused::bad_request)?;
     if definition.apps.as_ref().is_some_and(BTreeSet::is_empty) {
         return Err(Refused::bad_request("apps: expected at least one app, or omit the field to allow all"));
     }
-    set(&node, &name, record_of(&node, &name), Some(definition.encode())).await?;
+    set(&node, &name, present, Some(definition.encode())).await?;
     Ok((Note::new(format!("to {}", definition.url)), StatusCode::NO_CONTENT))
 }
 

@@ -17,7 +17,24 @@ const HEADER_BYTES_MAX: usize = 16 << 10;
 /// The node sets these.
 const RESERVED_HEADERS: [&str; 4] = ["connection", "content-length", "idempotency-key", "transfer-encoding"];
 
-/// The body of `PUT /v1/services/NAME`. Stored as a version byte, then JSON.
+/// The body of `PUT /v1/services/NAME`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AddService {
+    /// As [`Definition::url`].
+    pub url: Endpoint,
+    /// As [`Definition::headers`].
+    #[serde(default)]
+    pub headers: BTreeMap<String, String>,
+    /// Whether an existing service keeps its headers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_headers: bool,
+    /// As [`Definition::apps`].
+    #[serde(default)]
+    pub apps: Option<BTreeSet<AppName>>,
+}
+
+/// A service. Stored as a version byte, then JSON.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Definition {
@@ -62,6 +79,21 @@ impl Definition {
             }
         }
         Ok(map)
+    }
+
+    /// The headers to keep when the URL changes. Their credentials must not reach another host, or lose their encryption.
+    ///
+    /// # Errors
+    /// That would happen.
+    pub fn headers_for(self, url: &Endpoint) -> Result<BTreeMap<String, String>, String> {
+        let loses_encryption = self.url.0.scheme() == "https" && url.0.scheme() != "https";
+        if !self.headers.is_empty() && (self.url.0.host() != url.0.host() || loses_encryption) {
+            return Err(format!(
+                "the service's headers were given for {}, and may hold its key: pass --header-file or --no-headers",
+                self.url.0.origin().ascii_serialization()
+            ));
+        }
+        Ok(self.headers)
     }
 
     pub(crate) fn encode(&self) -> Bytes {

@@ -84,3 +84,16 @@ fn bad_headers_are_refused_without_quoting_them() {
         assert!(why.contains(expected) && !format!("{why} {definition:?}").contains("hidden"), "{why}");
     }
 }
+
+#[test]
+fn kept_headers_reach_no_other_host_and_stay_encrypted() {
+    let keeps = |headers: &Value, url: &str| {
+        definition("https://a.example/v1", headers).headers_for(&url.parse().unwrap())
+    };
+    let key = json!({ "authorization": "hidden" });
+    assert_eq!(json!(keeps(&key, "https://a.example:8443/v2").unwrap()), key);
+    for url in ["https://b.example/v1", "http://a.example/v1"] {
+        assert!(keeps(&key, url).unwrap_err().contains("--header-file"), "{url}");
+        assert!(keeps(&json!({}), url).is_ok(), "{url}");
+    }
+}
