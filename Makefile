@@ -207,12 +207,11 @@ dependencies:
 	scripts/dependencies.sh
 
 # Every scenario, once: about 25 minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
-# also builds the releases that the scenarios `upgrade…` start from.
+# also builds the release that the scenario `upgrade` starts from.
 chaos: programs
 	rm -rf chaos-runs/suite
-	format2=$$(scripts/release-binary.sh 89fa779) && format3=$$(scripts/release-binary.sh 62b355e) && \
-		format4=$$(scripts/release-binary.sh c704809) && format5=$$(scripts/release-binary.sh ef52f7c) && \
-		$(CHAOS) suite --release "$$format2" --release "$$format3" --release "$$format4" --release "$$format5" $(SEED_IF_GIVEN) --out chaos-runs/suite
+	release=$$(scripts/release-binary.sh ef52f7c) && \
+		$(CHAOS) suite --release "$$release" $(SEED_IF_GIVEN) --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs

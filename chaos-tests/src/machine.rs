@@ -1,6 +1,5 @@
 //! What this machine can do: asked, never assumed.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -27,42 +26,14 @@ pub enum Need {
     Inject,
     /// Packets between network namespaces that can be delayed and lost.
     Distance,
-    /// The binary of a release, which founds the cluster.
-    Release(Release),
+    /// The binary of the previous release, which founds the cluster.
+    Release,
 }
 
-/// A release that can run beside today's code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Release {
-    /// Its abbreviated commit.
-    pub commit: &'static str,
-    /// The format of the clusters that it founds.
-    pub format: u64,
-}
-
-impl Release {
-    /// The release of format 2.
-    pub const FORMAT_2: Self = Self { commit: "89fa779", format: 2 };
-    /// The release of format 3.
-    pub const FORMAT_3: Self = Self { commit: "62b355e", format: 3 };
-    /// The release of format 4.
-    pub const FORMAT_4: Self = Self { commit: "c704809", format: 4 };
-    /// The release of format 5.
-    pub const FORMAT_5: Self = Self { commit: "ef52f7c", format: 5 };
-    const ALL: [Self; 4] = [Self::FORMAT_2, Self::FORMAT_3, Self::FORMAT_4, Self::FORMAT_5];
-
-    /// Identifies a binary by the format in its `--version`, which the release of format 2 omits.
-    fn of_binary(binary: &Path) -> anyhow::Result<Self> {
-        let output = Command::new(binary).arg("--version").output()?;
-        let version = String::from_utf8(output.stdout)?;
-        let format = match version.trim().split_once("format ") {
-            Some((_, number)) => number.trim_end_matches(')').parse()?,
-            None => Self::FORMAT_2.format,
-        };
-        let release = Self::ALL.into_iter().find(|release| release.format == format);
-        release.with_context(|| format!("no release has its format, {format}"))
-    }
-}
+/// The only release that can run beside today's code.
+const PREVIOUS_RELEASE: &str = "ef52f7c";
+/// The format of the clusters that it founds.
+pub(crate) const PREVIOUS_FORMAT: u64 = 5;
 
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -73,7 +44,7 @@ impl fmt::Display for Need {
             Self::Freeze => "fsfreeze (root; package util-linux)",
             Self::Inject => "strace (package strace), and leave to trace",
             Self::Distance => "TUN devices (root)",
-            Self::Release(release) => return write!(f, "the binary of release {}", release.commit),
+            Self::Release => return write!(f, "the binary of release {PREVIOUS_RELEASE}"),
         })
     }
 }
@@ -82,7 +53,7 @@ impl fmt::Display for Need {
 #[derive(Debug, Clone)]
 pub struct Machine {
     lacks: Vec<(Need, String)>,
-    binaries: BTreeMap<Release, PathBuf>,
+    release: Option<PathBuf>,
 }
 
 /// Does on something small what a need is for.
@@ -112,35 +83,30 @@ impl Machine {
         ];
         let failed =
             |(need, attempt): (Need, Attempt)| probe(attempt).err().map(|error| (need, format!("{error:#}")));
-        let releases = Release::ALL.map(|release| {
-            (
-                Need::Release(release),
-                format!("add --release \"$(scripts/release-binary.sh {})\"", release.commit),
-            )
-        });
-        Self {
-            lacks: tries.into_iter().filter_map(failed).chain(releases).collect(),
-            binaries: BTreeMap::new(),
-        }
+        let release =
+            (Need::Release, format!("add --release \"$(scripts/release-binary.sh {PREVIOUS_RELEASE})\""));
+        Self { lacks: tries.into_iter().filter_map(failed).chain([release]).collect(), release: None }
     }
 
-    /// The same machine with the binary of a release.
+    /// The same machine with the binary of the previous release.
     ///
     /// # Errors
-    /// The binary does not run, or has the format of no release.
+    /// The binary does not run, or has another format.
     pub fn with_release(mut self, binary: PathBuf) -> anyhow::Result<Self> {
-        let release =
-            Release::of_binary(&binary).with_context(|| format!("--release {}", binary.display()))?;
-        self.lacks.retain(|(need, _)| *need != Need::Release(release));
-        self.binaries.insert(release, binary);
+        let flag = format!("--release {}", binary.display());
+        let output = Command::new(&binary).arg("--version").output().context(flag.clone())?;
+        let version = String::from_utf8_lossy(&output.stdout);
+        let is_previous = version.contains(&format!("format {PREVIOUS_FORMAT})"));
+        anyhow::ensure!(is_previous, "{flag}: expected release {PREVIOUS_RELEASE}, found {}", version.trim());
+        self.lacks.retain(|(need, _)| *need != Need::Release);
+        self.release = Some(binary);
         Ok(self)
     }
 
-    /// The binary of the release among these needs.
+    /// The binary of the previous release, if it is among these needs.
     #[must_use]
     pub fn release(&self, needs: &[Need]) -> Option<&Path> {
-        let needed = self.binaries.iter().find(|(release, _)| needs.contains(&Need::Release(**release)));
-        needed.map(|(_, binary)| binary.as_path())
+        self.release.as_deref().filter(|_| needs.contains(&Need::Release))
     }
 
     /// Why one of these needs cannot be had, if one cannot.
@@ -201,8 +167,7 @@ mod tests {
 
     #[test]
     fn need_that_the_machine_lacks_is_refused_with_its_reason() {
-        let machine =
-            Machine { lacks: vec![(Need::Freeze, "not root".to_owned())], binaries: BTreeMap::new() };
+        let machine = Machine { lacks: vec![(Need::Freeze, "not root".to_owned())], release: None };
         assert_eq!(machine.refuses(&[Need::PowerCuts]), None);
         assert!(
             machine.refuses(&[Need::PowerCuts, Need::Freeze]).is_some_and(|why| why.contains("not root"))

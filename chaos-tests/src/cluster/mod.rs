@@ -376,13 +376,12 @@ impl Cluster {
         let node = &mut self.nodes[k];
         // Just before the node takes the ports itself.
         node.reserved = None;
-        let mut env = vec![("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string())];
-        // 89fa779 refuses these settings as unknown.
-        if node.release.is_none() {
-            env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
+        let mut env = vec![
+            ("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string()),
+            ("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()),
             // Many tests expect that only faults and operators change owners.
-            env.push(("ROOMKEEPER_PLACEMENT_BALANCE".to_owned(), "false".to_owned()));
-        }
+            ("ROOMKEEPER_PLACEMENT_BALANCE".to_owned(), "false".to_owned()),
+        ];
         // Only a disk of the node's own is ever filled.
         if self.setup.disk == DiskKind::Folder {
             env.push(("ROOMKEEPER_DISK_BALLAST".to_owned(), "0".to_owned()));

@@ -18,9 +18,9 @@ const OUT: &str = "chaos-runs";
 /// What the machine has beyond what is found by trying.
 #[derive(Debug, Args)]
 struct MachineArgs {
-    /// The binary of a release, for the scenarios `upgrade…`; may be repeated. `scripts/release-binary.sh COMMIT` prints its path
+    /// The binary of the previous release, for the scenario `upgrade`. `scripts/release-binary.sh COMMIT` prints its path
     #[arg(long, value_name = "FILE")]
-    release: Vec<PathBuf>,
+    release: Option<PathBuf>,
 }
 
 impl MachineArgs {

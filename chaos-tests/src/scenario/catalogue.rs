@@ -9,7 +9,7 @@ use crate::check::counts::{
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
-use crate::machine::{Need, Release};
+use crate::machine::Need;
 use crate::nemesis::{
     Corrupt, Deploy, DiskFull, Drain, FailingSync, FrozenDisk, HungReads, JoinAndLeave, Kill, LostQuorum,
     Means, OldCopy, Partition, Pause, PauseKill, PowerOff, ReconnectStorm, Replace, SILENT, Shape, SlowDisk,
@@ -526,42 +526,18 @@ pub const SUITE: &[Scenario] = &[
         at_most: &[],
     },
     Scenario {
-        name: "upgrade-89fa779",
-        about: "release 89fa779 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-        needs: &[Need::Release(Release::FORMAT_2)],
-        steps: |_, machine| upgrade::steps(Release::FORMAT_2, machine),
-        ..UPGRADE
+        name: "upgrade",
+        about: "release ef52f7c is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+        needs: &[Need::Release],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: |seed| through_restarts(light(seed)),
+        steps: |_, machine| upgrade::steps(machine),
+        at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
+        at_most: &[("fails", 0), ("infos", 0)],
     },
-    Scenario {
-        name: "upgrade-62b355e",
-        about: "release 62b355e is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-        needs: &[Need::Release(Release::FORMAT_3)],
-        steps: |_, machine| upgrade::steps(Release::FORMAT_3, machine),
-        ..UPGRADE
-    },
-    Scenario {
-        name: "upgrade-c704809",
-        about: "release c704809 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-        needs: &[Need::Release(Release::FORMAT_4)],
-        steps: |_, machine| upgrade::steps(Release::FORMAT_4, machine),
-        ..UPGRADE
-    },
-    UPGRADE,
 ];
-
-/// The upgrade from the latest release.
-const UPGRADE: Scenario = Scenario {
-    name: "upgrade",
-    about: "release ef52f7c is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-    needs: &[Need::Release(Release::FORMAT_5)],
-    nodes: 3,
-    disk: DiskKind::Folder,
-    timers: Timers::Relaxed,
-    plan: |seed| through_restarts(light(seed)),
-    steps: |_, machine| upgrade::steps(Release::FORMAT_5, machine),
-    at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
-    at_most: &[("fails", 0), ("infos", 0)],
-};
 
 /// What `suite --short` and `make test` run. It needs no root, and its verdict does not depend on the machine's speed.
 pub const SHORT: &[Scenario] = &[Scenario {

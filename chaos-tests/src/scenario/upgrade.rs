@@ -1,4 +1,4 @@
-//! An earlier release and today's code side by side: upgraded, rolled back, upgraded again and finished.
+//! The previous release and today's code side by side: upgraded, rolled back, upgraded again and finished.
 //!
 //! Nodes restart one at a time, and every room needs new acks after each step. Apps are deployed and a fourth node joins
 //! while versions are mixed. `upgrade finish` must refuse while a node is old or stopped. Afterwards the release must refuse
@@ -15,17 +15,17 @@ use tokio::time::{Instant, sleep};
 
 use super::Step;
 use crate::cluster::{Cluster, READY_LIMIT};
-use crate::machine::{Machine, Need, Release};
+use crate::machine::{Machine, Need, PREVIOUS_FORMAT};
 use crate::nemesis::{Deploy, Field};
 use crate::process::log_tail;
 
 /// The newest format of today's code. The step `finish` fails if the nodes report another one.
 const NEWEST_FORMAT: u64 = 6;
 
-pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
+pub(super) fn steps(machine: &Machine) -> Vec<Step> {
     let upgrade = |k| Step::act("upgrade", move |field| Box::pin(restart(field, k, None)));
     let with_release = || {
-        let release = machine.release(&[Need::Release(from)]).map(Path::to_owned);
+        let release = machine.release(&[Need::Release]).map(Path::to_owned);
         move || release.clone()
     };
     let roll_back = |k| {
@@ -47,14 +47,14 @@ pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
         Step::act("join", |field| Box::pin(join(field))),
         upgrade(0),
     ];
-    if from.format == NEWEST_FORMAT {
+    if PREVIOUS_FORMAT == NEWEST_FORMAT {
         steps.extend([upgrade(1), finish, roll_back(1), upgrade(1)]);
         return steps;
     }
     steps.extend([
-        Step::act("finish_too_early", move |field| Box::pin(refuse_finish(field, 1, from))),
+        Step::act("finish_too_early", |field| Box::pin(refuse_finish(field, 1))),
         upgrade(1),
-        Step::act("finish_without_a_node", move |field| Box::pin(refuse_finish_while_stopped(field, from))),
+        Step::act("finish_without_a_node", |field| Box::pin(refuse_finish_while_stopped(field))),
         finish,
         Step::act("release_on_new_data", move |field| Box::pin(refuse_directory(field, 1, for_directory()))),
         Step::act("release_joins", move |field| Box::pin(refuse_join(field, for_join()))),
@@ -98,18 +98,18 @@ async fn formats(cluster: &Cluster) -> Result<(u64, u64)> {
 }
 
 /// `upgrade finish` has to name node `k` as the obstacle, and to change nothing.
-async fn refuse_finish(field: &mut Field, k: usize, from: Release) -> Result<String> {
+async fn refuse_finish(field: &mut Field, k: usize) -> Result<String> {
     let node = field.cluster.node_id(k).await?;
     let (code, said) = upgrade_command(&field.cluster, &["finish"]).await?;
     ensure!(code != 0 && said.contains(&node.to_string()), "{node} is no obstacle: exit code {code}: {said}");
     let (format, _) = formats(&field.cluster).await?;
-    ensure!(format == from.format, "the cluster has format {format} after a refusal");
+    ensure!(format == PREVIOUS_FORMAT, "the cluster has format {format} after a refusal");
     Ok(said)
 }
 
-async fn refuse_finish_while_stopped(field: &mut Field, from: Release) -> Result<String> {
+async fn refuse_finish_while_stopped(field: &mut Field) -> Result<String> {
     field.cluster.stop(2).await?;
-    let refusal = refuse_finish(field, 2, from).await?;
+    let refusal = refuse_finish(field, 2).await?;
     field.cluster.start_node(2).await?;
     Ok(refusal)
 }
@@ -155,8 +155,7 @@ async fn start_refused(field: &mut Field, k: usize, release: Option<PathBuf>) ->
     field.cluster.start_unready(k)?;
     let status = field.cluster.wait_ended(k, READY_LIMIT).await?;
     let said = log_tail(field.cluster.log(k), 1);
-    // It names whichever file of the new format it lists first.
-    let is_refusal = said.contains("format") || said.contains("holds no node, but is not empty either");
+    let is_refusal = said.contains("format");
     ensure!(!status.success() && is_refusal, "the release ended with {status}: {said}");
     Ok(said)
 }

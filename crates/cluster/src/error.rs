@@ -77,6 +77,21 @@ pub enum StartError {
     /// The data directory or the cluster has a newer format than this binary reads.
     #[error(transparent)]
     TooOld(#[from] TooOld),
+    /// Another node runs a release, or has a format, from which there is no rolling upgrade.
+    #[error(
+        "{peer} runs {version} with format {format}, and this release cannot run beside it. Either stop all nodes and start them all \
+         with this release, or first run {previous} on every node, this one too, and then `roomkeeper upgrade finish`"
+    )]
+    PeerTooOld {
+        /// Its id or address.
+        peer: String,
+        /// Its binary.
+        version: String,
+        /// The format of its data directory.
+        format: u32,
+        /// The release from which nodes are upgraded one at a time.
+        previous: &'static str,
+    },
     /// The directory is locked, or holds something other than a node.
     #[error(transparent)]
     DataDirUnfit(DataDirError),

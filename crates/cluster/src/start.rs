@@ -26,7 +26,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::admin::upgrade::follow_format;
+use crate::admin::upgrade::{follow_format, leave_old_format};
 use crate::backoff::Backoff;
 use crate::config::NodeConfig;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
@@ -39,7 +39,7 @@ use crate::failover::pursue::pursue_suspects;
 use crate::membership::addresses::{Addresses, Trouble, keep_in_touch};
 use crate::membership::contacts::Contacts;
 use crate::membership::identify::{
-    answer_while_starting, check_membership, follow_recovery, keep_addresses, settle_identity,
+    answer_while_starting, check_membership, check_peers, follow_recovery, keep_addresses, settle_identity,
 };
 use crate::meta::{Meta, MetaError};
 use crate::node::apps::DeployedApps;
@@ -114,6 +114,7 @@ async fn prepare(
     if config.credentials().are_none() && !address.ip().is_loopback() {
         return Err(StartError::SecretMissing { address });
     }
+    check_peers(config).await?;
     let (path, files) = (config.data_dir.clone(), config.tuning.files.clone());
     let budget = config.tuning.storage_budget();
     tracing::info!(memory_mib = budget.memory_bytes >> 20, threads = budget.threads, "storage budget");
@@ -318,6 +319,7 @@ impl Shared {
         if self.identity.relay_key == RelayKey::MISSING {
             self.tasks.spawn_loop(agree_on_relay_key(self.contacts.clone()));
         }
+        self.tasks.spawn_loop(leave_old_format(self.clone()));
         self.tasks.spawn_loop(follow_format(self.clone()));
         self.tasks.spawn_loop(keep_addresses(self.contacts.clone()));
         self.tasks.spawn_loop(follow_recovery(self.contacts.clone()));

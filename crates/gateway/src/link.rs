@@ -23,7 +23,6 @@ use hyper_util::service::TowerToHyperService;
 use roomkeeper_identity::Principal;
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
-use roomkeeper_relay::Carrier;
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
 use roomkeeper_rooms::host::{Owned, Route};
@@ -143,8 +142,7 @@ impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Client
 pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, body) = request.into_parts();
     let principal = vouched_for(&edge.rooms, &parts)?;
-    let setup =
-        Setup { principal, peer: parts.extensions.get().cloned(), scope: Scope::Relay(Carrier::Link) };
+    let setup = Setup { principal, peer: parts.extensions.get().cloned(), scope: Scope::Relay };
     let (connection, deliveries) = edge.rooms.connect(setup);
     let client = connection.client().clone();
     let received = edge.metrics.bytes_received.clone();

@@ -14,8 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::exchange::{Call, Done, Exchange, Listener, lost};
 use crate::link::ChannelStream;
 use crate::outcome::{RelayError, Relayed};
-use crate::peers::{Carrier, Peers};
-use crate::released::Socket;
+use crate::peers::Peers;
 
 /// Most commands that wait to be written.
 const CALLS_MAX: usize = 64;
@@ -24,7 +23,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A channel to another node. Ends when it is dropped, or the node is gone.
 pub struct Channel {
-    carrier: Carrier,
     /// Unbounded by type; `permits` bounds the commands in it, but for those of [`Channel::tell`].
     calls: mpsc::UnboundedSender<Call>,
     permits: Arc<Semaphore>,
@@ -38,7 +36,6 @@ impl Channel {
     /// The node cannot be reached, or refuses the channel.
     pub async fn open<L: Listener>(
         peers: &Peers,
-        carrier: Carrier,
         owner: &Owner,
         behalf: Behalf,
         hello: Hello,
@@ -46,30 +43,16 @@ impl Channel {
     ) -> Relayed<Self> {
         let (calls, queue) = mpsc::unbounded();
         let permits = Arc::new(Semaphore::new(CALLS_MAX));
-        let channel = Self { carrier, calls, permits, gone: CancellationToken::new() };
+        let channel = Self { calls, permits, gone: CancellationToken::new() };
         channel.tell(Command::Hello(hello));
         let exchange = Exchange::new(listener, channel.gone.clone());
         let opening = async {
-            match carrier {
-                Carrier::Link => {
-                    let stream = ChannelStream::open(&peers.links, owner, &behalf, L::LANE).await?;
-                    peers.tasks.spawn(async move { exchange.end(stream.run(&exchange, queue).await) });
-                }
-                Carrier::Released => {
-                    let socket = Socket::open(&peers.connector, owner, &behalf, L::LANE).await?;
-                    peers.tasks.spawn(async move { exchange.end(socket.run(&exchange, queue).await) });
-                }
-            }
+            let stream = ChannelStream::open(&peers.links, owner, &behalf, L::LANE).await?;
+            peers.tasks.spawn(async move { exchange.end(stream.run(&exchange, queue).await) });
             Ok(channel)
         };
         let opened = timeout(OPEN_TIMEOUT, Box::pin(opening)).await;
         opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned())))
-    }
-
-    /// What carries it.
-    #[must_use]
-    pub fn carrier(&self) -> Carrier {
-        self.carrier
     }
 
     /// Sends a command; `done` gets its reply, or `unavailable` when the channel ends before. Waits while too

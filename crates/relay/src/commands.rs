@@ -144,14 +144,7 @@ impl Peers {
             return decode_reply_json(kind, &body).map(Ok).map_err(unanswered);
         }
         let error = decode_error_json(&body).map_err(unanswered)?;
-        let has_app_failed = match head.headers.get(CAUSE_HEADER) {
-            Some(cause) => cause == APP_FAILED,
-            // Nodes of format 2 send only the reason.
-            None => {
-                (self.connector.directory)(to.node).is_some_and(|peer| peer.may_be_format_2)
-                    && error.items.iter().any(|item| item.reason == RefusalCause::APP_FAILED_REASON)
-            }
-        };
+        let has_app_failed = head.headers.get(CAUSE_HEADER).is_some_and(|cause| cause == APP_FAILED);
         Ok(Err(Failure { error, cause: has_app_failed.then_some(RefusalCause::AppFailed) }))
     }
 }
@@ -169,7 +162,6 @@ fn publish_path(room: &RoomName, kind: ItemKind) -> String {
 fn list_path(shards: &[ShardId], query: &Rooms) -> String {
     let shards: Vec<_> = shards.iter().map(|shard| shard.0.to_string()).collect();
     let number = |number: Option<u32>| number.map(|number| number.to_string());
-    // Left out when unset, as nodes of format 2 refuse these parameters.
     let flag = |is_set: bool| is_set.then(|| "true".to_owned());
     let parameters = [
         ("shards", Some(shards.join(","))),

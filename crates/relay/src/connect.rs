@@ -1,5 +1,5 @@
 //! Connections to other nodes: to their peer ports. A client URL may lead to a load balancer, or nowhere from here, so it is
-//! used only for a node of format 2 without a certificate, and where the host has no peer ports.
+//! used only where the host has no peer ports.
 
 use std::io;
 use std::sync::Arc;
@@ -19,8 +19,6 @@ pub const RELAY_HEADER: &str = "roomkeeper-relay";
 pub struct PeerAddress {
     /// `host:port`.
     pub address: String,
-    /// Whether the node may run a release of format 2.
-    pub may_be_format_2: bool,
     /// Whether the node answers pings there.
     pub answers_pings: bool,
 }
@@ -56,12 +54,9 @@ impl Connector {
     /// # Errors
     /// There is no free slot or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
     pub(crate) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<roomkeeper_net::Connection> {
-        if let Some(PeerAddress { address, may_be_format_2, .. }) = (self.directory)(node) {
-            match self.connections.connect_to_node(&address).await? {
-                Some(connection) => return Ok(connection),
-                None if may_be_format_2 => {}
-                None => return Err(io::Error::other("its peer port refused the relay")),
-            }
+        if let Some(PeerAddress { address, .. }) = (self.directory)(node) {
+            let connection = self.connections.connect_to_node(&address).await?;
+            return connection.ok_or_else(|| io::Error::other("its peer port refused the relay"));
         }
         let is_encrypted = url.scheme() == Some(&Scheme::HTTPS) || url.scheme_str() == Some("wss");
         let host = url.host().ok_or_else(|| io::Error::other("its client URL names no host"))?;

@@ -1,4 +1,4 @@
-//! The commands, replies and pushes of one channel, whatever carries their frames.
+//! The commands, replies and pushes of one channel.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ pub(crate) fn lost() -> Error {
     Error::new(ErrorCode::Unavailable, "the room's owner is gone; try again")
 }
 
-/// Numbers a channel's commands and matches their replies, whatever carries the frames.
+/// Numbers a channel's commands and matches their replies.
 pub(crate) struct Exchange<L> {
     listener: Arc<L>,
     gone: CancellationToken,
@@ -107,11 +107,6 @@ impl<L: Listener> Exchange<L> {
             (forgotten.done)(Err(lost()));
         }
         Codec::Proto.encode_request(&Request { id, command }).into_bytes()
-    }
-
-    /// Whether the other node owes a reply.
-    pub(crate) fn awaits_reply(&self) -> bool {
-        !self.unanswered.lock().is_empty()
     }
 
     /// Handles a frame of the other node. Waits while the listener applies backpressure.

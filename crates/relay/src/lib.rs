@@ -1,7 +1,7 @@
 //! The client for other nodes' gateways.
 //!
 //! [`Peers`] sends single requests to a room's owner, and opens a [`Channel`] for commands that must keep their order, and for pushes.
-//! Both travel on the [`link`]s to that node, or on the carriers in `released` while the cluster may have nodes of earlier releases.
+//! Both travel on the [`link`]s to that node.
 //! Everything is signed as relayed, and the receiver never relays it again.
 //!
 //! Absent here: which node to ask, and when to try again. The crate `rooms` decides that.
@@ -14,7 +14,6 @@ mod files;
 pub mod link;
 mod outcome;
 mod peers;
-mod released;
 mod search;
 
 pub use channel::Channel;
@@ -22,4 +21,4 @@ pub use commands::{APP_FAILED, Failure};
 pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url};
 pub use exchange::{Done, FRAME_MAX, Listener, Protobuf};
 pub use outcome::{Misdirected, OwnerElsewhere, RelayError, Relayed, ResponseBody};
-pub use peers::{CAUSE_HEADER, CONNECTION_HEADER, Carrier, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER};
+pub use peers::{CAUSE_HEADER, CONNECTION_HEADER, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER};

@@ -19,7 +19,6 @@ use tokio_util::task::TaskTracker;
 use crate::connect::{Connector, Destination, Directory};
 use crate::link::{self, Links};
 use crate::outcome::{Relayed, ResponseBody, misdirected, unanswered, unsent};
-use crate::released::Pool;
 
 /// Names the user of an HTTP request where no tokens are required.
 pub const USER_HEADER: &str = "roomkeeper-user";
@@ -42,21 +41,10 @@ const REQUEST_HEADERS: [HeaderName; 6] = [
 
 /// The client for all other nodes.
 pub struct Peers {
-    carrier: Box<dyn Fn() -> Carrier + Send + Sync>,
-    pub(crate) connector: Connector,
+    connector: Connector,
     pub(crate) links: Links,
-    pool: Pool,
     /// Runs the tasks of channels.
     pub(crate) tasks: TaskTracker,
-}
-
-/// What carries requests and channels to other nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Carrier {
-    /// The links, which all clients share.
-    Link,
-    /// The connections that releases before format 4 understand.
-    Released,
 }
 
 /// A request to relay. Its body is in memory, so that it can be sent again to another owner.
@@ -75,25 +63,17 @@ pub struct Forwarded {
 }
 
 impl Peers {
-    /// The client of `node`. `carrier` tells what all nodes understand now, and `tasks` runs the channels.
+    /// The client of `node`. `tasks` runs the channels.
     #[must_use]
     pub fn new(
         node: NodeId,
         directory: Directory,
-        carrier: impl Fn() -> Carrier + Send + Sync + 'static,
         access: Arc<Access>,
         connections: Connections,
         tasks: TaskTracker,
     ) -> Self {
         let connector = Connector { node, access, directory, connections };
-        let pool = Pool::new(connector.clone());
-        Self { carrier: Box::new(carrier), links: Links::new(connector.clone()), connector, pool, tasks }
-    }
-
-    /// The carrier for a new request or channel.
-    #[must_use]
-    pub fn carrier(&self) -> Carrier {
-        (self.carrier)()
+        Self { links: Links::new(connector.clone()), connector, tasks }
     }
 
     /// Sends a request to another node. The response's body is streamed.
@@ -117,12 +97,7 @@ impl Peers {
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() + 1;
         request.headers_mut().insert(TIMEOUT_HEADER, u64::try_from(left_ms).unwrap_or(u64::MAX).into());
         self.connector.mark(to.node, &mut request, &forwarded.behalf);
-        let calling = async {
-            match self.carrier() {
-                Carrier::Link => link::call(&self.links, to, request).await,
-                Carrier::Released => self.pool.call(to.node, request).await,
-            }
-        };
+        let calling = link::call(&self.links, to, request);
         let response = timeout_at(deadline, calling).await.map_err(|_| unanswered("it took too long"))??;
         if response.status() != StatusCode::MISDIRECTED_REQUEST {
             return Ok(response);

@@ -61,13 +61,7 @@ pub(crate) async fn run(UpgradeArgs { command, connect }: UpgradeArgs) -> Result
 }
 
 async fn ask(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Upgrade> {
-    admin.get(connect, PATH).await.map_err(|error| {
-        let hint = ". If that node runs 89fa779, ask one that is upgraded";
-        anyhow::anyhow!(
-            "{error:#}{}",
-            if error.to_string().contains("nothing under this path") { hint } else { "" }
-        )
-    })
+    admin.get(connect, PATH).await
 }
 
 fn show(upgrade: &Upgrade) {

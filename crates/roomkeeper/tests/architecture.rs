@@ -89,7 +89,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
     // Rooms and apps know neither frames nor HTTP.
-    ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
+    ("tokio-tungstenite", &["gateway", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),
     ("h2", &["relay"]),
     // The binary adds the console and some admin routes.

@@ -11,7 +11,7 @@ use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_objects::FileStore;
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
-use roomkeeper_relay::{Carrier, FRAME_MAX, PeerAddress, Peers};
+use roomkeeper_relay::{FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::{RoomName, ShardId};
@@ -116,22 +116,9 @@ impl Rooms {
         let router = Arc::new(Router::new(host.clone(), reads.clone()));
         let cluster = host.clone();
         let directory = Arc::new(move |node| {
-            Some(PeerAddress {
-                address: cluster.peer_address(node)?,
-                may_be_format_2: cluster.has_format_2(),
-                answers_pings: cluster.hears(node),
-            })
+            Some(PeerAddress { address: cluster.peer_address(node)?, answers_pings: cluster.hears(node) })
         });
-        let cluster = host.clone();
-        let carrier = move || if cluster.has_format_4() { Carrier::Link } else { Carrier::Released };
-        let peers = Arc::new(Peers::new(
-            node,
-            directory,
-            carrier,
-            access.clone(),
-            connections.clone(),
-            tasks.clone(),
-        ));
+        let peers = Arc::new(Peers::new(node, directory, access.clone(), connections.clone(), tasks.clone()));
         let cluster = host.clone();
         let isolation = Isolation::new(move || {
             let cluster = cluster.clone();

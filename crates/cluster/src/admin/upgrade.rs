@@ -1,20 +1,22 @@
 //! The end of an upgrade: once every node reads the newest format, meta switches the cluster to it, and each node marks its data
 //! directory. From then on older releases are refused.
+//!
+//! A cluster whose format is no longer served takes the first step by itself.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roomkeeper_consensus::PeerError;
-use roomkeeper_meta::{Format, MetaState, NEWEST_FORMAT};
+use roomkeeper_meta::{MetaCommand, MetaState, NEWEST_FORMAT};
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::OperateError;
+use crate::membership::releases::{OLDEST_SERVED, check_releases, read_version};
 use crate::node::{Node, Shared};
-use crate::peer::message::{Answer, Request};
+use crate::peer::message::Request;
 use crate::peer::payload::{Operation, Version};
 
 /// Longest wait for a node's version.
@@ -22,11 +24,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest wait for meta, and for all nodes to mark their directories.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The only release that can be a node of this cluster and does not know [`Request::Version`].
-fn version_of_format_2() -> Version {
-    Version::new("0.1.0+89fa779".to_owned(), Format::UNMARKED.0, Format::UNMARKED.0)
-}
+/// How often a node asks for the others' versions while the cluster's format is not served.
+const OLD_FORMAT_POLL: Duration = Duration::from_millis(200);
 
 /// How far an upgrade is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +67,25 @@ impl Upgrade {
 }
 
 impl Node {
+    /// Returns when this node may serve clients. That is at once, unless its data directory is older than the previous release.
+    ///
+    /// # Errors
+    /// The node failed meanwhile; the text says why.
+    pub async fn await_served_format(&self) -> Result<(), String> {
+        let shared = &self.shared;
+        if shared.dir.format() < OLDEST_SERVED {
+            tracing::info!(
+                "the data directory has an old format: waiting for a majority of the nodes to start with this release"
+            );
+        }
+        while shared.dir.format() < OLDEST_SERVED {
+            if let Ok(reason) = tokio::time::timeout(POLL_INTERVAL, shared.failure.wait()).await {
+                return Err(reason);
+            }
+        }
+        Ok(())
+    }
+
     /// The cluster's format, and what each node runs.
     ///
     /// # Errors
@@ -126,18 +144,38 @@ impl Shared {
         if node == self.identity.node {
             return Some(self.version());
         }
-        let answer = self.consensus.ask(node, Request::Version.encode(), ASK_TIMEOUT).await;
-        match answer.map(|answer| Answer::decode(&answer)) {
-            Ok(Ok(Answer::Version(version))) => Some(version),
-            // The words of that release.
-            Err(PeerError::Refused(_, why)) if why.contains("unreadable message") => {
-                Some(version_of_format_2())
-            }
-            other => {
-                tracing::debug!(%node, ?other, "a node did not tell its version");
-                None
+        read_version(self.consensus.ask(node, Request::Version.encode(), ASK_TIMEOUT).await)
+    }
+}
+
+/// Switches a cluster to [`OLDEST_SERVED`] once a majority of its nodes, and all that are heard, run this release. Until then, a node of an
+/// earlier release stops this one. Absent nodes are no obstacle, because an operator cannot remove them before the cluster serves.
+pub(crate) async fn leave_old_format(shared: Arc<Shared>) {
+    loop {
+        let state = shared.meta.state();
+        if state.format() >= OLDEST_SERVED {
+            return;
+        }
+        let nodes = shared.upgrade_of(&state).await.nodes;
+        let is_one_unknown = nodes.iter().any(|it| it.version.is_none() && shared.pings.is_alive(it.node));
+        let versions: Vec<_> =
+            nodes.into_iter().filter_map(|it| Some((it.node.to_string(), it.version?))).collect();
+        // A node that has just joined replays the cluster's older formats.
+        if shared.dir.format() < OLDEST_SERVED
+            && let Err(error) = check_releases(&versions)
+        {
+            return shared.failure.report(error.to_string());
+        }
+        let is_agreed = versions.len() > state.nodes.len() / 2 && !is_one_unknown;
+        // Format 1 gets its relay key first.
+        if is_agreed && shared.meta.leads() && !state.is_of_format_1() {
+            let command = MetaCommand::Upgrade { format: OLDEST_SERVED, next_node: state.next_node };
+            match shared.meta.propose_here(command.encode()).await {
+                Ok(reply) => tracing::info!(?reply, format = %OLDEST_SERVED, "proposed a newer format"),
+                Err(error) => tracing::warn!(%error, "the cluster still has its old format"),
             }
         }
+        tokio::time::sleep(OLD_FORMAT_POLL).await;
     }
 }
 

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use roomkeeper_consensus::{PeerHandler, answer_non_members};
 use roomkeeper_datadir::DataDir;
 use roomkeeper_meta::{
-    FORMAT, FOUNDER, FOUNDER_META, Founding, JoinNonce, NodeSpec, RelayKey, StoredIdentity,
+    FORMAT, FOUNDER, FOUNDER_META, Format, Founding, JoinNonce, NodeSpec, RelayKey, StoredIdentity,
 };
 use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId};
@@ -21,9 +21,9 @@ use crate::membership::addresses::{find_as_non_member, unreached};
 use crate::membership::contacts::Contacts;
 use crate::membership::founding::check_no_cluster_calls;
 use crate::membership::join::{JOINING, Membership, Seeds};
+use crate::membership::releases::{OLDEST_SERVED, check_releases};
 use crate::membership::url_check::{URL_TIMEOUT, check_founder, visit};
 use crate::peer::message::{Answer, JoinRequest, Request};
-use crate::peer::released::answer_probe;
 
 /// How often a node asks the others whether its replica of meta is still the one that they know.
 const RECOVERY_POLL: Duration = Duration::from_secs(5);
@@ -198,8 +198,7 @@ impl PeerHandler for Joining {
                         Err(why) => Answer::Unreached(unreached("the joining node", node, &address, why)),
                     }
                 }
-                other => (other.ok().as_ref().and_then(answer_probe))
-                    .unwrap_or_else(|| Answer::Later(JOINING.to_owned())),
+                Ok(_) | Err(_) => Answer::Later(JOINING.to_owned()),
             };
             Ok(answer.encode())
         })
@@ -269,6 +268,23 @@ pub(crate) async fn keep_addresses(contacts: Arc<Contacts>) {
     }
 }
 
+fn other_addresses(identity: &StoredIdentity) -> BTreeSet<String> {
+    let others = identity.peers.iter().filter(|(node, _)| *node != identity.node);
+    others.map(|(_, address)| address.clone()).collect()
+}
+
+/// Refuses to start beside a release that is too old. Call it before the databases are opened, because opening rewrites their files.
+pub(crate) async fn check_peers(config: &NodeConfig) -> Result<(), StartError> {
+    let path = &config.data_dir;
+    match (Format::of_directory(path), StoredIdentity::load(path)) {
+        (Ok(format), Ok(Some(identity))) if format < OLDEST_SERVED => {
+            check_releases(&config.seeds(&config.credentials()).versions(other_addresses(&identity)).await)
+        }
+        // Opening the directory reports the errors.
+        _ => Ok(()),
+    }
+}
+
 /// What the others say of this node before it starts. One that was removed, or is too old, stays out. One whose replica of meta is of a
 /// group that was given up takes part with another one. While nobody answers, the cluster may be about to start again.
 pub(crate) async fn check_membership(
@@ -276,12 +292,12 @@ pub(crate) async fn check_membership(
     dir: &DataDir,
     mut identity: StoredIdentity,
 ) -> Result<StoredIdentity, StartError> {
-    let others = identity.peers.iter().filter(|(node, _)| *node != identity.node);
-    let addresses: BTreeSet<String> = others.map(|(_, address)| address.clone()).collect();
+    let addresses = other_addresses(&identity);
     let credentials = config.credentials();
     let seeds = config.seeds(&credentials);
     let membership = seeds.membership(identity.node, identity.meta_replica, addresses.clone());
-    let (membership, format) = tokio::join!(membership, seeds.format_at(&addresses));
+    let (membership, versions) = tokio::join!(membership, seeds.versions(addresses));
+    let format = versions.iter().map(|(_, version)| Format(version.format)).max();
     format.map_or(Ok(()), |format| format.check("the cluster"))?;
     match membership {
         Membership::Removed => return Err(StartError::Removed(identity.node)),

@@ -14,7 +14,9 @@ use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::StartError;
+use crate::membership::releases::{OLDEST_SERVED, check_releases, read_version};
 use crate::peer::message::{Answer, JoinRequest, Request};
+use crate::peer::payload::Version;
 
 /// A seed sends a joiner on to meta's leader, which may have changed by then. More hops mean that nobody knows.
 const HOPS_MAX: usize = 4;
@@ -84,7 +86,7 @@ impl Seeds<'_> {
     /// there.
     ///
     /// # Errors
-    /// [`StartError::JoinRefused`], [`StartError::TooOld`] or [`StartError::JoinTimeout`].
+    /// [`StartError::JoinRefused`], [`StartError::TooOld`], [`StartError::PeerTooOld`] or [`StartError::JoinTimeout`].
     pub(crate) async fn join(
         &self,
         mut request: JoinRequest,
@@ -99,6 +101,9 @@ impl Seeds<'_> {
             let why = match self.ask_to_advertise(client_url, &Request::Join(request.clone()).encode()).await
             {
                 Ok(Answer::Granted { joined, peers }) => return Ok(Grant { joined, format, peers }),
+                Ok(Answer::Refused(Refusal::Format { cluster, .. })) if cluster < OLDEST_SERVED => {
+                    format!("the cluster still has format {cluster}")
+                }
                 Ok(Answer::Refused(Refusal::Format { cluster, .. })) if cluster != format => {
                     cluster.check("the cluster")?;
                     request.format = cluster;
@@ -117,6 +122,7 @@ impl Seeds<'_> {
                 Err(Setback::Later(why)) => why,
             };
             if why != last {
+                check_releases(&self.versions(BTreeSet::new()).await)?;
                 tracing::warn!(reason = why, "not admitted to the cluster yet");
                 last = why;
             }
@@ -248,15 +254,16 @@ impl Seeds<'_> {
         said.max_by_key(Membership::weight).unwrap_or(Membership::Unchanged)
     }
 
-    /// The newest format of the nodes at these addresses, as far as they answer now.
-    pub(crate) async fn format_at(&self, addresses: &BTreeSet<String>) -> Option<Format> {
-        let asked = addresses.iter().filter(|address| *address != self.own);
-        let asked = asked.map(|address| self.ask(address, Request::Version.encode(), WHO_TIMEOUT));
-        let format = |answer| match answer {
-            Ok(Answer::Version(version)) => Some(Format(version.format)),
-            _ => None,
+    /// The versions of the seeds and of the nodes at these addresses, as far as they answer now.
+    pub(crate) async fn versions(&self, mut addresses: BTreeSet<String>) -> Vec<(String, Version)> {
+        addresses.extend(self.others().map(str::to_owned));
+        addresses.remove(self.own);
+        let ask = async |address: String| {
+            let answer =
+                ask_address(&address, self.credentials, Request::Version.encode(), WHO_TIMEOUT).await;
+            Some((address, read_version(answer)?))
         };
-        join_all(asked).await.into_iter().filter_map(format).max()
+        join_all(addresses.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
 
     /// The node that answers at this node's own address, if one does.

@@ -5,4 +5,5 @@ pub(crate) mod contacts;
 pub(crate) mod founding;
 pub(crate) mod identify;
 pub(crate) mod join;
+pub(crate) mod releases;
 pub(crate) mod url_check;

@@ -53,7 +53,6 @@ impl Node {
         if shared.identity.relay_key != RelayKey::MISSING {
             return Ok(shared.identity.relay_key);
         }
-        tracing::info!("the data directory has format 1: waiting for a majority of the nodes to start");
         let mut states = shared.meta.states();
         let agreed = async {
             let state = states.wait_for(|state| state.founded.is_some() && !state.is_of_format_1()).await;

@@ -65,7 +65,7 @@ pub(crate) enum Request {
     Visit(String),
     /// Which nodes do you hear, and who leads meta? Anybody may ask, before nodes are given up that are said to be lost.
     Heard,
-    /// Only format 2 asks this, and the other `Reads…` (`released.rs`).
+    /// Keeps the number of a question that only format 2 asked.
     Reads,
     /// Another version of an app is to run. For the leader of meta.
     ChangeApp(AppOrder),
@@ -151,7 +151,7 @@ pub(crate) enum Answer {
     State(Bytes),
     /// To `Accuse`: of every group that this node has a replica of.
     VoterReports(Vec<(GroupId, VoterReport)>),
-    /// To `AreYou`, `ReadsSecrets`, `ReadsRevocations` and `ReadsCertificates`: yes. To `Revoked` and `AwaitApp`: it is known
+    /// To `AreYou`: yes. To `Revoked` and `AwaitApp`: it is known
     /// here. To `RevokedSince`: no. To `TakeOver`: the replica campaigns. To `AmIIn`: as far as is known here. To `Positions`:
     /// they are remembered. To `Load`: it is taken note of, if it was readable.
     Done,
@@ -175,7 +175,7 @@ pub(crate) enum Answer {
     Visited(UrlCheck),
     /// To `Heard`: the nodes, this one included, and meta's leader if meta has a majority.
     Heard { nodes: BTreeSet<NodeId>, leader: Option<NodeId> },
-    /// To `Reads`.
+    /// Keeps the number of the answer to `Reads`.
     Reads(u8),
     /// To `Introduce`: no. Why, and what to do.
     Unreached(String),

@@ -3,4 +3,3 @@
 pub(crate) mod checks;
 pub(crate) mod message;
 pub(crate) mod payload;
-pub(crate) mod released;

@@ -61,7 +61,6 @@ impl Quarantine {
                         }
                     }
                 }
-                // A node of format 2 refuses the question.
                 other => tracing::debug!(?other, "a node did not report the group's members"),
             }
         }

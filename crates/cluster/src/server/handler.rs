@@ -18,7 +18,6 @@ use crate::node::Shared;
 use crate::node::backups::BackupHandler;
 use crate::peer::checks::LeaderChecks;
 use crate::peer::message::{Answer, Fact, JoinRequest, Request};
-use crate::peer::released::answer_probe;
 
 /// What consensus asks of the node above it. Made before the node, which it does not keep alive.
 #[derive(Default)]
@@ -90,7 +89,7 @@ impl Shared {
                 Ok(Answer::Heard { nodes: self.heard_nodes(), leader: self.contacts.meta_leader() })
             }
             Request::Version => Ok(Answer::Version(self.version())),
-            other => answer_probe(&other).ok_or_else(|| "only members may ask this".to_owned()),
+            _ => Err("only members may ask this".to_owned()),
         }
     }
 

@@ -19,7 +19,6 @@ use hyper_util::rt::TokioIo;
 use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
-use roomkeeper_relay::Carrier;
 use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::{Call, CallError, Deadline, Scope, Setup};
 use roomkeeper_types::RoomName;
@@ -57,7 +56,7 @@ pub(crate) async fn multiplexed(
     let ask = ask(&parts, &caller)?;
     let accepting = Accepting { edge, handshake, parts, ask };
     let who = accepting.who(&caller, None)?;
-    let scope = if ask.relayed { Scope::Relay(Carrier::Released) } else { Scope::Multiplexed };
+    let scope = if ask.relayed { Scope::Relay } else { Scope::Multiplexed };
     Ok(accepting.serve(who, scope, Purpose::Serve))
 }
 
@@ -156,7 +155,7 @@ impl Accepting {
             (Purpose::Serve, Scope::Bound { here: None, .. }) => ConnectionKind::Proxied,
             _ => ConnectionKind::Room,
         };
-        let limits = edge.rooms.limits(matches!(scope, Scope::Relay(_)));
+        let limits = edge.rooms.limits(matches!(scope, Scope::Relay));
         let setup = Setup { principal, scope, peer: parts.extensions.get().cloned() };
         let response = handshake.response();
         let codec = handshake.codec;

@@ -12,14 +12,7 @@ const NEW: &str = "0195d4f2-0000-7000-8000-000000000002";
 
 /// How a client reaches the room `a`.
 #[derive(Debug, Clone, Copy)]
-struct Transport {
-    kind: Kind,
-    /// Whether the nodes use the carriers of a mixed cluster.
-    is_mixed: bool,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum Kind {
+enum Transport {
     Socket(Way),
     Http,
     RelayedHttp,
@@ -28,7 +21,7 @@ enum Kind {
     Centrifuge,
 }
 
-impl Kind {
+impl Transport {
     fn has(self, command: CommandKind, example: &Example) -> bool {
         match self {
             Self::Socket(_) | Self::Fallback { .. } | Self::Centrifuge => true,
@@ -39,17 +32,14 @@ impl Kind {
 }
 
 fn transports() -> impl Iterator<Item = Transport> {
-    let all = Way::ALL.map(Kind::Socket).into_iter().chain([
-        Kind::Http,
-        Kind::RelayedHttp,
-        Kind::Events,
-        Kind::Fallback { polls: false },
-        Kind::Fallback { polls: true },
-        Kind::Centrifuge,
-    ]);
-    let relayed = [Kind::Socket(Way::FarSession), Kind::RelayedHttp];
-    let mixed = relayed.map(|kind| Transport { kind, is_mixed: true });
-    all.map(|kind| Transport { kind, is_mixed: false }).chain(mixed)
+    Way::ALL.map(Transport::Socket).into_iter().chain([
+        Transport::Http,
+        Transport::RelayedHttp,
+        Transport::Events,
+        Transport::Fallback { polls: false },
+        Transport::Fallback { polls: true },
+        Transport::Centrifuge,
+    ])
 }
 
 /// A valid use of a command.
@@ -62,8 +52,6 @@ struct Example {
     shows: Option<(&'static str, Value)>,
     is_message: bool,
     refuses_stranger: bool,
-    /// Whether a cluster of format 3 refuses it, as `grants/reading.rs` and `conversations.rs` show.
-    needs_upgrade: bool,
 }
 
 /// `None`: another file runs the command.
@@ -75,7 +63,6 @@ fn example(kind: CommandKind) -> Option<Example> {
         shows: None,
         is_message: false,
         refuses_stranger: true,
-        needs_upgrade: false,
     };
     let post = |path| Some((Method::POST, path));
     let get = |path| Some((Method::GET, path));
@@ -100,12 +87,9 @@ fn example(kind: CommandKind) -> Option<Example> {
         CommandKind::Signal => {
             Example { fields: json!({ "data": 1 }), http: post("/signal"), is_message: true, ..plain }
         }
-        CommandKind::Page => Example {
-            http: get("/messages?current=true"),
-            shows: Some(("/head", json!(2))),
-            needs_upgrade: true,
-            ..plain
-        },
+        CommandKind::Page => {
+            Example { http: get("/messages?current=true"), shows: Some(("/head", json!(2))), ..plain }
+        }
         CommandKind::History => Example {
             fields: json!({ "from": "beginning" }),
             http: get("/messages"),
@@ -149,7 +133,6 @@ fn example(kind: CommandKind) -> Option<Example> {
             fields: json!({ "meta": { "title": "A" } }),
             http: post("/describe"),
             is_message: true,
-            needs_upgrade: true,
             ..plain
         },
         CommandKind::Notify => Example {
@@ -157,14 +140,12 @@ fn example(kind: CommandKind) -> Option<Example> {
             http: post("/notify"),
             shows: Some(("/level", json!("mentions"))),
             is_message: true,
-            needs_upgrade: true,
             ..plain
         },
         CommandKind::Restrict => Example {
             fields: json!({ "user": "cat", "until": 4_102_444_800_000_u64 }),
             http: post("/restrict"),
             is_message: true,
-            needs_upgrade: true,
             ..plain
         },
         CommandKind::Unread => Example {
@@ -172,21 +153,18 @@ fn example(kind: CommandKind) -> Option<Example> {
             http: post("/v1/unread"),
             shows: Some(("/users", json!({ "ann": { "rooms": 0, "messages": 0, "mentions": 0 } }))),
             refuses_stranger: false,
-            needs_upgrade: true,
             ..plain
         },
         CommandKind::Search => Example {
             fields: json!({ "q": "lunch" }),
             http: post("/search"),
             shows: Some(("/hits", json!([]))),
-            needs_upgrade: true,
             ..plain
         },
         CommandKind::Links => Example {
             fields: json!({ "files": [NEW] }),
             http: post("/links"),
             shows: Some(("/links", json!({}))),
-            needs_upgrade: true,
             ..plain
         },
     })
@@ -252,14 +230,10 @@ async fn each(
 ) {
     for (kind, example) in CommandKind::ALL.iter().filter_map(|kind| Some((*kind, example(*kind)?))) {
         for transport in transports() {
-            if !transport.kind.has(kind, &example) {
-                continue;
-            }
-            if example.needs_upgrade && transport.is_mixed {
+            if !transport.has(kind, &example) {
                 continue;
             }
             let cluster = Cluster::new(4);
-            cluster.set_format_3(transport.is_mixed);
             let owner = Served::start(&cluster, config()).await;
             let other = Served::start(&cluster, config()).await;
             cluster.set_owner_of_all(owner.id());
@@ -278,15 +252,15 @@ async fn each(
             // The rates forget these messages.
             tokio::time::advance(std::time::Duration::from_secs(1)).await;
             owner.rooms.reconfigure(GatewayConfig { rates: rates.clone(), ..config() });
-            let mut caller = match transport.kind {
-                Kind::Socket(way) => Caller::Socket(way.open(&owner, &other, "a", user).await.into()),
-                Kind::Events => Caller::Events(format!("{}/v1/rooms/a/events?user={user}", other.url)),
-                Kind::Fallback { polls } => Caller::Fallback(
+            let mut caller = match transport {
+                Transport::Socket(way) => Caller::Socket(way.open(&owner, &other, "a", user).await.into()),
+                Transport::Events => Caller::Events(format!("{}/v1/rooms/a/events?user={user}", other.url)),
+                Transport::Fallback { polls } => Caller::Fallback(
                     Fallback::open(&other, &owner, json!({ "user": user }), polls).await.into(),
                 ),
-                Kind::Centrifuge => Caller::Centrifuge(Centrifuge::connect(&other, user).await.into()),
-                Kind::Http => Caller::Http(owner.rest().with("roomkeeper-user", user).into()),
-                Kind::RelayedHttp => Caller::Http(other.rest().with("roomkeeper-user", user).into()),
+                Transport::Centrifuge => Caller::Centrifuge(Centrifuge::connect(&other, user).await.into()),
+                Transport::Http => Caller::Http(owner.rest().with("roomkeeper-user", user).into()),
+                Transport::RelayedHttp => Caller::Http(other.rest().with("roomkeeper-user", user).into()),
             };
             check(&mut caller, kind, &example, format!("{kind:?} by {transport:?}")).await;
         }

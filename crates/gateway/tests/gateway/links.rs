@@ -196,35 +196,3 @@ async fn only_nodes_open_links_and_only_links_have_channels() {
     let (header, mark) = owner.relay_mark("POST /v1/channel");
     assert_eq!(owner.rest().with(header, mark).post("/v1/channel", json!({})).await.code(), "not_found");
 }
-
-#[tokio::test(start_paused = true)]
-async fn clients_from_before_and_after_an_upgrade_each_get_events_once() {
-    for format in [3, 4] {
-        let (cluster, owner, relay) = two_nodes().await;
-        let told = json!({ "presence": true });
-        cluster.set_format_3(format == 3);
-        cluster.set_format_4(true);
-        let (mut ann, _) = Way::FarSession.join((&owner, &relay), "a", "ann", told.clone()).await;
-        assert_eq!(
-            owner.scrape().value("connections{kind=\"channel\"}"),
-            if format == 3 { 0.0 } else { 2.0 }
-        );
-        assert_eq!(ann.push().await.unwrap()["presence"]["count"], 1);
-        cluster.set_format_3(false);
-        cluster.set_format_4(false);
-        let (mut bob, _) = Way::FarSession.join((&owner, &relay), "a", "bob", told).await;
-        for client in [&mut ann, &mut bob] {
-            assert_eq!(client.push().await.unwrap()["presence"]["count"], 2);
-        }
-        ann.ok("signal", json!({ "room": "a", "data": 1 })).await;
-        bob.ok("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 2 }] })).await;
-        for client in [&mut ann, &mut bob] {
-            let pushes = [client.push().await.unwrap(), client.push().await.unwrap()];
-            assert!(pushes.iter().any(|push| push["signal"]["data"] == 1), "{pushes:?}");
-            assert!(pushes.iter().any(|push| push["messages"]["items"][0]["data"] == 2), "{pushes:?}");
-            while !client.is_quiet_for(Duration::from_millis(500)).await {
-                assert!(client.push().await.unwrap()["presence"].is_object());
-            }
-        }
-    }
-}

@@ -94,20 +94,6 @@ async fn member_whose_place_was_taken_during_the_pause_is_told_to_join_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn subscriber_is_told_to_join_again_before_format_5() {
-    let (cluster, [first, second, third]) = nodes().await;
-    cluster.set_format_4(true);
-    let mut clients = [socket(&first, "ann").await, socket(&third, "bob").await];
-    for client in &mut clients {
-        client.ok("join", json!({ "room": "a" })).await;
-    }
-    cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
-    for client in &mut clients {
-        assert_eq!(client.push().await.unwrap()["moved"]["node"], 2);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn credit_stays_and_can_be_raised_during_the_pause() {
     let (cluster, [first, second, _]) = nodes().await;
     let shard = cluster.shard_of("a");
@@ -224,29 +210,25 @@ async fn members_return_as_they_were() {
 
 #[tokio::test(start_paused = true)]
 async fn inbox_line_counts_what_was_stored_during_the_pause_and_afterwards() {
-    for has_format_4 in [false, true] {
-        let (cluster, nodes) = nodes().await;
-        cluster.set_format_4(has_format_4);
-        let shard = cluster.shard_of("a");
-        let mut bob = socket(&nodes[2], "bob").await;
-        bob.publish(Some("a"), json!(1)).await;
-        let mut ann = socket(&nodes[0], "ann").await;
-        let mut unread =
-            ann.ok("watch", json!({ "room": "a", "view": SUMMARY })).await["value"]["unread"].take();
-        for (stored, next) in [(3, 1), (5, 2), (7, 0)] {
-            cluster.set_owner(shard, None);
-            cluster.append(shard, "a", json!("during"));
-            cluster.set_owner(shard, Some(nodes[next].id()));
-            bob.publish(Some("a"), json!("afterwards")).await;
-            while unread != stored {
-                let push = ann.push().await.unwrap();
-                assert!(push["view"]["value"]["unread"].as_u64() >= unread.as_u64(), "{push}");
-                unread = push["view"]["value"]["unread"].clone();
-            }
+    let (cluster, nodes) = nodes().await;
+    let shard = cluster.shard_of("a");
+    let mut bob = socket(&nodes[2], "bob").await;
+    bob.publish(Some("a"), json!(1)).await;
+    let mut ann = socket(&nodes[0], "ann").await;
+    let mut unread = ann.ok("watch", json!({ "room": "a", "view": SUMMARY })).await["value"]["unread"].take();
+    for (stored, next) in [(3, 1), (5, 2), (7, 0)] {
+        cluster.set_owner(shard, None);
+        cluster.append(shard, "a", json!("during"));
+        cluster.set_owner(shard, Some(nodes[next].id()));
+        bob.publish(Some("a"), json!("afterwards")).await;
+        while unread != stored {
+            let push = ann.push().await.unwrap();
+            assert!(push["view"]["value"]["unread"].as_u64() >= unread.as_u64(), "{push}");
+            unread = push["view"]["value"]["unread"].clone();
         }
-        let repeated = nodes[0].scrape().value("resumptions_total");
-        assert_eq!(repeated, if has_format_4 { 3.0 } else { 0.0 });
     }
+    let repeated = nodes[0].scrape().value("resumptions_total");
+    assert_eq!(repeated, 0.0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -113,15 +113,13 @@ async fn owner_gets_only_the_time_left_of_a_relayed_publish() {
 #[tokio::test(start_paused = true)]
 async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
     const PAUSE: Duration = Duration::from_millis(500);
-    // Before format 5, the watch is relayed like that of an app's view.
-    for has_format_4 in [false, true] {
+    // A room socket's watch is relayed like that of an app's view.
+    for scope in [Scope::Multiplexed, Scope::Bound { room: "a".parse().unwrap(), here: None }] {
         let (cluster, owner, other) = two_nodes().await;
-        cluster.set_format_4(has_format_4);
         let mut publisher = owner.room("a").await;
         publisher.publish(None, json!("first")).await;
         let principal = Principal::unverified("ann".parse().unwrap());
-        let (connection, mut deliveries) =
-            other.rooms.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+        let (connection, mut deliveries) = other.rooms.connect(Setup { principal, peer: None, scope });
         let (requests, received) = futures::channel::mpsc::unbounded();
         tokio::spawn(connection.serve(received));
         for id in 1..=2 {

@@ -22,11 +22,11 @@ pub const LINK_PATH: &str = "/v1/link";
 pub const PROTOCOL: &str = "roomkeeper-link";
 /// Where a channel begins, on a link only.
 pub const CHANNEL_PATH: &str = "/v1/channel";
-/// Where a node mirrors a shard, whose number is the next segment. On a link only, from format 5 on.
+/// Where a node mirrors a shard, whose number is the next segment. On a link only.
 pub const MIRRORS_PATH: &str = "/v1/mirrors";
-/// Where a node follows the summaries of a shard, whose number is the next segment. On a link only, from format 5 on.
+/// Where a node follows the summaries of a shard, whose number is the next segment. On a link only.
 pub const SUMMARIES_PATH: &str = "/v1/summaries";
-/// Where a node sends a step of an upload or a download, in the room of the next segment. On a link only, from format 5 on.
+/// Where a node sends a step of an upload or a download, in the room of the next segment. On a link only.
 pub const FILES_PATH: &str = "/v1/files";
 
 /// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 const REASON: &str = "the node is about to join or found its cluster";
-/// For how long clients wait for a node without a relay key before they are told that it is starting.
+/// For how long clients wait for a node with an old directory before they are told that it is starting.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Answers on the client port, until the guard is dropped: `/healthz` says which process this is, everything else that it
@@ -50,7 +50,7 @@ pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -
     Ok(stop.drop_guard())
 }
 
-/// Returns the cluster's relay key. If that takes a while, as at the first start on a directory of format 1, the client
+/// Returns the cluster's relay key once the node may serve. If that takes a while, as at the first start on an old directory, the client
 /// port says meanwhile that the node is starting.
 ///
 /// # Errors
@@ -60,7 +60,10 @@ pub(crate) async fn await_relay_key(
     listener: &TcpListener,
     connections: Connections,
 ) -> Result<RelayKey, String> {
-    let mut key = std::pin::pin!(node.relay_key());
+    let mut key = std::pin::pin!(async {
+        node.await_served_format().await?;
+        node.relay_key().await
+    });
     if let Ok(key) = tokio::time::timeout(SILENCE_MAX, &mut key).await {
         return key;
     }

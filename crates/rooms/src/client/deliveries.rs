@@ -148,9 +148,7 @@ impl Deliveries {
             Outgoing::Close(code, reason) => return Some(Delivery::Close(code, reason)),
             Outgoing::Push(push) => return (!client.is_cut_off()).then_some(Delivery::Push(push)),
             Outgoing::Relayed(room, push, _permit) => {
-                let subscription = self.rooms.get(&room).and_then(|id| self.subscriptions.get_mut(*id));
-                let is_unchecked = subscription.is_some_and(|it| it.has_lost_exemption());
-                return (may_receive(&room) && !is_unchecked).then_some(Delivery::Push(push));
+                return may_receive(&room).then_some(Delivery::Push(push));
             }
             Outgoing::View(view, ticket) => match client.watches.take(&view, ticket) {
                 Unwritten::Value(push) => return may_receive(&view.room).then_some(Delivery::Push(push)),

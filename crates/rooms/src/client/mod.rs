@@ -28,7 +28,6 @@ use roomkeeper_protocol::{
     CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
     Reply, ReplySize, Seen,
 };
-use roomkeeper_relay::Carrier;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
@@ -165,7 +164,7 @@ pub enum Scope {
         here: Option<LocalRoom>,
     },
     /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
-    Relay(Carrier),
+    Relay,
 }
 
 /// Why a client is disconnected.
@@ -188,8 +187,6 @@ pub struct Client {
     pub(crate) is_bound: bool,
     /// See [`Scope::Relay`].
     pub(crate) is_relay: bool,
-    /// Whether it is a relay on a link, whose node fans out signals and presence itself.
-    pub(crate) is_linked: bool,
     /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
     pub(crate) stop: CancellationToken,
     /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
@@ -242,8 +239,7 @@ impl Client {
             publishes: rooms.publishes.for_socket(),
             rooms,
             is_bound: matches!(scope, Scope::Bound { .. }),
-            is_relay: matches!(scope, Scope::Relay(_)),
-            is_linked: matches!(scope, Scope::Relay(Carrier::Link)),
+            is_relay: matches!(scope, Scope::Relay),
             ready: Arc::default(),
             watches: Watches::default(),
             who: Arc::new(Mutex::new(principal)),

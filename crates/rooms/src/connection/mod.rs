@@ -132,7 +132,7 @@ impl Connection {
         let mobility = match *scope {
             Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
             Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
-            Scope::Relay(_) => Mobility::Relay,
+            Scope::Relay => Mobility::Relay,
         };
         let mut inbox = Inbox::new(requests, &client);
         let commands = async {
@@ -140,7 +140,7 @@ impl Connection {
                 Scope::Bound { room, here } => {
                     serve_bound(&client, &mut inbox, &mut Pipeline::bound(client.clone(), room, here)).await
                 }
-                Scope::Multiplexed | Scope::Relay(_) => serve_multiplexed(&client, &mut inbox).await,
+                Scope::Multiplexed | Scope::Relay => serve_multiplexed(&client, &mut inbox).await,
             }
         };
         let dismissal = pin!(async {

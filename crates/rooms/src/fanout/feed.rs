@@ -43,7 +43,7 @@ pub(crate) struct Feed {
     subscribers: AtomicU64,
     state: Mutex<State>,
     /// Under a separate lock, so that the apply thread does not wait while many are woken.
-    waiters: Mutex<Waiters>,
+    waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
     /// Subscribers to wake for events.
     event_waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
     /// Whether there are events for which subscribers were not woken yet.
@@ -54,14 +54,6 @@ pub(crate) struct Feed {
     pub(super) members: Mutex<Members>,
     /// Whether it is in the hub's list of feeds whose members have changed.
     pub(super) changed_members: AtomicBool,
-}
-
-/// A feed's subscribers.
-#[derive(Default)]
-struct Waiters {
-    readers: HashMap<u64, Arc<Waiter>>,
-    /// Clients of nodes of format 4, which get messages and events there. Only an alert wakes them.
-    absent: HashMap<u64, Arc<Waiter>>,
 }
 
 /// Which events.
@@ -272,12 +264,11 @@ impl Feed {
             due.extend(self.event_waiters.lock().values().cloned());
         }
         if self.has_alert.swap(false, Ordering::AcqRel) {
-            let waiters = self.waiters.lock();
-            waiters.readers.values().chain(waiters.absent.values()).for_each(|waiter| waiter.wake_anyway());
+            self.waiters.lock().values().for_each(|waiter| waiter.wake_anyway());
         }
         if self.has_messages.swap(false, Ordering::AcqRel) {
             fresh = self.fresh.swap(0, Ordering::Relaxed);
-            let waiters = &self.waiters.lock().readers;
+            let waiters = self.waiters.lock();
             due.extend(waiters.values().cloned());
             self.listeners.delivered(fresh, waiters.len() as u64);
         }
@@ -292,7 +283,7 @@ impl Feed {
     }
 
     pub(super) fn register(&self, id: u64, waiter: Arc<Waiter>) {
-        self.waiters.lock().readers.insert(id, waiter);
+        self.waiters.lock().insert(id, waiter);
     }
 
     /// One registration stands for another number of subscribers.
@@ -301,13 +292,6 @@ impl Feed {
             count.fetch_add(now, Ordering::Relaxed);
             count.fetch_sub(former, Ordering::Relaxed);
         }
-    }
-
-    pub(super) fn make_absent(&self, id: u64) {
-        self.event_waiters.lock().remove(&id);
-        let mut waiters = self.waiters.lock();
-        let reader = waiters.readers.remove_entry(&id);
-        waiters.absent.extend(reader);
     }
 
     /// Adds a watch, which sees all batches from the returned offset on.
@@ -336,9 +320,8 @@ impl Feed {
     pub(super) fn unregister(&self, id: u64) -> bool {
         self.event_waiters.lock().remove(&id);
         let mut waiters = self.waiters.lock();
-        waiters.readers.remove(&id);
-        waiters.absent.remove(&id);
-        waiters.readers.is_empty() && waiters.absent.is_empty()
+        waiters.remove(&id);
+        waiters.is_empty()
     }
 
     /// Whether the caller must put the feed on the hub's list.

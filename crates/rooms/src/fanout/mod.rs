@@ -98,11 +98,6 @@ impl Hub {
         self.effect_listeners.write().push(listener);
     }
 
-    /// A hub that shares its counters with another one.
-    pub(crate) fn counting_with(others: &Self) -> Arc<Self> {
-        Arc::new(Self { counts: others.counts.clone(), ..Self::default() })
-    }
-
     /// A hub that counts its subscriptions with another one, but not its feeds: the other hub may have the same rooms.
     pub(crate) fn counting_subscriptions_with(others: &Self) -> Arc<Self> {
         let counts = FanOut { subscriptions: others.counts.subscriptions.clone(), ..FanOut::default() };
@@ -183,14 +178,6 @@ impl Hub {
     pub(crate) fn put(&self, life: LifeId, batch: Batch) {
         if let Some(feed) = self.feed(life) {
             feed.append(batch);
-            self.mark_dirty(&feed);
-        }
-    }
-
-    /// Notes how far the life's log reaches, and wakes its subscribers.
-    pub(crate) fn reached(&self, life: LifeId, next: Offset) {
-        if let Some(feed) = self.feed(life) {
-            feed.reached(next);
             self.mark_dirty(&feed);
         }
     }
@@ -387,11 +374,6 @@ impl Subscriber {
             self.hub.counts.subscriptions.dec();
         }
         self.feed.recount(former.unwrap_or(1), subscribers);
-    }
-
-    /// Stops waking it for messages and events, because its client gets them from a node of format 4.
-    pub(crate) fn make_absent(&self) {
-        self.feed.make_absent(self.id);
     }
 
     /// Whether `retain_ms` has changed since it subscribed.

@@ -101,7 +101,7 @@ impl Followed {
         reading.take(ask.from, || {
             let mut reply = oneshot::channel().1;
             self.follower.change(|rooms| {
-                reply = rooms.pages.want(&self.following.room, (ask.life, ask.from), ask.to, waiter.clone());
+                reply = rooms.pages.want((ask.life, ask.from), ask.to, waiter.clone());
                 true
             });
             reply

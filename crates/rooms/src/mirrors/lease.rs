@@ -20,7 +20,7 @@ use super::Node;
 use crate::host::Owner;
 
 /// How often a node is asked something, so that its [`Lease`] lasts.
-pub(super) const RENEW_EVERY: Duration = Duration::from_millis(500);
+const RENEW_EVERY: Duration = Duration::from_millis(500);
 /// How long an answer counts after its question. An owner that hears no quorum for as long loses its rooms.
 const GOOD_FOR: Duration = Duration::from_millis(1_500);
 
@@ -101,7 +101,7 @@ impl Probes {
         let hello = Hello { client: Some("roomkeeper relay".to_owned()), ..Hello::default() };
         let behalf = Behalf::Of(node_identity(host.identity().node));
         let asking = async {
-            match Channel::open(peers, peers.carrier(), &owner, behalf, hello, probe.clone()).await {
+            match Channel::open(peers, &owner, behalf, hello, probe.clone()).await {
                 Ok(channel) => loop {
                     sleep(RENEW_EVERY).await;
                     channel.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;

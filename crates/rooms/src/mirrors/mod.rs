@@ -13,14 +13,12 @@
 //! - `lease`: whether an owner has answered recently. A node that was paused finds outdated messages in its sockets.
 //! - `recency`: the same for one stream, also of summaries.
 //! - `shedding`: the events that give way while joins wait.
-//! - `released`: the mirrors of a cluster that does not have format 5 yet.
 
 mod followed;
 mod follower;
 mod lease;
 mod pages;
 mod recency;
-pub(crate) mod released;
 mod rooms;
 #[cfg(test)]
 mod rooms_test;
@@ -111,8 +109,6 @@ impl Node {
 pub(crate) enum Readiness {
     /// They may.
     Ready,
-    /// The room's owner does not send its messages yet: the subscription is woken when it does.
-    NotYet,
     /// The ownership is in doubt: it may be over, or this node was held up.
     Doubtful,
 }
@@ -136,19 +132,11 @@ pub(crate) struct Mirrors {
     /// Counts the subscriptions that could not be continued under a new owner.
     failures: Counter,
     limited: Limited,
-    pub(crate) released: released::Mirrors,
 }
 
 impl Mirrors {
     pub(crate) fn new(node: Node, failures: Counter, limited: Limited) -> Self {
-        Self {
-            shards: Mutex::default(),
-            probes: Probes::new(node.clone()),
-            failures,
-            limited,
-            released: released::Mirrors::new(node.clone()),
-            node,
-        }
+        Self { shards: Mutex::default(), probes: Probes::new(node.clone()), failures, limited, node }
     }
 
     /// Joins a room of a shard at its owner. `feeder` serves the shard while this node owns it.

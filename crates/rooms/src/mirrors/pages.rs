@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_types::{LifeId, Offset, RoomName};
+use roomkeeper_types::{LifeId, Offset};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -93,12 +93,10 @@ pub(crate) struct Pages {
 pub(crate) struct PageRequest {
     /// Identifies its answer.
     pub(crate) number: u64,
-    pub(crate) room: RoomName,
     pub(crate) ask: PageAsk,
 }
 
 struct Wanted {
-    room: RoomName,
     to: Offset,
     readers: Vec<(oneshot::Sender<PageReply>, Arc<Waiter>)>,
 }
@@ -107,7 +105,6 @@ impl Pages {
     /// Adds a reader of a page, which may end before `to`. Wakes it when the page has arrived, or never will.
     pub(crate) fn want(
         &mut self,
-        room: &RoomName,
         id: PageId,
         to: Offset,
         waiter: Arc<Waiter>,
@@ -115,7 +112,7 @@ impl Pages {
         let (sender, receiver) = oneshot::channel();
         let wanted = self.queued.entry(id).or_insert_with(|| {
             self.queue.push_back(id);
-            Wanted { room: room.clone(), to, readers: Vec::new() }
+            Wanted { to, readers: Vec::new() }
         });
         wanted.readers.push((sender, waiter));
         receiver
@@ -131,7 +128,7 @@ impl Pages {
             queued.find(|(_, wanted)| wanted.readers.iter().any(|(reader, _)| !reader.is_closed()))?;
         self.requests += 1;
         let ask = PageAsk { life, from, to: wanted.to };
-        let request = PageRequest { number: self.requests, room: wanted.room.clone(), ask };
+        let request = PageRequest { number: self.requests, ask };
         self.in_flight.insert(request.number, wanted);
         Some(request)
     }
@@ -170,7 +167,7 @@ mod tests {
         let life = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
         let ready = Arc::<Ready>::default();
         let waiter = Waiter::new(1, ready.clone());
-        (pages.want(&"a".parse().unwrap(), (life, Offset(from)), Offset(99), waiter), ready)
+        (pages.want((life, Offset(from)), Offset(99), waiter), ready)
     }
 
     fn is_woken(ready: &Ready) -> bool {

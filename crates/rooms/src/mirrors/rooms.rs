@@ -268,7 +268,7 @@ impl MirroredRooms {
                 subscribers: room.subscribers,
             }));
         }
-        let page = |PageRequest { number, ask, .. }| Request::Page(number, ask);
+        let page = |PageRequest { number, ask }| Request::Page(number, ask);
         self.queued.pop_front().or_else(|| self.pages.next_ask().map(page))
     }
 

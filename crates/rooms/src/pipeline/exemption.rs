@@ -40,7 +40,7 @@ impl Pipeline {
         // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
         self.exemption.was_exempt.store(false, Ordering::Release);
         self.exemption.note_token(&self.client, &self.room);
-        if !self.receives_from_upstream() || self.client.rooms.host.has_format_2() {
+        if !self.receives_from_upstream() {
             return;
         }
         let room = RoomRef { room: None, life: self.life() };

@@ -52,8 +52,8 @@ impl Begun {
 
 /// Whether the owner sends a relayed client everything over its own channel. A held message must arrive before its confirmation, and two
 /// streams keep no common order. The membership of a range's reader ends with the range.
-pub(super) fn is_served_by_owner(join: &Join, is_linked: bool) -> bool {
-    join.isolation == Isolation::Uncommitted || (is_linked && matches!(join.from, From::Range(..)))
+pub(super) fn is_served_by_owner(join: &Join) -> bool {
+    join.isolation == Isolation::Uncommitted || matches!(join.from, From::Range(..))
 }
 
 impl Pipeline {
@@ -63,7 +63,7 @@ impl Pipeline {
 
     /// Whether a mirror serves this join, unless its client is bound to a room of this node.
     pub(super) fn is_mirrored(&self, join: &Join) -> bool {
-        !is_served_by_owner(join, true) && !self.client.is_relay && self.client.rooms.host.has_format_5()
+        !is_served_by_owner(join) && !self.client.is_relay
     }
 
     /// Joins without an upstream, at whichever node owns the room.
@@ -103,7 +103,7 @@ impl Pipeline {
                 }
                 joining
             }
-            Some(Upstream::Remote(upstream)) => upstream.join(join, past, responder).await,
+            Some(Upstream::Remote(upstream)) => upstream.join(join, responder).await,
             None => Err(responder),
         };
         joining.map(|begun| self.note_join(begun, join, taken)).err()
@@ -236,7 +236,7 @@ impl Pipeline {
             return responder.answer(Err(Error::bad_request("credit: the room was joined without credit")));
         }
         if let Some(Upstream::Remote(upstream)) = &mut self.upstream
-            && upstream.is_served_whole()
+            && upstream.is_joined()
         {
             return upstream.ask(Command::Credit(credit), responder).await;
         }

@@ -18,13 +18,11 @@ use crate::host::Route;
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Pipeline {
-    /// Whether this view follows its room by itself. A bound client and a relaying node must hear of each move instead, and an owner of
-    /// an earlier release serves summaries only as views.
+    /// Whether this view follows its room by itself. A bound client and a relaying node must hear of each move instead.
     pub(super) fn is_line(&self, view: &ViewId) -> bool {
         view.is_summary()
             && !self.client.is_bound
             && !self.client.is_relay
-            && self.client.rooms.host.has_format_5()
             && !self.client.watches.is_upstream(view)
     }
 

@@ -6,7 +6,7 @@
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `admit`: how reads wait.
-//! - `requests`: all other commands. `joins`: the subscription. `released`: relayed joins before format 5.
+//! - `requests`: all other commands. `joins`: the subscription.
 //! - `views`, `lines`: how watches begin and end. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resumption`, `resume`: continuing views under the next owner.
@@ -19,7 +19,6 @@ mod lines;
 mod moves;
 mod multiplexer;
 mod relays;
-mod released;
 mod remote;
 mod requests;
 mod resume;

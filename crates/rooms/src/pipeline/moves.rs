@@ -18,7 +18,6 @@ use crate::call::{Call, CallError, Deadline};
 use crate::client::{Client, Responder};
 use crate::errors;
 use crate::host::{Owner, Tenure};
-use crate::local::check_proofs_enabled;
 use crate::router::{OWNERSHIP_ENDS, route_after};
 
 impl Pipeline {
@@ -88,10 +87,6 @@ impl Pipeline {
         }
         let rooms = self.client.rooms.clone();
         let placing = async {
-            // An owner of format 1 would not see the option, and create a room without proofs.
-            if create.options.proofs == Some(true) {
-                check_proofs_enabled(&rooms).await?;
-            }
             match create.placement {
                 Some(Placement::LeastLoaded) => {
                     rooms.router.place(&self.room, deadline.owner).await.map(Some)

@@ -123,7 +123,7 @@ impl Relay {
         let hello =
             Hello { user, device: client.device(), session: client.resumed_connection(), ..Hello::default() };
         let peers = &client.rooms.peers;
-        let channel = Channel::open(peers, peers.carrier(), owner, behalf, hello, rooms.clone()).await?;
+        let channel = Channel::open(peers, owner, behalf, hello, rooms.clone()).await?;
         client.rooms.metrics.relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
         Ok(Arc::new(Self {
             client: client.clone(),
@@ -178,8 +178,8 @@ pub(crate) enum RelayState {
     /// Not subscribed. Pushes that still arrive belong to an earlier subscription.
     #[default]
     Idle,
-    /// Subscribed. `whole`: messages come over this channel too.
-    Joined { whole: bool },
+    /// Subscribed, with everything coming over this channel.
+    Joined,
     /// The node does not own the room.
     Moved(Box<OwnerHint>),
 }
@@ -241,13 +241,12 @@ impl RelayedRooms {
     /// Removes a room's upstream. Returns whether the client was subscribed through it.
     pub(crate) fn remove(&self, room: &RoomName) -> bool {
         let state = self.rooms.lock().remove(room);
-        state.is_some_and(|state| matches!(*state.0.get(), RelayState::Joined { .. }))
+        state.is_some_and(|state| matches!(*state.0.get(), RelayState::Joined))
     }
 
-    /// Whether a push of the room is for the client; `messages`: it needs a `whole` subscription.
-    fn takes(&self, room: &RoomName, messages: bool) -> bool {
-        let takes = |state: &RelayState| matches!(state, RelayState::Joined { whole } if *whole || !messages);
-        self.rooms.lock().get(room).is_some_and(|state| takes(&state.0.get()))
+    /// Whether a push of the room is for the client.
+    fn takes(&self, room: &RoomName) -> bool {
+        self.rooms.lock().get(room).is_some_and(|state| matches!(*state.0.get(), RelayState::Joined))
     }
 }
 
@@ -270,7 +269,7 @@ impl Listener for RelayedRooms {
             }
             Push::Deleted { room, life } => {
                 // Others hear of it over the node's mirror, after the last message.
-                if self.takes(room, true) {
+                if self.takes(room) {
                     self.client.note_deleted(room, true);
                     self.client.push(Push::Deleted { room: room.clone(), life: *life });
                 }
@@ -284,7 +283,7 @@ impl Listener for RelayedRooms {
             Push::Presence(presence) => &presence.room,
             Push::Redirect(_) | Push::Resumed { .. } | Push::View(_) => return,
         };
-        if !self.takes(room, matches!(push, Push::Messages { .. })) {
+        if !self.takes(room) {
             return;
         }
         // Never closed.

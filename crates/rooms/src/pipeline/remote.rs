@@ -7,45 +7,34 @@ use std::sync::Arc;
 
 use futures::future::OptionFuture;
 use roomkeeper_protocol::{
-    Command, Error, ErrorCode, Heartbeat, Join, JoinOk, OwnerHint, Publish, Reply, RoomRef, Seen, Watch,
+    Command, Error, ErrorCode, Heartbeat, Join, OwnerHint, Publish, Reply, RoomRef, Seen, Watch,
 };
-use roomkeeper_relay::{Carrier, Done};
+use roomkeeper_relay::Done;
 use roomkeeper_types::{LifeId, NodeId, RoomName};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::joins::{Begun, Joining, Served, is_served_by_owner};
+use super::joins::{Begun, Joining, Served};
 use super::relays::{Relay, RelayState, RelayedRoom};
 use super::window::InFlight;
 use crate::app_runtime::ViewId;
 use crate::client::{Attempt, Client, Outgoing, Responder};
 use crate::errors;
 use crate::host::{Owner, Tenure};
-use crate::subscription::DeliveredFrom;
 
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// What the owner sends over the channel of a client that has joined there.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Service {
-    Everything,
-    Events,
-    Nothing,
-}
-
 /// A client's upstream for a room that another node owns.
 pub(crate) struct RemoteUpstream {
-    pub(super) client: Arc<Client>,
-    pub(super) relay: Arc<Relay>,
+    client: Arc<Client>,
+    relay: Arc<Relay>,
     room: RoomName,
-    pub(super) owner: Owner,
+    owner: Owner,
     state: Arc<RelayedRoom>,
     /// Cancelled when a mirror loses this owner, if the client's subscription ends with that.
-    pub(super) messages_lost: Option<CancellationToken>,
-    /// Whether the owner was last told that the client is present.
-    here: bool,
+    messages_lost: Option<CancellationToken>,
     /// Cancelled when the room has a newer owner, as this one may have died silently.
     overtaken: CancellationToken,
     /// Shared with each `watch` of the client until the owner has answered it.
@@ -67,7 +56,6 @@ impl RemoteUpstream {
             owner,
             state,
             messages_lost: None,
-            here: true,
             overtaken,
             asked_views: Arc::default(),
             asked: Arc::default(),
@@ -121,42 +109,20 @@ impl RemoteUpstream {
         }
     }
 
-    /// Joins over the client's channel, and answers.
-    pub(super) async fn join(
-        &mut self,
-        join: &Join,
-        past: Option<DeliveredFrom>,
-        responder: Responder,
-    ) -> Joining<Begun> {
-        if !is_served_by_owner(join, self.relay.channel.carrier() == Carrier::Link) {
-            return self.join_released(join, past, responder).await;
-        }
-        let joined = self.relay_join(join.clone(), Service::Everything, responder).await?;
-        Ok(joined.map(|(ok, _)| Begun::new(&ok, Served::Upstream)))
-    }
-
-    /// Sends a join. If pushes follow its reply on the channel, the reply is passed on where it arrives. Otherwise the responder comes back.
-    pub(super) async fn relay_join(
-        &mut self,
-        join: Join,
-        service: Service,
-        responder: Responder,
-    ) -> Joining<(JoinOk, Option<Responder>)> {
+    /// Joins over the client's channel. The reply is passed on where it arrives, because pushes follow it there.
+    pub(super) async fn join(&mut self, join: &Join, responder: Responder) -> Joining<Begun> {
         let (joined, outcome) = oneshot::channel();
         let client = self.client.clone();
         let rooms = self.relay.rooms.clone();
         let done = move |reply: Result<Reply, Error>| {
             let outcome = match reply {
                 Ok(Reply::Join(ok)) => {
-                    rooms.set(&ok.room, RelayState::Joined { whole: service == Service::Everything });
+                    rooms.set(&ok.room, RelayState::Joined);
                     // Only messages of the new subscription follow the reply.
                     client.send(Outgoing::Unsubscribe(ok.room.clone()));
-                    if service == Service::Nothing {
-                        Ok((ok, Some(responder)))
-                    } else {
-                        responder.answer(Ok(Reply::Join(ok.clone())));
-                        Ok((ok, None))
-                    }
+                    let begun = Begun::new(&ok, Served::Upstream);
+                    responder.answer(Ok(Reply::Join(ok)));
+                    Ok(begun)
                 }
                 Ok(_) => Err((errors::mixed_up(), responder)),
                 Err(error) => Err((error, responder)),
@@ -164,10 +130,9 @@ impl RemoteUpstream {
             // If the receiver is dropped, the client is gone.
             drop(joined.send(outcome));
         };
-        self.relay.call(self.name(Command::Join(join)), Box::new(done)).await;
+        self.relay.call(self.name(Command::Join(join.clone())), Box::new(done)).await;
         match outcome.await {
             Ok(Ok(joined)) => {
-                self.here = true;
                 self.messages_lost = None;
                 Ok(Some(joined))
             }
@@ -186,33 +151,21 @@ impl RemoteUpstream {
 
     /// The client reads a mirror from now on. The upstream is lost with `messages_lost`.
     pub(super) fn replace_subscription(&mut self, messages_lost: Option<CancellationToken>) {
-        if matches!(*self.state.get(), RelayState::Joined { .. }) {
+        if self.is_joined() {
             self.unsubscribe();
         }
         self.messages_lost = messages_lost;
     }
 
     /// Whether the owner sends the client's messages over the client's own channel.
-    pub(crate) fn is_served_whole(&self) -> bool {
-        matches!(*self.state.get(), RelayState::Joined { whole: true })
+    pub(crate) fn is_joined(&self) -> bool {
+        matches!(*self.state.get(), RelayState::Joined)
     }
 
-    /// Passes on what the client has received to where its messages come from, and to the owner whether it is
-    /// present, if that has changed.
+    /// Tells the owner what the client has received, and ignores the reply.
     pub(crate) async fn beat(&mut self, seen: Seen) {
-        let changed = std::mem::replace(&mut self.here, seen.here) != seen.here;
-        let told = if self.is_served_whole() {
-            Some(seen)
-        } else {
-            let here = changed.then(|| Seen { here: seen.here, seen: Vec::new(), upto: None });
-            self.client.send(Outgoing::Beat(self.room.clone(), Box::new(seen)));
-            here
-        };
-        if let Some(told) = told {
-            let heartbeat = Heartbeat { rooms: vec![(Some(self.room.clone()), told)] };
-            // The reply is ignored.
-            self.send(Command::Heartbeat(heartbeat), Box::new(drop)).await;
-        }
+        let heartbeat = Heartbeat { rooms: vec![(Some(self.room.clone()), seen)] };
+        self.send(Command::Heartbeat(heartbeat), Box::new(drop)).await;
     }
 
     /// Ends the subscription at the owner, and answers.

@@ -60,7 +60,6 @@ impl Pipeline {
     pub(super) fn can_resume(&self, lost: &Upstream) -> bool {
         self.receives()
             && !self.client.is_bound
-            && self.client.rooms.host.has_format_4()
             && !matches!(self.served(), Some(Served::Upstream))
             // Its reply could follow a newer value.
             && !lost.awaits_view()

@@ -8,7 +8,6 @@ use roomkeeper_protocol::{Command, Error, Join, JoinOk, OwnerHint, Publish, Repl
 use roomkeeper_room::Outcome;
 
 use super::joins::{Begun, Joining, Served, is_served_by_owner};
-use super::released;
 use super::remote::RemoteUpstream;
 use super::window::InFlight;
 use crate::app_runtime::ViewId;
@@ -248,10 +247,11 @@ async fn publish_checked(room: &Arc<LocalRoom>, identity: &Identity, publish: Pu
 }
 
 async fn subscribe(room: &LocalRoom, client: &Client, join: &Join) -> Result<(JoinOk, Subscription), Error> {
+    // A node of ef52f7c sends such a join while it still replays the cluster's older formats.
+    if client.is_relay && !is_served_by_owner(join) {
+        return Err(errors::no_owner());
+    }
     let identity = client.identity();
     let opened = Opened::of_join(room, &identity, join, &client.new_recipient()).await?;
-    if client.is_relay && !is_served_by_owner(join, client.is_linked) {
-        return released::serve(opened, client, join).await;
-    }
     opened.serve_client(&identity, client.member(), join).await
 }

@@ -19,8 +19,7 @@ pub(crate) struct HoldsMissed;
 /// A subscription's position in the events of its room.
 pub(crate) struct Events {
     waiter: Arc<Waiter>,
-    /// `None`: another node sends the client its events.
-    signals: Option<EventNumber>,
+    signals: EventNumber,
     /// `None`: the client does not want held messages.
     holds: Option<Box<Holds>>,
     presence: Option<Presence>,
@@ -70,13 +69,7 @@ impl Events {
             catching_up: None,
         };
         let holds = (isolation == Isolation::Uncommitted).then(|| Box::new(holds()));
-        Self { waiter, signals: Some(numbers[EventKind::Signal as usize]), holds, presence: None }
-    }
-
-    /// Keeps only the membership.
-    pub(super) fn silenced(self) -> Self {
-        let presence = self.presence.map(|presence| Presence { is_wanted: false, told: None, ..presence });
-        Self { signals: None, presence, ..self }
+        Self { waiter, signals: numbers[EventKind::Signal as usize], holds, presence: None }
     }
 
     /// `is_wanted`: the subscriber asks to hear of the members, which [`Events::show_members`] allows.
@@ -155,7 +148,6 @@ impl Events {
             let next = match source {
                 Source::Local(_) => subscriber.presence(*told),
                 Source::Mirrored(followed, _) => followed.presence(*told, newcomer.as_deref()),
-                Source::Released(followed, _) => followed.presence(*told, newcomer.as_deref()),
             };
             if let Some((event, until)) = next {
                 *told = until;
@@ -163,15 +155,14 @@ impl Events {
                 return Ok(Some(event));
             }
         }
-        let Some(signals) = &mut self.signals else { return Ok(None) };
         loop {
-            match subscriber.event(EventKind::Signal, *signals) {
+            match subscriber.event(EventKind::Signal, self.signals) {
                 Found::Event(event) => {
-                    *signals += 1;
+                    self.signals += 1;
                     return Ok(Some(event));
                 }
                 // Signals are sent at most once.
-                Found::Missed(oldest) => *signals = oldest,
+                Found::Missed(oldest) => self.signals = oldest,
                 Found::None => return Ok(None),
             }
         }

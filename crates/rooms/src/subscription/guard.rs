@@ -30,7 +30,6 @@ impl Guard {
         if identity.is_of_node() {
             Self::Mirror { access }
         } else if reader.needs_grant(Access::Granted) {
-            // Not by `access`: an owner of format 3 sends no `since`.
             Self::Member { user: reader.user, since: ok.since.map_or(Horizon::NONE, Horizon) }
         } else {
             Self::Exempt { access, is_lost: false }

@@ -70,7 +70,7 @@ pub(crate) struct Subscription {
     beat: Option<Beat>,
     /// Limits what heartbeats fetch.
     synced: Bucket,
-    /// Everything besides messages. `None`: the room's owner sends it to the client.
+    /// Everything besides messages. `None`: the user has lost its grant.
     events: Option<Events>,
     /// The user's grant as events must respect it, if the user needs one.
     watch: Option<Arc<GrantWatch>>,
@@ -161,17 +161,6 @@ impl Subscription {
         self.counts_deliveries = false;
     }
 
-    /// For a client of a node of format 4, which gets everything from that node's mirror and is only a member here.
-    pub(crate) fn silenced(self) -> Self {
-        self.subscriber.make_absent();
-        Self { events: self.events.map(Events::silenced), ..self }
-    }
-
-    /// For the mirror of a node before format 4, whose clients get their events themselves.
-    pub(crate) fn without_events(self) -> Self {
-        Self { events: None, ..self }
-    }
-
     /// For a client that received everything from `past` on over this connection before the room moved.
     pub(crate) fn with_past(self, since: Option<DeliveredFrom>) -> Self {
         let since = since.filter(|since| since.life == self.subscriber.life());
@@ -215,7 +204,7 @@ impl Subscription {
     }
 
     /// Whether the client joined without a check of its grant, and needs one now. It receives nothing until it has joined again.
-    pub(crate) fn has_lost_exemption(&self) -> bool {
+    fn has_lost_exemption(&self) -> bool {
         self.guard.has_lost_exemption()
     }
 
@@ -289,7 +278,7 @@ impl Subscription {
             Readiness::Ready if has_credit => Some(self.subscriber.at(self.position)),
             // Messages beyond its credit are deleted with the room.
             Readiness::Ready if self.subscriber.is_over() => Some(Step::Ended),
-            Readiness::Ready | Readiness::NotYet => None,
+            Readiness::Ready => None,
         };
         if let Some(events) = &mut self.events
             && let Some(after) = events.unread_behind()

@@ -11,7 +11,7 @@ use crate::errors;
 use crate::fanout::{Batch, SharedPush, Waiter, to_protocol};
 use crate::host::{Owned, View};
 use crate::local::{LocalRoom, open_holds};
-use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading, released};
+use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading};
 use crate::rooms::Rooms;
 use crate::visibility::Anchors;
 
@@ -26,8 +26,6 @@ pub(crate) enum Source {
     Local(Owned),
     /// This node's mirror of the room's shard, whichever node owns that.
     Mirrored(Arc<Followed>, Reading),
-    /// Its mirror of the room's owner, before format 5.
-    Released(Arc<released::Followed>, Reading),
 }
 
 impl Source {
@@ -37,21 +35,20 @@ impl Source {
             Self::Local(owned) if owned.is_current() => Readiness::Ready,
             Self::Local(_) => Readiness::Doubtful,
             Self::Mirrored(followed, _) => followed.readiness(),
-            Self::Released(followed, _) => followed.readiness(),
         }
     }
 
     pub(super) fn mirrored(&self) -> Option<&Followed> {
         match self {
             Self::Mirrored(followed, _) => Some(followed),
-            Self::Local(_) | Self::Released(..) => None,
+            Self::Local(_) => None,
         }
     }
 
     /// Drops a page that was asked for earlier.
     pub(super) fn forget_page(&mut self) {
         match self {
-            Self::Mirrored(_, reading) | Self::Released(_, reading) => *reading = Reading::default(),
+            Self::Mirrored(_, reading) => *reading = Reading::default(),
             Self::Local(_) => {}
         }
     }
@@ -113,7 +110,6 @@ impl Source {
         match self {
             Self::Local(owned) => read_page(rooms, owned, room, ask).await,
             Self::Mirrored(followed, reading) => followed.page(ask, waiter, reading),
-            Self::Released(followed, reading) => followed.page(ask, waiter, reading),
         }
     }
 }

@@ -161,11 +161,8 @@ impl Follower {
         loop {
             let route = next_route(self.node.host.as_ref(), self.shard, stale, owner_due).await;
             stale = Some(route.tenure().epoch);
-            // An owner of an earlier release has no such stream. The pipelines relay the watches to it.
-            let is_released = matches!(route, Route::Elsewhere(_)) && !self.node.host.has_format_5();
             let end = match route {
                 Route::Owned(owned) => self.follow_own(owned).await,
-                Route::Elsewhere(_) if is_released => StreamEnd::Unserved,
                 Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
                 Route::Electing(_) => StreamEnd::Unserved,
             };
@@ -173,7 +170,7 @@ impl Follower {
                 owner_due = self.owner_due();
                 continue;
             }
-            if is_released || end == StreamEnd::Stalled || Instant::now() >= owner_due {
+            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
                 let calls = self.state.lock().orphan();
                 calls.into_iter().for_each(|call| call());
                 owner_due = self.owner_due();

@@ -37,8 +37,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
 /// The format of each release's cluster when today's code has opened it.
-const FORMATS: [(&str, u32); 5] =
-    [("324a01a", 3), ("89fa779", 2), ("62b355e", 3), ("c704809", 4), ("ef52f7c", 5)];
+const OPENED_FORMAT: u32 = 5;
+const RELEASES: usize = 5;
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
 const TIMERS: [(&str, &str); 5] = [
@@ -364,14 +364,12 @@ impl Opened {
         }
     }
 
-    /// A cluster keeps its format until the upgrade is finished. One of format 1 has no way back, and switches at once.
+    /// A cluster has the previous release's format until the upgrade is finished. An older one has switched to that before it served.
     async fn finish_upgrade(&self) {
         let before = self.admin.get("/v1/upgrade").await.unwrap().body;
         // A restore founds a cluster, which has the newest format.
         if !self.name.ends_with(BACKUP) {
-            let listed = FORMATS.iter().find(|(release, _)| self.name.contains(release));
-            let (_, format) = listed.expect("FORMATS lists every release");
-            self.expect(&before, &json!({ "format": format }));
+            self.expect(&before, &json!({ "format": OPENED_FORMAT }));
         }
         let create = async || {
             let client = self.client("ann@example.com");
@@ -381,12 +379,6 @@ impl Opened {
             let body = json!({ "options": { "retain_messages": 1 } });
             self.ask_at(&self.client("ann"), Method::PATCH, "/v1/rooms/chat", &body).await.body
         };
-        if before["format"] == 2 {
-            let refused = set_options().await.to_string();
-            assert!(refused.contains("upgrade finish"), "format 2 has no such command: {refused}");
-            let refused = create().await.body.to_string();
-            assert!(refused.contains("upgrade finish"), "format 2 cannot store this name: {refused}");
-        }
         let finished = self.admin.send(Method::POST, "/v1/upgrade", String::new()).await.unwrap();
         assert_eq!(finished.status, 200, "{}: {}", self.name, finished.body);
         for client in &self.clients {
@@ -514,7 +506,7 @@ fn archives(name: &str) -> Vec<PathBuf> {
         if matches!(name, BACKUP | setup::ARCHIVE) { &["324a01a", "89fa779"] } else { &[] };
     let releases: Vec<_> =
         fs::read_dir("tests/releases").unwrap().map(|release| release.unwrap().path()).collect();
-    assert!(releases.len() >= FORMATS.len(), "releases are missing: {releases:?}");
+    assert!(releases.len() >= RELEASES, "releases are missing: {releases:?}");
     let later = releases.iter().filter(|release| !earlier.iter().any(|commit| release.ends_with(commit)));
     later.map(|release| release.join(name)).collect()
 }
