@@ -98,6 +98,32 @@ async fn check_refusals(cluster: &Cluster, url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_gets_a_secret_once_and_never_shows_it_again() {
+    let cluster = Cluster::start(1).await.unwrap();
+    run(&cluster, &["service", "add", "moderate", "--to", "http://127.0.0.1/unused"], 0).await;
+    let admin = Http::new(format!("http://{}", cluster.addresses(0).admin)).unwrap();
+    let admin = admin.with("roomkeeper-admin", "1").with("content-type", "application/json");
+    let put =
+        async |body: Value| admin.send(Method::PUT, "/v1/checks/safety", body.to_string()).await.unwrap();
+    let is_named = async || cluster.roomkeeper(&["doctor"]).await.unwrap().1.contains("does not sign");
+    assert_eq!(put(json!({ "rooms": ["dm:*"], "service": "moderate" })).await.status, 204);
+    assert!(is_named().await);
+
+    let replace = |rooms| ["check", "add", "safety", "--rooms", rooms, "--service", "moderate", "--replace"];
+    assert!(run(&cluster, &replace("signed:*"), 0).await.contains("whsec_"));
+    let begun = Instant::now();
+    while !run(&cluster, &["audit"], 0).await.contains("signed:*") {
+        assert!(begun.elapsed() < LIMIT, "the audit log lacks the check");
+        sleep(Duration::from_millis(10)).await;
+    }
+    for args in [&replace("dm:*")[..], &["audit"], &["check", "list", "--json"]] {
+        assert!(!run(&cluster, args, 0).await.contains("whsec_"), "{args:?}");
+    }
+    assert!(!put(json!({ "rooms": "whsec_misplaced" })).await.body.to_string().contains("whsec_"));
+    assert!(!is_named().await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn service_is_added_called_restored_replaced_and_removed() {
     let (service, folder) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

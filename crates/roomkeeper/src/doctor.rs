@@ -10,7 +10,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
-use crate::{files, settings, token_keys};
+use crate::{check, files, settings, token_keys};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -42,6 +42,7 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     }
     findings.extend(of_settings?);
     findings.extend(of_files);
+    findings.extend(check::diagnose_at(&admin, &args.connect).await);
     findings.extend(token_keys::diagnose_at(&admin, &args.connect).await);
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {

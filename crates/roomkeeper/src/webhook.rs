@@ -231,12 +231,12 @@ fn batch_bytes(text: &str) -> Result<NonZeroUsize, String> {
     bytes.and_then(NonZeroUsize::new).ok_or_else(|| "expected 1 byte to 1MiB".to_owned())
 }
 
-fn show_secret(secret: Secret) {
+pub(crate) fn show_secret(secret: Secret) {
     eprintln!("Give this signing secret to the receiver. It is not shown again:");
     println!("{}", String::from(secret));
 }
 
-fn read_secret(file: &Path) -> Result<Secret> {
+pub(crate) fn read_secret(file: &Path) -> Result<Secret> {
     input::value(&input::read(file)?).map_err(|why| anyhow!("{}: {why}", file.display()))
 }
 

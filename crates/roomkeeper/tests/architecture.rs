@@ -25,7 +25,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("export", "types text room"),
     ("search", "types"),
     ("tls", "text"),
-    ("outbound", "tls"),
+    // Its `ring` is the library of ciphers, which has the name of ours.
+    ("outbound", "tls ring"),
     ("net", "tls platform"),
     ("sandbox", "types platform"),
     // Its `ring` is the library of ciphers, which has the name of ours.

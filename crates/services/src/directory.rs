@@ -7,9 +7,9 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use reqwest::header::CONTENT_TYPE;
 use roomkeeper_apps::{PostError, Response, Service, Services};
-use roomkeeper_cluster::{Job, JobKind, Node, RecordTable};
+use roomkeeper_cluster::{Clock, Job, JobKind, Node, RecordTable};
 use roomkeeper_outbound::retry::retry_after;
-use roomkeeper_outbound::{Client, describe};
+use roomkeeper_outbound::{Client, Secret, SignedRequest, describe};
 use roomkeeper_types::{AppName, MessageId};
 
 use crate::definition::Definition;
@@ -36,7 +36,7 @@ impl Services for Directory {
         if definition.apps.as_ref().is_some_and(|apps| !apps.contains(app)) {
             return Err(format!("the service's --apps do not include {app}"));
         }
-        Ok(Arc::new(HttpService { definition, client: self.client.clone() }))
+        Ok(Arc::new(HttpService { definition, client: self.client.clone(), signer: None }))
     }
 
     fn job(&self, name: &str) -> Job {
@@ -47,12 +47,21 @@ impl Services for Directory {
 }
 
 /// A service behind a URL.
-#[derive(Debug)]
 pub struct HttpService {
     /// Its URL and headers.
     pub definition: Definition,
     /// Shared by all services.
     pub client: Client,
+    /// `None`: requests are not signed.
+    pub signer: Option<Signer>,
+}
+
+/// Signs the requests of a check.
+pub struct Signer {
+    /// The check's secret.
+    pub secret: Secret,
+    /// The cluster's time.
+    pub clock: Clock,
 }
 
 impl Service for HttpService {
@@ -64,8 +73,14 @@ impl Service for HttpService {
                 .await
                 .map_err(PostError::Unsent)?
                 .header("idempotency-key", key.to_string())
-                .headers(self.definition.header_map().map_err(PostError::Unsent)?)
-                .body(json);
+                .headers(self.definition.header_map().map_err(PostError::Unsent)?);
+            let request = match &self.signer {
+                Some(Signer { secret, clock }) => {
+                    SignedRequest::new([secret], format!("msg_{key}"), clock.now().millis(), json)
+                        .attach_to(request)
+                }
+                None => request.body(json),
+            };
             let response = request.send().await.map_err(|error| {
                 let kind = if error.is_connect() { PostError::Unsent } else { PostError::Unanswered };
                 kind(describe(&error.without_url()))

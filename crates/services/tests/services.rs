@@ -21,7 +21,7 @@ fn definition(url: &str, headers: &Value) -> Definition {
 fn service(address: std::net::SocketAddr) -> HttpService {
     let url = format!("http://{address}/v1?key=hidden");
     let definition = definition(&url, &json!({ "Authorization": "Bearer hidden" }));
-    HttpService { definition, client: roomkeeper_outbound::Client::default() }
+    HttpService { definition, client: roomkeeper_outbound::Client::default(), signer: None }
 }
 
 /// Posts to a server that sends `response` and closes. Also returns the request.

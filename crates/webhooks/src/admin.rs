@@ -11,7 +11,7 @@ use roomkeeper_admin::Method::{Delete, Get, Post, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable};
-use roomkeeper_outbound::Endpoint;
+use roomkeeper_outbound::{Endpoint, Secret};
 use roomkeeper_rooms::audit;
 use roomkeeper_types::{NodeId, Offset, RoomName, Timestamp};
 use serde::de::DeserializeOwned;
@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::progress::{Incident, Progress};
 use crate::supervisor::records_of;
-use crate::webhook::{BatchLimits, NotifyOptions, Secret, Webhook, WebhookName};
+use crate::webhook::{BatchLimits, NotifyOptions, Webhook, WebhookName};
 
 /// The list of webhooks on the admin port. Each webhook is below it, by name.
 pub const PATH: &str = "/v1/webhooks";

@@ -37,9 +37,9 @@ use tokio_util::sync::CancellationToken;
 pub use admin::{AddWebhook, Listed, Listing, PATH, RotateSecret, SkipItem};
 pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Blocker, Failures, Incident, Progress};
-pub use roomkeeper_outbound::Endpoint;
+pub use roomkeeper_outbound::{Endpoint, Secret};
 pub use transport::{Failure, Request, Transport};
-pub use webhook::{BatchLimits, NotifyOptions, Secret, Webhook, WebhookName};
+pub use webhook::{BatchLimits, NotifyOptions, Webhook, WebhookName};
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(

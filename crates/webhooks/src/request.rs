@@ -1,4 +1,4 @@
-//! Encodes a batch, and signs events as the Standard Webhooks specification 1.0.0 describes.
+//! Encodes a batch, and gives each event its id and signature.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -83,9 +83,5 @@ pub(crate) fn sign(
 ) -> serde_json::Result<Request> {
     let hash = digest(&SHA256, format!("{:x} {name}", webhook.id).as_bytes());
     let id = format!("msg_{}", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..ID_BYTES]));
-    let body = serde_json::to_vec(event)?;
-    let timestamp_s = now.millis() / 1_000;
-    let signatures: Vec<_> =
-        webhook.secrets(now).map(|secret| secret.sign(&id, timestamp_s, &body)).collect();
-    Ok(Request { signature: signatures.join(" "), id, timestamp_s, body: body.into() })
+    Ok(Request::new(webhook.secrets(now), id, now.millis(), serde_json::to_vec(event)?.into()))
 }

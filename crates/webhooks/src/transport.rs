@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use reqwest::Response;
+pub use roomkeeper_outbound::SignedRequest as Request;
 use roomkeeper_outbound::retry::retry_after;
 use roomkeeper_outbound::{Client, Endpoint, describe};
 use tokio::time::timeout;
@@ -15,19 +15,6 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// A response's body is read only so that its connection can be reused. Beyond these limits the connection is closed instead.
 const BODY_BYTES_MAX: usize = 16 << 10;
 const BODY_TIMEOUT: Duration = Duration::from_millis(250);
-
-/// One signed attempt.
-#[derive(Debug, Clone)]
-pub struct Request {
-    /// The header `webhook-id`.
-    pub id: String,
-    /// The header `webhook-timestamp`.
-    pub timestamp_s: u64,
-    /// The header `webhook-signature`.
-    pub signature: String,
-    /// JSON.
-    pub body: Bytes,
-}
 
 /// Why an attempt failed. Every failure is retried.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,15 +56,7 @@ pub trait Transport: Send + Sync + 'static {
 impl Transport for Client {
     fn post<'a>(&'a self, url: &'a Endpoint, request: Request) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
-            let sending = self
-                .post(url)
-                .await
-                .map_err(Failure::Network)?
-                .header("webhook-id", request.id)
-                .header("webhook-timestamp", request.timestamp_s)
-                .header("webhook-signature", request.signature)
-                .body(request.body)
-                .send();
+            let sending = request.attach_to(self.post(url).await.map_err(Failure::Network)?).send();
             let response = sending.await.map_err(|error| Failure::Network(describe(&error.without_url())))?;
             let (status, retry_after) = (response.status(), retry_after(response.headers()));
             // The status decides, whatever happens to the body.

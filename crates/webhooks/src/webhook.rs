@@ -2,16 +2,12 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use ring::hmac;
 use roomkeeper_auth::RoomPattern;
-use roomkeeper_outbound::Endpoint;
+use roomkeeper_outbound::{Endpoint, Secret};
 use roomkeeper_room::is_notice_room;
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -21,9 +17,6 @@ const NAME_LEN_MAX: usize = 64;
 const FORMER_SECRETS_MAX: usize = 4;
 /// An older skip has long been passed by its room's cursor.
 const SKIPS_MAX: usize = 256;
-const SECRET_PREFIX: &str = "whsec_";
-/// As the Standard Webhooks specification requires.
-const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Where the items of which rooms go. Stored as a version byte, then JSON.
@@ -209,58 +202,5 @@ impl FromStr for WebhookName {
 impl fmt::Display for WebhookName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
-    }
-}
-
-/// A signing secret. Its text is `whsec_`, then base64.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Secret(Vec<u8>);
-
-impl Secret {
-    /// A random secret of 32 bytes.
-    #[must_use]
-    pub fn generate() -> Self {
-        Self(rand::random::<[u8; 32]>().to_vec())
-    }
-
-    /// The header `webhook-signature` of a request with this id, Unix time and body.
-    #[must_use]
-    pub fn sign(&self, id: &str, timestamp_s: u64, body: &[u8]) -> String {
-        let mut mac = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &self.0));
-        mac.update(format!("{id}.{timestamp_s}.").as_bytes());
-        mac.update(body);
-        format!("v1,{}", STANDARD.encode(mac.sign()))
-    }
-}
-
-impl FromStr for Secret {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bytes = text.strip_prefix(SECRET_PREFIX).and_then(|base64| STANDARD.decode(base64).ok());
-        bytes.filter(|bytes| SECRET_BYTES.contains(&bytes.len())).map(Self).ok_or(
-            "a secret is whsec_ and 24 to 64 bytes in base64, such as the output of: echo whsec_$(openssl rand -base64 32)",
-        )
-    }
-}
-
-impl TryFrom<String> for Secret {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
-}
-
-impl From<Secret> for String {
-    fn from(secret: Secret) -> Self {
-        format!("{SECRET_PREFIX}{}", STANDARD.encode(secret.0))
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(..)")
     }
 }

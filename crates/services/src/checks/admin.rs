@@ -32,6 +32,9 @@ const SPREAD_PAUSE: Duration = Duration::from_millis(20);
 pub struct Listing {
     /// By name.
     pub checks: Vec<Listed>,
+    /// Whether the cluster's format allows secrets.
+    #[serde(default)]
+    pub can_sign: bool,
 }
 
 /// A check with its name.
@@ -47,17 +50,20 @@ pub struct Listed {
     pub timeout_ms: u64,
     /// As [`CheckDefinition::on_failure`].
     pub on_failure: OnFailure,
+    /// Whether it has a secret.
+    #[serde(default)]
+    pub signed: bool,
     /// Why no message passes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-const LIST: Route = Route::new(Get, PATH, Role::Viewer, "The checks.");
+const LIST: Route = Route::new(Get, PATH, Role::Viewer, "The checks, without their secrets.");
 const ADD: Route = Route::new(
     Put,
     "/v1/checks/{name}",
     Role::Admin,
-    r#"Takes `{"rooms", "service", "timeout_ms"?, "on_failure"?}`, and adds or replaces the check."#,
+    r#"Takes `{"rooms", "service", "timeout_ms"?, "on_failure"?, "secret"?}`, and adds or replaces the check."#,
 );
 const REMOVE: Route = Route::new(Delete, "/v1/checks/{name}", Role::Admin, "Removes the check.");
 
@@ -68,11 +74,11 @@ pub(super) fn routes(node: Node) -> Routes {
 async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
     let definitions = decode(record_of(&node).as_deref()).map_err(Refused::conflict)?;
     let checks = definitions.into_iter().map(|(name, definition)| {
-        let CheckDefinition { rooms, service, timeout_ms, on_failure } = definition;
+        let CheckDefinition { rooms, service, timeout_ms, on_failure, secret } = definition;
         let error = require_service(&node, &service).err();
-        Listed { name, rooms, service, timeout_ms, on_failure, error }
+        Listed { name, rooms, service, timeout_ms, on_failure, signed: secret.is_some(), error }
     });
-    Ok(Json(Listing { checks: checks.collect() }))
+    Ok(Json(Listing { checks: checks.collect(), can_sign: node.has_format_6() }))
 }
 
 /// Adds or replaces. Succeeds with a note for the audit log.
@@ -82,16 +88,25 @@ async fn add(
     body: Bytes,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
     name.parse::<CheckName>().map_err(Refused::bad_request)?;
-    let definition: CheckDefinition = serde_json::from_slice(&body).map_err(|error| {
-        Refused::bad_request(format!(
-            r#"{error}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#
-        ))
+    let mut definition: CheckDefinition = serde_json::from_slice(&body).map_err(|error| {
+        // The parser quotes a misplaced value, which may be the secret.
+        let why = error.to_string();
+        let quotes_secret = why.contains("\"whsec_") || why.contains("`whsec_");
+        let why = if quotes_secret { "the secret belongs in the field `secret`" } else { &why };
+        Refused::bad_request(format!(r#"{why}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#))
     })?;
     definition.validate().map_err(Refused::bad_request)?;
     require_service(&node, &definition.service).map_err(Refused::conflict)?;
-    let note = Note::new(serde_json::json!(definition));
+    // An earlier release could not read the record, and would stop all publishes.
+    if definition.secret.is_some() && !node.has_format_6() {
+        return Err(Refused::conflict(
+            "a check's secret needs format 6: upgrade every node, then run `roomkeeper upgrade finish`",
+        ));
+    }
+    let note = Note::new(serde_json::json!(CheckDefinition { secret: None, ..definition.clone() }));
     let present = record_of(&node);
     let mut definitions = decode(present.as_deref()).map_err(Refused::conflict)?;
+    definition.secret = definition.secret.or_else(|| definitions.get(&name)?.secret.clone());
     definitions.insert(name, definition);
     if definitions.len() > CHECKS_MAX {
         return Err(Refused::conflict(format!(

@@ -9,6 +9,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_cluster::{Node, RecordTable, Records};
+use roomkeeper_outbound::Secret;
 use roomkeeper_types::RoomName;
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,9 @@ pub struct CheckDefinition {
     /// What a failed request means.
     #[serde(default)]
     pub on_failure: OnFailure,
+    /// Signs the requests. A replacement without one keeps the present secret. Needs format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<Secret>,
 }
 
 fn default_timeout_ms() -> u64 {
@@ -210,8 +214,10 @@ mod tests {
     #[test]
     fn most_checks_of_the_largest_size_fit_one_record_and_a_damaged_one_is_not_empty() {
         let rooms = vec!["r".repeat(RoomName::MAX_LEN); PATTERNS_MAX];
-        let largest =
-            definition(json!({ "rooms": rooms, "service": "s".repeat(64), "timeout_ms": TIMEOUT_MS_MAX }));
+        let secret = format!("whsec_{}==", "A".repeat(86));
+        let largest = definition(
+            json!({ "rooms": rooms, "service": "s".repeat(64), "timeout_ms": TIMEOUT_MS_MAX, "secret": secret }),
+        );
         let all: Definitions =
             (0..CHECKS_MAX).map(|number| (format!("{number:064}"), largest.clone())).collect();
         let record = encode(&all).unwrap();

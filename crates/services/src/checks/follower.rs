@@ -15,11 +15,11 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::admin;
-use super::definition::{Definitions, TABLE, decode, record_in};
+use super::definition::{CheckDefinition, Definitions, TABLE, decode, record_in};
 use super::metrics::CheckMetrics;
 use super::service_check::ServiceCheck;
 use crate::definition::Definition;
-use crate::directory::HttpService;
+use crate::directory::{HttpService, Signer};
 
 /// Between two looks at whether this node's copy of meta has caught up.
 const BEHIND_PAUSE: Duration = Duration::from_millis(100);
@@ -93,7 +93,7 @@ impl Follower {
         self.names = definitions.keys().cloned().collect();
         let mut checks: Vec<Arc<dyn Check>> = Vec::with_capacity(definitions.len());
         for (name, definition) in definitions {
-            let service = self.service(records, &definition.service);
+            let service = self.service(records, &definition);
             let job = jobs.job(JobKind::Check, &name);
             checks.push(Arc::new(ServiceCheck::new(definition, service, self.metrics.clone(), job)));
         }
@@ -101,11 +101,13 @@ impl Follower {
         self.applied.send_replace(record.unwrap_or_default());
     }
 
-    fn service(&self, records: &Records, name: &str) -> Result<Arc<dyn Service>, String> {
+    fn service(&self, records: &Records, check: &CheckDefinition) -> Result<Arc<dyn Service>, String> {
+        let name = &check.service;
         let record = records.get(&(RecordTable::Services, name.to_owned()));
         let record = record.ok_or_else(|| format!("there is no service {name}"))?;
         let definition = Definition::decode(record).map_err(|why| format!("the service {name}: {why}"))?;
-        Ok(Arc::new(HttpService { definition, client: self.client.clone() }))
+        let signer = check.secret.clone().map(|secret| Signer { secret, clock: self.node.clock().clone() });
+        Ok(Arc::new(HttpService { definition, client: self.client.clone(), signer }))
     }
 }
 
