@@ -17,7 +17,7 @@ const ROOM: &str = "chat:general";
 #[derive(Default)]
 struct Receiver {
     is_down: bool,
-    /// The data of the accepted messages, in the order of their arrival.
+    /// The data or kind of the accepted items, in the order of their arrival.
     accepted: Vec<Value>,
 }
 
@@ -44,9 +44,13 @@ fn accept(receiver: &mut Receiver, event: &Value) -> u16 {
     if receiver.is_down {
         return 500;
     }
-    receiver
-        .accepted
-        .extend(event["data"]["items"].as_array().unwrap().iter().map(|item| item["data"].clone()));
+    receiver.accepted.extend(
+        event["data"]["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|item| item.get("kind").unwrap_or(&item["data"]).clone()),
+    );
     200
 }
 
@@ -109,6 +113,8 @@ async fn webhook_shows_its_backlog_and_delivers_it_after_a_restore() {
     let restored = Cluster::start_restored(Setup::plain(1), place, &[]).await.unwrap();
     receiver.lock().is_down = false;
     until("the backlog arrives", async || receiver.lock().accepted == [2, 3]).await;
+    run(&restored, &["room", "delete", ROOM, "--yes"]).await;
+    until("the deletion arrives", async || receiver.lock().accepted[2..] == ["deletion"]).await;
     run(&restored, &["webhook", "remove", "search"]).await;
     assert!(run(&restored, &["webhook", "list"]).await.contains("no webhooks"));
 }

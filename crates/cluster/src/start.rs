@@ -68,6 +68,7 @@ use crate::server::certificates::{refuse_removed, renew_in_time, show_key};
 use crate::server::handler::Handler;
 use crate::server::port::split_incoming;
 use crate::shard::local::Shards;
+use crate::shard::meta_view::MetaView;
 use crate::shard::reads::Reads;
 use crate::shard::write_path::WritePath;
 use crate::tasks::{Failure, Tasks};
@@ -222,7 +223,9 @@ async fn assemble(
     let published = Arc::<Published>::default();
     let apps =
         DeployedApps { published: published.clone(), consensus: consensus.clone(), meta: meta.clone() };
+    let meta_view = Arc::new(MetaView { published: published.clone(), ..MetaView::default() });
     let shared = Arc::new(Shared {
+        meta_view,
         shown: Identity { cluster, node, client_url: config.advertise.client_url },
         identity,
         binary_version: config.version,

@@ -120,6 +120,8 @@ impl Part {
             | Table::Due => None,
             // Apps handle `erased` for their events, and imports apply erasures themselves.
             Table::Tell | Table::Staging => None,
+            // A webhook needs the name, so that its receiver can delete the room too.
+            Table::Deleted => None,
             // These hold only hashes and positions.
             Table::Tree
             | Table::Refusal

@@ -189,6 +189,9 @@ impl<'r, R: Rows> Applier<'r, R> {
         match command {
             Command::Create(create) => self.create(stamp, create),
             Command::Delete(delete) => self.delete(stamp.time, delete, effects),
+            Command::DeleteAndReport(delete, webhooks) => {
+                self.delete_and_report(stamp, delete, &webhooks, effects)
+            }
             Command::Grant(grant) => self.grant(stamp, &grant, effects),
             Command::Erase(erase) => self.erase(stamp, &erase, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
@@ -243,7 +246,12 @@ impl<'r, R: Rows> Applier<'r, R> {
         }
     }
 
-    fn delete(&mut self, now: Timestamp, delete: Delete, effects: &mut Vec<Effect>) -> Result<Outcome, Stop> {
+    pub(crate) fn delete(
+        &mut self,
+        now: Timestamp,
+        delete: Delete,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
         let slot = self.enter(&delete.room, false)?;
         let life = self.overlay.room(slot).ok_or(Refusal::NotFound)?.life;
         check_life(delete.life, life)?;

@@ -33,6 +33,7 @@
 //!           28 │ room │ see `conversation_codec.rs`                                         restrict
 //!           29 │ room │ count u32 │ (publish id (16) │ index u32) …                          refuse
 //!           30 │ room │ see `file_codec.rs`                                                 upload
+//!           34 │ room │ life? │ count u32 │ consumer …                                      delete and report
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -40,7 +41,7 @@
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
 //!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)      or 13 │ message id (16)
-//!                                       or 14 │ user, 00      or 15 │ user, 00 │ file id (16)
+//!                                       or 14 │ user, 00      or 15 │ user, 00 │ file id (16)      or 20 │ consumer, 00
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -94,6 +95,7 @@ const NOTIFY: u8 = 27;
 const RESTRICT: u8 = 28;
 const REFUSE: u8 = 29;
 const UPLOAD: u8 = 30;
+const DELETE_AND_REPORT: u8 = 34;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -109,6 +111,7 @@ const DUE_TOMBSTONE: u8 = 12;
 const DUE_PARTS: u8 = 13;
 const DUE_RESTRICTION: u8 = 14;
 const DUE_UPLOAD: u8 = 15;
+const DUE_DELETED: u8 = 20;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -183,6 +186,9 @@ impl Command {
                 1 + create.from.as_str().len() + 1 + options + app
             }
             Self::Delete(delete) => life(delete.life),
+            Self::DeleteAndReport(delete, webhooks) => {
+                life(delete.life) + 4 + webhooks.iter().map(|name| 1 + name.as_str().len()).sum::<usize>()
+            }
             Self::SetOptions(set) => life(set.life) + change_len(&set.change),
             Self::Trim(_) => LifeId::LEN + 8,
             Self::Import(import) => 1 + 8 + import.step.len(),
@@ -245,6 +251,10 @@ impl Command {
                 }
             }
             Self::Delete(delete) => out.put_option(delete.life, WriteExt::put_life),
+            Self::DeleteAndReport(delete, webhooks) => {
+                out.put_option(delete.life, WriteExt::put_life);
+                out.put_list(webhooks, |out, name| out.put_name(name.as_str()));
+            }
             Self::SetOptions(set) => {
                 out.put_option(set.life, WriteExt::put_life);
                 put_change(out, &set.change);
@@ -330,6 +340,7 @@ impl Command {
             Self::Create(create) if create.app.is_some() => CREATE_FOR_APP,
             Self::Create(_) => CREATE_WITH,
             Self::Delete(_) => DELETE,
+            Self::DeleteAndReport(..) => DELETE_AND_REPORT,
             Self::SetOptions(_) => SET_OPTIONS,
             Self::Trim(_) => TRIM,
             Self::Import(_) => IMPORT,
@@ -464,6 +475,10 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             }
         }
         DELETE => Ok(Command::Delete(Delete { room: entry.room()?, life: entry.option(Reader::life)? })),
+        DELETE_AND_REPORT => {
+            let delete = Delete { room: entry.room()?, life: entry.option(Reader::life)? };
+            Ok(Command::DeleteAndReport(delete, entry.list(2, Reader::consumer)?))
+        }
         number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP | PUBLISH_WITH_GRANTS
         | PUBLISH_REFUSED) => Ok(Command::Publish(read_publish(entry, bytes, number)?)),
         number @ (HOLD | HOLD_WITH) => Ok(Command::Hold(read_hold(entry, bytes, number)?)),
@@ -596,6 +611,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_GRANTS);
             out.put_u32(*below);
         }
+        DueKind::Deleted(webhook) => {
+            out.put_u8(DUE_DELETED);
+            out.put_ended(webhook.as_str());
+        }
         DueKind::Tombstone(id) => {
             out.put_u8(DUE_TOMBSTONE);
             out.put_slice(&id.0);
@@ -632,6 +651,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_TIMERS => DueKind::Timers(bytes.u32()?),
         DUE_GRANTS => DueKind::Grants(bytes.u32()?),
         DUE_TOMBSTONE => DueKind::Tombstone(TombstoneId(bytes.array()?)),
+        DUE_DELETED => DueKind::Deleted(bytes.ended_consumer()?),
         DUE_REFUSAL => DueKind::Refusal(PublishId(bytes.array()?)),
         DUE_RESTRICTION => DueKind::Restriction(bytes.ended_user()?),
         DUE_UPLOAD => DueKind::Upload(bytes.ended_user()?, bytes.file_id()?),
@@ -646,7 +666,7 @@ pub(crate) fn due_len(due: &Due) -> usize {
         DueKind::Id(_) | DueKind::Parts(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => 16,
         DueKind::Age | DueKind::Import => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
-        DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
+        DueKind::Deleted(consumer) | DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,
         DueKind::Tell(_) => 12,
         DueKind::Restriction(user) => user.as_str().len() + 1,

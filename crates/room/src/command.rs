@@ -47,6 +47,8 @@ pub enum Command {
     Create(Create),
     /// Delete a room, its messages, cursors and holds.
     Delete(Delete),
+    /// The same, and keep a [`DeletedRoom`](crate::DeletedRoom) for the webhooks with these cursors. Needs format 6.
+    DeleteAndReport(Delete, Vec<ConsumerId>),
     /// Change a room's limits.
     SetOptions(SetOptions),
     /// Trim a room's oldest messages, by one step. Needs format 5.
@@ -104,6 +106,7 @@ impl Command {
             Self::Upload(upload) => Some(&upload.from),
             Self::Commit(commit) => Some(&commit.cursor.user),
             Self::Delete(_)
+            | Self::DeleteAndReport(..)
             | Self::SetOptions(_)
             | Self::Trim(_)
             | Self::Import(_)
@@ -120,7 +123,7 @@ impl Command {
     pub fn room(&self) -> Option<&RoomName> {
         match self {
             Self::Create(create) => Some(&create.room),
-            Self::Delete(delete) => Some(&delete.room),
+            Self::Delete(delete) | Self::DeleteAndReport(delete, _) => Some(&delete.room),
             Self::SetOptions(set) => Some(&set.room),
             Self::Trim(trim) => Some(&trim.room),
             Self::Import(import) => Some(&import.room),

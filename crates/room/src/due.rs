@@ -91,4 +91,6 @@ pub enum DueKind {
     Restriction(UserId),
     /// Remove this user's upload if it has expired. An unattached upload has one of these. Needs format 5.
     Upload(UserId, FileId),
+    /// Forget that this webhook has to deliver the deletion of the life. It may be swept early. Needs format 6.
+    Deleted(ConsumerId),
 }

@@ -39,13 +39,14 @@
 //! piece     24 │ life (16)                 │ file number u64    │ index u32     │        see `row/file.rs`
 //! uploads   25 │ user, 1 to 128 bytes                                                    see `row/file.rs`
 //! bytes     26 │ alone                                                                   see `row/file.rs`
+//! deleted   2e │ consumer, 00 │ life (16)                                                see `deletions.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
 //!                             10 │ publish id (16)                 12 │ tombstone id (16)             14 │ user, 00
-//!                             15 │ user, 00 │ file id (16)
+//!                             15 │ user, 00 │ file id (16)    20 │ consumer, 00
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -58,7 +59,9 @@ use std::ops::RangeInclusive;
 
 pub(crate) use roomkeeper_rows::keys::LIFE_END;
 pub use roomkeeper_rows::keys::successor;
-use roomkeeper_types::{FileId, LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{
+    ConsumerId, FileId, LifeId, MessageId, NotifyLevel, Offset, RoomName, Timestamp, UserId,
+};
 use smallvec::SmallVec;
 
 use crate::codec::{due_len, put_due, read_due};
@@ -218,6 +221,14 @@ pub(crate) fn uploads(user: &UserId) -> Vec<u8> {
 
 pub(crate) fn tombstone(id: TombstoneId) -> Vec<u8> {
     [&[Table::Tombstone.byte()], &id.0[..]].concat()
+}
+
+pub(crate) fn deleted(webhook: &ConsumerId, life: LifeId) -> Vec<u8> {
+    [&deleted_prefix(webhook)[..], &life.to_bytes()].concat()
+}
+
+pub(crate) fn deleted_prefix(webhook: &ConsumerId) -> Vec<u8> {
+    [&[Table::Deleted.byte()], webhook.as_str().as_bytes(), &[0]].concat()
 }
 
 pub(crate) fn lineage(life: LifeId) -> Vec<u8> {

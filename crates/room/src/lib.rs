@@ -34,6 +34,7 @@ pub mod apply;
 mod catch_up;
 mod creator;
 mod cursors;
+mod deletions;
 mod description;
 mod edits;
 mod erase;
@@ -81,6 +82,7 @@ pub use command::{
 };
 pub use conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 pub use cursors::CURSOR_IDLE_MS;
+pub use deletions::DeletedRoom;
 pub use due::{Due, DueKind, HoldId, TellId};
 pub use edits::EDITS_MAX;
 pub use file_commands::{

@@ -72,6 +72,7 @@ impl DueKind {
             | Self::Timers(_)
             | Self::Grants(_)
             | Self::Refusal(_)
+            | Self::Deleted(_)
             | Self::Tombstone(_) => false,
         }
     }

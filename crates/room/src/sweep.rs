@@ -33,7 +33,8 @@ impl<R: Rows> Applier<'_, R> {
                         | DueKind::Parts(_)
                         | DueKind::Upload(..)
                 );
-            if waits || (due.time > now && !self.is_orphan(due)?) {
+            let is_early = due.time > now && !matches!(due.what, DueKind::Deleted(_));
+            if waits || (is_early && !self.is_orphan(due)?) {
                 continue;
             }
             let Some(len) = self.overlay.run().due(due)? else {
@@ -49,6 +50,11 @@ impl<R: Rows> Applier<'_, R> {
             }
             if let DueKind::Refusal(id) = due.what {
                 self.overlay.run().delete(keys::refusal(id));
+                self.overlay.run().delete_due(due.clone());
+                continue;
+            }
+            if let DueKind::Deleted(webhook) = &due.what {
+                self.overlay.run().forget_deleted(webhook, due.life);
                 self.overlay.run().delete_due(due.clone());
                 continue;
             }
@@ -144,7 +150,7 @@ fn carry_out<R: Rows>(
         // A tell was delivered, or refused for good. An import has finished.
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
         // These need no room.
-        DueKind::Grants(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => {}
+        DueKind::Grants(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) | DueKind::Deleted(_) => {}
         // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {

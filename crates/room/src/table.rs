@@ -96,6 +96,8 @@ tables! {
     Uploads = 0x25,
     /// The sum of the shard's embedded files.
     FileBytes = 0x26,
+    /// Webhook and life → a deletion that is not delivered yet.
+    Deleted = 0x2e,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -109,7 +111,7 @@ pub(crate) enum Deletion {
     Index,
     /// They are keyed by time: see `orphans.rs`.
     Search,
-    /// They stay, and hold no names or content.
+    /// They stay, and hold no content.
     Never,
 }
 
@@ -165,9 +167,12 @@ impl Table {
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
             Self::Name | Self::Rooms | Self::Granted | Self::Uploads => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
-            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName | Self::FileBytes => {
-                Deletion::Never
-            }
+            Self::Deleted
+            | Self::Stamp
+            | Self::Refusal
+            | Self::Tombstone
+            | Self::PrivateName
+            | Self::FileBytes => Deletion::Never,
         }
     }
 

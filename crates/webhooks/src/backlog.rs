@@ -56,6 +56,8 @@ struct Room {
     ticket: Ticket,
     name: RoomName,
     phase: Phase,
+    /// It stays until an attempt finds nothing left of it.
+    is_deleted: bool,
     /// The offsets from `next` to `end` (exclusive) are pending.
     next: Offset,
     end: Offset,
@@ -130,12 +132,13 @@ impl Backlog {
     pub(crate) fn note(
         &mut self,
         life: LifeId,
-        Notice { shard, room: name, appended }: Notice,
+        Notice { shard, room: name, appended, is_deleted }: Notice,
         time: Timestamp,
     ) {
         let first_seen = appended.as_ref().map(|appended| appended.start);
         let (next, end) = appended.map_or((Offset::FIRST, Offset::FIRST), |it| (it.start, it.end));
         if let Some(room) = self.rooms.get_mut(&life) {
+            room.is_deleted |= is_deleted;
             if room.pending() == 0 {
                 room.oldest = time;
                 room.due = self.round_delay.map(|delay| Instant::now() + delay);
@@ -156,6 +159,7 @@ impl Backlog {
             ticket,
             name,
             phase: Phase::Unloaded(first_seen),
+            is_deleted,
             next,
             end,
             oldest: time,
@@ -223,7 +227,7 @@ impl Backlog {
 
     pub(crate) fn attempted(&mut self, ticket: Ticket, attempted: Attempted, time: Timestamp) {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
-        let Sent { missed, is_skip, end, room_end, times, response } = match attempted {
+        let Sent { missed, cause, end, room_end, times, response } = match attempted {
             Attempted::Sent(sent) => sent,
             Attempted::Stepped(step) => return self.stepped(ticket, step, time),
             Attempted::Gone => return self.drop_deleted(ticket, time),
@@ -231,12 +235,7 @@ impl Backlog {
             Attempted::Unreadable(failure) => return self.fail(ticket, &failure, time),
         };
         let count = room.miss(missed.end);
-        self.progress.record_missed(
-            time,
-            &room.name,
-            count,
-            if is_skip { "an operator" } else { "retention" },
-        );
+        self.progress.record_missed(time, &room.name, count, cause);
         room.end = room.end.max(room_end);
         let items = (end.get() - missed.end.get()) as usize;
         room.blocker = (items == 1 && response.is_err()).then_some(missed.end);
@@ -337,7 +336,7 @@ impl Backlog {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         if matches!(room.phase, Phase::Unloaded(_)) {
             self.unloaded.push_back(ticket);
-        } else if room.pending() == 0 {
+        } else if room.pending() == 0 && !room.is_deleted {
             room.phase = Phase::Idle;
         } else if let Some(due) = room.due.filter(|due| *due > Instant::now()) {
             self.wait(ticket, due);
@@ -351,7 +350,7 @@ impl Backlog {
     /// Schedules a save if the position has changed, and drops a room that has nothing left to do.
     fn settle(&mut self, ticket: Ticket) {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
-        if room.is_saving || matches!(room.phase, Phase::Unloaded(_)) {
+        if room.is_saving || room.is_deleted || matches!(room.phase, Phase::Unloaded(_)) {
             return;
         }
         if room.saved != Some(room.next) {

@@ -1,6 +1,6 @@
 //! Delivers one webhook's items from the shards that this node owns.
 //!
-//! Rooms enter the [`Backlog`] when they are appended to or imported, or when a scan finds them. A shard is scanned when this node becomes its
+//! Rooms enter the [`Backlog`] when they are appended to, imported or deleted, or when a scan finds them. A shard is scanned when this node becomes its
 //! owner, after its rooms did not fit into the backlog, when the round of such a room is due, and periodically.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,7 +12,6 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Clock, Job, Reads};
 use roomkeeper_room::Effect;
-use roomkeeper_room::read::Names;
 use roomkeeper_rooms::host::Owned;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardCount, ShardId};
@@ -23,7 +22,7 @@ use crate::backlog::{Backlog, Ticket};
 use crate::inbox::{Inbox, Notice};
 use crate::jobs::{Attempted, Jobs, Step};
 use crate::progress::{Incident, LogLimit, Progress};
-use crate::rows::{Cursors, Position};
+use crate::rows::{Cursors, Position, ScanAfter, Scanned};
 use crate::throttle::{Lane, Throttle};
 use crate::transport::{Failure, Transport};
 use crate::webhook::{NotifyOptions, Webhook};
@@ -80,7 +79,7 @@ impl Handle {
 /// The result of a job.
 enum Done {
     /// With the beginning of the ownership that it was read under.
-    Scan(ShardId, Instant, Result<Names, Failure>),
+    Scan(ShardId, Instant, Result<Scanned, Failure>),
     Load(Ticket, Result<Option<Position>, Failure>),
     Attempt(Ticket, Lane, Attempted),
     Saves(Vec<(Ticket, Offset, Result<bool, Failure>)>),
@@ -97,8 +96,8 @@ pub struct Dispatcher {
     backlog: Backlog,
     throttle: Throttle,
     tasks: JoinSet<Done>,
-    /// Scans that wait to read their next page, each with the name that it has reached. One page is read at a time.
-    scans: VecDeque<(ShardId, Option<RoomName>)>,
+    /// Scans that wait to read their next page. One page is read at a time.
+    scans: VecDeque<(ShardId, ScanAfter)>,
     /// Shards to scan again, once the present scans have ended.
     rescans: BTreeSet<ShardId>,
     is_scanning: bool,
@@ -196,7 +195,9 @@ impl Dispatcher {
         // Before the scans, so that each item is either in a scan's view or in the inbox.
         self.handle.inbox.follow(now.keys().copied().collect());
         if !sabotage::is(Bug::WebhookBacklogDropped) {
-            self.scans.extend(now.keys().filter(|shard| !kept.contains(shard)).map(|shard| (*shard, None)));
+            self.scans.extend(
+                now.keys().filter(|shard| !kept.contains(shard)).map(|shard| (*shard, ScanAfter::Room(None))),
+            );
         }
         self.shards = now;
     }
@@ -234,7 +235,7 @@ impl Dispatcher {
         if self.scans.is_empty() && !self.is_scanning {
             let due =
                 std::mem::take(&mut self.rescans).into_iter().filter(|shard| self.shards.contains_key(shard));
-            self.scans.extend(due.map(|shard| (shard, None)));
+            self.scans.extend(due.map(|shard| (shard, ScanAfter::Room(None))));
         }
     }
 
@@ -336,9 +337,9 @@ impl Dispatcher {
         }
     }
 
-    fn scanned(&mut self, shard: ShardId, page: Result<Names, Failure>) {
+    fn scanned(&mut self, shard: ShardId, page: Result<Scanned, Failure>) {
         match page {
-            Ok(Names { found, mut next }) => {
+            Ok(Scanned { found, are_deleted, mut next }) => {
                 let mut last = None;
                 for (room, life) in found {
                     // The scan resumes here. If it began again, the same rooms could take the free places every time.
@@ -346,10 +347,14 @@ impl Dispatcher {
                         next = last;
                         break;
                     }
-                    last = Some(room.clone());
-                    self.admit(life, Notice { shard, room, appended: None });
+                    last = Some(if are_deleted {
+                        ScanAfter::Deleted(Some(life))
+                    } else {
+                        ScanAfter::Room(Some(room.clone()))
+                    });
+                    self.admit(life, Notice { shard, room, appended: None, is_deleted: are_deleted });
                 }
-                self.scans.extend(next.map(|next| (shard, Some(next))));
+                self.scans.extend(next.map(|next| (shard, next)));
             }
             Err(failure) => {
                 self.backlog.progress.record_failure(self.environment.clock.now(), None, &failure);

@@ -16,8 +16,10 @@ use crate::webhook::Webhook;
 pub(crate) struct Notice {
     pub(crate) shard: ShardId,
     pub(crate) room: RoomName,
-    /// The offsets that were just appended. `None`: the room was imported, or a scan found it.
+    /// The offsets that were just appended. `None`: the room was imported or deleted, or a scan found it.
     pub(crate) appended: Option<Range<Offset>>,
+    /// Whether its deletion may be pending.
+    pub(crate) is_deleted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -67,15 +69,18 @@ impl Inbox {
                     (room, life, Some(first.offset..last.offset.next()))
                 }
                 Effect::Imported { room, life } => (room, life, None),
+                Effect::Deleted { room, life } if webhook.notify.is_none() => (room, life, None),
                 _ => continue,
             };
+            let is_deleted = matches!(effect, Effect::Deleted { .. });
             if let Some(earlier) = notices.rooms.get_mut(life) {
+                earlier.is_deleted |= is_deleted;
                 if let Some(Range { start, end }) = appended {
                     earlier.appended.get_or_insert(start..end).end = end;
                 }
             } else if webhook.matches(room) {
                 if notices.rooms.len() < self.rooms_max {
-                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });
+                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended, is_deleted });
                 } else {
                     notices.overflowed.insert(shard);
                 }

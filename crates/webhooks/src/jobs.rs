@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
-use roomkeeper_room::read::Names;
-use roomkeeper_room::{Outcome, Refusal, RowsError};
+use roomkeeper_room::{Command, DeletedRoom, Outcome, Refusal, RowsError};
 use roomkeeper_rooms::host::{Completion, Owned, SubmitError, View};
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use tokio::sync::oneshot;
@@ -19,7 +18,7 @@ pub(crate) use rounds::{Posted, Step};
 use crate::notify::Rest;
 use crate::notify::notified::Notified;
 use crate::request;
-use crate::rows::{Cursors, Position, read_batch};
+use crate::rows::{Cursors, Position, ScanAfter, Scanned, read_batch};
 use crate::transport::{Failure, REQUEST_TIMEOUT, Request, Transport};
 use crate::webhook::Webhook;
 
@@ -43,7 +42,7 @@ pub(crate) enum Attempted {
     Sent(Sent),
     /// Of a notifying webhook.
     Stepped(Step),
-    /// The room was deleted.
+    /// The room was deleted, and nothing is left to send.
     Gone,
     /// This node's lease on the shard has expired, at least for the moment.
     Postponed,
@@ -64,8 +63,8 @@ impl Attempted {
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) missed: Range<Offset>,
-    /// Whether an operator skipped the first of them.
-    pub(crate) is_skip: bool,
+    /// What removed the first of them.
+    pub(crate) cause: &'static str,
     /// The offset behind the batch.
     pub(crate) end: Offset,
     pub(crate) room_end: Offset,
@@ -85,17 +84,10 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    pub(crate) async fn scan(
-        self: Arc<Self>,
-        owned: Owned,
-        after: Option<RoomName>,
-    ) -> Result<Names, Failure> {
+    pub(crate) async fn scan(self: Arc<Self>, owned: Owned, after: ScanAfter) -> Result<Scanned, Failure> {
         let (jobs, view) = (self.clone(), owned.view());
         // A page is too much work for a runtime thread, even from memory.
-        self.reads
-            .wait(move || jobs.cursors.scan(&view, &jobs.webhook, after.as_ref()))
-            .await
-            .map_err(unreadable)
+        self.reads.wait(move || jobs.cursors.scan(&view, &jobs.webhook, after)).await.map_err(unreadable)
     }
 
     pub(crate) async fn load(
@@ -124,19 +116,41 @@ impl Jobs {
             // A former owner may not have heard of a redaction.
             _ if !owned.is_current() => return Attempted::Postponed,
             Ok(Some(batch)) => batch,
-            Ok(None) => return Attempted::Gone,
+            Ok(None) => return self.forget(&owned, life).await,
             Err(error) => return Attempted::Unreadable(unreadable(error)),
         };
         let (missed, end, room_end) = (batch.missed.clone(), batch.end(), batch.room_end);
-        let is_skip = self.webhook.next_skip(life, next) == Some(next);
+        let cause = match batch.deletion {
+            Some(_) => "deleting the room",
+            None if self.webhook.next_skip(life, next) == Some(next) => "an operator",
+            None => "retention",
+        };
         let times = batch.items.first().zip(batch.items.last()).map(|(first, last)| (first.time, last.time));
         let request = match request::build(&self.webhook, (&room, life), batch, owned.now()) {
             Ok(request) => request,
             Err(error) => return Attempted::Unreadable(unencodable(&error)),
         };
         match self.post(&owned, request).await {
-            Some(response) => Attempted::Sent(Sent { missed, is_skip, end, room_end, times, response }),
+            Some(response) => Attempted::Sent(Sent { missed, cause, end, room_end, times, response }),
             None => Attempted::Postponed,
+        }
+    }
+
+    /// Removes the row of a deletion that was delivered or skipped.
+    async fn forget(&self, owned: &Owned, life: LifeId) -> Attempted {
+        let webhook = self.webhook.consumer();
+        let read = move |view: &View| {
+            Ok(DeletedRoom::read(view, &webhook, life)?.map(|room| room.removal(&webhook, life)))
+        };
+        let removed = match self.reads.read(&owned.view(), read).await {
+            Ok(Some(removal)) => store_position(owned, removal).await,
+            Ok(None) => Ok(true),
+            Err(error) => Err(unreadable(error)),
+        };
+        match removed {
+            Ok(true) => Attempted::Gone,
+            Ok(false) => Attempted::Postponed,
+            Err(failure) => Attempted::Unreadable(failure),
         }
     }
 
@@ -157,18 +171,23 @@ impl Jobs {
         (room, life): (RoomName, LifeId),
         next: Offset,
     ) -> Result<bool, Failure> {
-        let (sender, outcome) = oneshot::channel();
-        let done = Completion::new(move |outcome| drop(sender.send(outcome)));
-        owned.submit(self.cursors.store(room, life, next), done).await;
-        let failed = |why: String| Err(Failure::Storage(format!("cannot store the cursor: {why}")));
-        match outcome.await {
-            // A deleted room needs no cursor.
-            Ok(Ok(Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. }))) => Ok(true),
-            Ok(Ok(Outcome::Refused(refusal))) => failed(refusal.to_string()),
-            Ok(Ok(_)) => Ok(true),
-            Ok(Err(error @ SubmitError::DiskFull)) => failed(error.to_string()),
-            Ok(Err(SubmitError::NotProposed | SubmitError::Unknown(_))) | Err(_) => Ok(false),
-        }
+        store_position(&owned, self.cursors.store(room, life, next)).await
+    }
+}
+
+/// `Ok(false)`: the shard is changing its owner.
+async fn store_position(owned: &Owned, command: Command) -> Result<bool, Failure> {
+    let (sender, outcome) = oneshot::channel();
+    let done = Completion::new(move |outcome| drop(sender.send(outcome)));
+    owned.submit(command, done).await;
+    let failed = |why: String| Err(Failure::Storage(format!("cannot store the cursor: {why}")));
+    match outcome.await {
+        // A deleted room needs no cursor.
+        Ok(Ok(Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. }))) => Ok(true),
+        Ok(Ok(Outcome::Refused(refusal))) => failed(refusal.to_string()),
+        Ok(Ok(_)) => Ok(true),
+        Ok(Err(error @ SubmitError::DiskFull)) => failed(error.to_string()),
+        Ok(Err(SubmitError::NotProposed | SubmitError::Unknown(_))) | Err(_) => Ok(false),
     }
 }
 

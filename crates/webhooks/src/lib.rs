@@ -49,6 +49,7 @@ pub fn start(
     registry: &mut Registry,
     stop: CancellationToken,
 ) -> roomkeeper_admin::Routes {
+    node.report_deletions_to(supervisor::deletion_reporters);
     let running = supervisor::Running::default();
     registry
         .sub_registry_with_prefix("roomkeeper_webhook")

@@ -6,10 +6,12 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use roomkeeper_protocol::{HistoryOk, Reply, encode_reply_json};
+use roomkeeper_room::DeletedRoom;
 use roomkeeper_rooms::to_protocol;
-use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, Via};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
 
 use crate::rows::Batch;
 use crate::transport::Request;
@@ -63,15 +65,33 @@ pub(crate) fn build(
     now: Timestamp,
 ) -> serde_json::Result<Request> {
     let name = format!("{life} {} {} {}", batch.missed.start, batch.missed.end, batch.end());
-    let (next, Batch { missed, items, .. }) = (batch.end(), batch);
+    let (next, Batch { missed, items, deletion, .. }) = (batch.end(), batch);
     // An import may name any time, and RFC 3339 has four digits for the year.
     let time = items.first().map_or(now, |item| item.time.min(now));
     let missed =
         (!missed.is_empty()).then(|| Missed { first: missed.start, last: Offset(missed.end.get() - 1) });
+    if let Some(deleted) = deletion {
+        let items = to_raw_value(&[deletion_item(&deleted)])?;
+        let data = Data { room, life: deleted.life, missed, items: &items };
+        return sign(webhook, &name, &Event::new("room.items", deleted.time.min(now), data), now);
+    }
     let items = items.into_iter().map(to_protocol).collect();
     let history = encode_reply_json(&Reply::History(HistoryOk { items, next, more_held: false }));
     let data = Data { room, life, missed, items: serde_json::from_slice::<History<'_>>(&history)?.items };
     sign(webhook, &name, &Event::new("room.items", time, data), now)
+}
+
+/// A deletion is an item and not another type of event, because receivers skip only kinds that they do not know.
+fn deletion_item(room: &DeletedRoom) -> Value {
+    json!({
+        "offset": room.next,
+        "epoch": room.epoch,
+        "id": MessageId::from_random(room.life.to_bytes()),
+        "from": room.name,
+        "via": Via::Room,
+        "time": room.time,
+        "kind": "deletion",
+    })
 }
 
 /// The request's id is a hash of the webhook and of `name`.

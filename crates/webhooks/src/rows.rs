@@ -3,6 +3,7 @@
 //! The position is the cursor `ID`, which holds the last delivered offset. A cursor cannot hold 0, so the cursor `ID.first` marks
 //! a room whose first item is still to be delivered. A room with neither starts at the first item since the webhook was added.
 //! A notifying webhook never starts before the end of what a restore or an import has copied.
+//! A deleted room has one more item, its deletion, until that is delivered.
 
 use std::num::NonZeroUsize;
 use std::ops::Range;
@@ -10,7 +11,7 @@ use std::ops::Range;
 use roomkeeper_room::lineage::copied_end;
 use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
 use roomkeeper_room::row::CursorRow;
-use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError, keys};
+use roomkeeper_room::{Command, Commit, CursorId, DeletedRoom, Item, Rows, RowsError, keys};
 use roomkeeper_types::{LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use crate::webhook::Webhook;
@@ -45,6 +46,8 @@ pub(crate) struct Batch {
     /// Offsets that retention removed or an operator skipped. The items follow at its end.
     pub(crate) missed: Range<Offset>,
     pub(crate) items: Vec<Item>,
+    /// The last item of a deleted room, which has no others.
+    pub(crate) deletion: Option<DeletedRoom>,
     /// The room's next offset.
     pub(crate) room_end: Offset,
 }
@@ -52,8 +55,23 @@ pub(crate) struct Batch {
 impl Batch {
     /// The offset behind the batch.
     pub(crate) fn end(&self) -> Offset {
-        Offset(self.missed.end.get() + self.items.len() as u64)
+        Offset(self.missed.end.get() + self.items.len() as u64 + u64::from(self.deletion.is_some()))
     }
+}
+
+/// Where a scan continues. It reads a shard's rooms, and then its deleted rooms.
+#[derive(Debug, Clone)]
+pub(crate) enum ScanAfter {
+    Room(Option<RoomName>),
+    Deleted(Option<LifeId>),
+}
+
+/// One page of a scan.
+#[derive(Debug)]
+pub(crate) struct Scanned {
+    pub(crate) found: Vec<(RoomName, LifeId)>,
+    pub(crate) are_deleted: bool,
+    pub(crate) next: Option<ScanAfter>,
 }
 
 /// Reads and writes the positions of one webhook.
@@ -69,7 +87,7 @@ impl Cursors {
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let cursor = |suffix: &str| CursorId {
             user: ReservedName::Webhooks.user(),
-            consumer: format!("{:032x}{suffix}", webhook.id).parse().expect("it is a valid consumer name"),
+            consumer: format!("{}{suffix}", webhook.consumer()).parse().expect("it is a valid consumer name"),
         };
         Self {
             delivered: cursor(""),
@@ -88,14 +106,16 @@ impl Cursors {
         Command::Commit(Commit { room, life: Some(life), cursor, offset, reset: false })
     }
 
-    /// `first_seen` is an offset that was appended while the webhook was running. `None`: the room was deleted.
+    /// `first_seen` is an offset that was appended while the webhook was running. `None`: nothing is left of the room.
     pub(crate) fn position<R: Rows>(
         &self,
         rows: &R,
         life: LifeId,
         first_seen: Option<Offset>,
     ) -> Result<Option<Position>, RowsError> {
-        let Some(room) = read::life(rows, life)? else { return Ok(None) };
+        let Some(room) = read::life(rows, life)? else {
+            return self.position_in_deleted(rows, life, first_seen);
+        };
         let stored = self.stored_start(rows, &room)?;
         let start = match stored {
             Some(start) => start,
@@ -109,18 +129,46 @@ impl Cursors {
         Ok(Some(Position { pending: start..room.next, is_stored: stored.is_some(), oldest }))
     }
 
+    fn position_in_deleted<R: Rows>(
+        &self,
+        rows: &R,
+        life: LifeId,
+        first_seen: Option<Offset>,
+    ) -> Result<Option<Position>, RowsError> {
+        let Some(room) = DeletedRoom::read(rows, &self.delivered.consumer, life)? else { return Ok(None) };
+        let start = match room.delivered {
+            Some(delivered) => delivered.next(),
+            None if room.created >= self.since => Offset::FIRST,
+            None => first_seen.unwrap_or(room.next),
+        };
+        Ok(Some(Position { pending: start..room.next.next(), is_stored: true, oldest: Some(room.time) }))
+    }
+
     /// One page of the rooms behind `after` that match and have pending items.
     pub(crate) fn scan<R: Rows>(
         &self,
         rows: &R,
         webhook: &Webhook,
-        after: Option<&RoomName>,
-    ) -> Result<Names, RowsError> {
-        let range = NameRange { prefix: webhook.prefix(), below: None, after: after.map(RoomName::as_str) };
-        read::names(rows, range, PAGE_NAMES, &mut { PAGE_NAMES }, |name, life| {
-            Ok(webhook.matches(name)
-                && self.position(rows, life, None)?.is_some_and(|it| !it.pending.is_empty()))
-        })
+        after: ScanAfter,
+    ) -> Result<Scanned, RowsError> {
+        match after {
+            ScanAfter::Room(after) => {
+                let after = after.as_ref().map(RoomName::as_str);
+                let range = NameRange { prefix: webhook.prefix(), below: None, after };
+                let Names { found, next } =
+                    read::names(rows, range, PAGE_NAMES, &mut { PAGE_NAMES }, |name, life| {
+                        Ok(webhook.matches(name)
+                            && self.position(rows, life, None)?.is_some_and(|it| !it.pending.is_empty()))
+                    })?;
+                let next = if next.is_some() { ScanAfter::Room(next) } else { ScanAfter::Deleted(None) };
+                Ok(Scanned { found, are_deleted: false, next: Some(next) })
+            }
+            ScanAfter::Deleted(after) => {
+                let found = DeletedRoom::list(rows, &self.delivered.consumer, after, PAGE_NAMES)?;
+                let next = found.get(PAGE_NAMES - 1).map(|(_, life)| ScanAfter::Deleted(Some(*life)));
+                Ok(Scanned { found, are_deleted: true, next })
+            }
+        }
     }
 
     fn last_moved<R: Rows>(&self, rows: &R, life: LifeId) -> Result<Option<Timestamp>, RowsError> {
@@ -161,7 +209,7 @@ fn time_at<R: Rows>(rows: &R, room: &RoomInfo, offset: Offset) -> Result<Option<
 }
 
 /// The batch that starts at `next`. A retry passes the `end` of its first attempt, which holds unless retention has passed it.
-/// `None`: the room was deleted.
+/// `None`: the room was deleted, and nothing is left to send.
 pub(crate) fn read_batch<R: Rows>(
     rows: &R,
     webhook: &Webhook,
@@ -170,7 +218,7 @@ pub(crate) fn read_batch<R: Rows>(
     end: Option<Offset>,
     items_max: usize,
 ) -> Result<Option<Batch>, RowsError> {
-    let Some(room) = read::life(rows, life)? else { return Ok(None) };
+    let Some(room) = read::life(rows, life)? else { return read_deletion(rows, webhook, life, next) };
     let mut from = next.max(room.first);
     while from < room.next && webhook.next_skip(life, from) == Some(from) {
         from = from.next();
@@ -187,5 +235,21 @@ pub(crate) fn read_batch<R: Rows>(
     });
     let count = fitting.count();
     items.truncate(count.max(1));
-    Ok(Some(Batch { missed: next..from, items, room_end: room.next }))
+    Ok(Some(Batch { missed: next..from, items, deletion: None, room_end: room.next }))
+}
+
+fn read_deletion<R: Rows>(
+    rows: &R,
+    webhook: &Webhook,
+    life: LifeId,
+    next: Offset,
+) -> Result<Option<Batch>, RowsError> {
+    let is_pending = |room: &DeletedRoom| next <= room.next && webhook.next_skip(life, room.next).is_none();
+    let deleted = DeletedRoom::read(rows, &webhook.consumer(), life)?.filter(is_pending);
+    Ok(deleted.map(|room| Batch {
+        missed: next..room.next,
+        items: Vec::new(),
+        room_end: room.next.next(),
+        deletion: Some(room),
+    }))
 }

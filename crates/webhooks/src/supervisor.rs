@@ -9,6 +9,7 @@ use roomkeeper_cluster::{Job, JobKind, Node, RecordTable, Records};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::host::Route;
+use roomkeeper_types::{ConsumerId, RoomName};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::dispatcher::{Dispatcher, Environment, Handle};
@@ -32,6 +33,15 @@ impl Running {
 pub(crate) fn records_of(records: &Records) -> BTreeMap<String, Bytes> {
     let webhooks = records.iter().filter(|((table, _), _)| *table == RecordTable::Webhooks);
     webhooks.map(|((_, name), record)| (name.clone(), record.clone())).collect()
+}
+
+/// The cursors of the webhooks that report the room's deletion. An unreadable webhook sends nothing, and has a failing job.
+pub(crate) fn deletion_reporters(records: &Records, room: &RoomName) -> Vec<ConsumerId> {
+    let webhooks = records_of(records).into_values().filter_map(|record| Webhook::decode(&record).ok());
+    webhooks
+        .filter(|webhook| webhook.notify.is_none() && webhook.matches(room))
+        .map(|webhook| webhook.consumer())
+        .collect()
 }
 
 /// Dropping it stops the dispatchers.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_outbound::{Endpoint, Secret};
 use roomkeeper_room::is_notice_room;
-use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
@@ -115,6 +115,12 @@ impl Webhook {
             former_secrets: Vec::new(),
             skips: Vec::new(),
         }
+    }
+
+    /// The name of its cursor in each room.
+    #[must_use]
+    pub fn consumer(&self) -> ConsumerId {
+        format!("{:032x}", self.id).parse().expect("it is a valid consumer name")
     }
 
     /// Signs with a new secret, and with the present one too until a time.

@@ -61,6 +61,7 @@ use crate::router::announce::Announcer;
 use crate::router::table::{Known, Table};
 use crate::router::{Owner, Route};
 use crate::shard::local::{LocalCopy, Shards};
+use crate::shard::meta_view::MetaView;
 use crate::shard::reads::Reads;
 use crate::shard::write_path::WritePath;
 use crate::tasks::{Failure, Tasks};
@@ -90,6 +91,7 @@ pub(crate) struct Shared {
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) apps: DeployedApps,
+    pub(crate) meta_view: Arc<MetaView>,
 
     // Parts.
     pub(crate) consensus: Consensus,

@@ -164,7 +164,7 @@ fn take(
         store,
         (local.stamps.clone(), local.turn.clone()),
         &shared.tuning,
-        (shared.write_path.clone(), shared.meta.states()),
+        (shared.write_path.clone(), shared.meta.states(), shared.meta_view.clone()),
     );
     let me = shared.identity.node;
     if !shared.table.hold(me, ownership.clone()) {

@@ -16,6 +16,7 @@ use crate::error::OperateError;
 use crate::meta::MetaError;
 use crate::node::Node;
 use crate::peer::message::{Answer, Request};
+use crate::shard::meta_view::DeletionReporters;
 
 /// Longest wait for meta's leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,6 +93,11 @@ impl Node {
         // The outcome stands even if this node lags.
         let _ = timeout(SPREAD, self.records().wait_for(is_shown)).await;
         Ok(is_set)
+    }
+
+    /// From now on, a deleted room leaves a [`DeletedRoom`](roomkeeper_room::DeletedRoom) for each cursor that `reporters` returns.
+    pub fn report_deletions_to(&self, reporters: DeletionReporters) {
+        self.shared.meta_view.reporters.get_or_init(|| reporters);
     }
 
     /// Answers [`Node::progress_of_all`] for a table with `describe`, which must be quick and must not hold the node.

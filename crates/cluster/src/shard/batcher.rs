@@ -449,6 +449,7 @@ fn makes_room(command: &Command) -> bool {
     matches!(
         command,
         Command::Delete(_)
+            | Command::DeleteAndReport(..)
             | Command::SetOptions(_)
             | Command::Trim(_)
             | Command::Rollback(_)

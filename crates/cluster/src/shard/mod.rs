@@ -6,6 +6,7 @@ pub(crate) mod completion;
 mod erased;
 pub(crate) mod local;
 pub(crate) mod machine;
+pub(crate) mod meta_view;
 pub(crate) mod orphans;
 pub(crate) mod ownership;
 pub(crate) mod reads;

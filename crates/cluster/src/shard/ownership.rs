@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Tuning;
 use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
 use crate::shard::completion::Completion;
+use crate::shard::meta_view::MetaView;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
@@ -56,6 +57,7 @@ struct Inner {
     read_timeout: Duration,
     /// For the cluster's format.
     meta: watch::Receiver<Arc<MetaState>>,
+    view: Arc<MetaView>,
 }
 
 /// The condition for ownership: this replica leads, an entry of its own term is applied, and a quorum was heard not too
@@ -80,7 +82,7 @@ impl Ownership {
         store: ReplicaStore,
         (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
-        (path, meta): (Arc<WritePath>, watch::Receiver<Arc<MetaState>>),
+        (path, meta, view): (Arc<WritePath>, watch::Receiver<Arc<MetaState>>, Arc<MetaView>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
         let (queue, batcher) = Batcher::new(
@@ -109,6 +111,7 @@ impl Ownership {
             until,
             read_timeout,
             meta,
+            view,
         };
         (Self { inner: Arc::new(inner) }, batcher)
     }
@@ -196,6 +199,9 @@ impl Ownership {
             // Not on the caller's stack.
             tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });
             return;
+        }
+        if matches!(command, Command::Delete(_)) && self.inner.meta.borrow().format() >= Format(6) {
+            self.inner.view.add_reporters(&mut command);
         }
         self.inner.queue.submit(command, done).await;
     }

@@ -60,6 +60,7 @@ impl Ownerships {
             (
                 super::write_path::WritePath::new(Arc::default(), tuning.quotas),
                 tokio::sync::watch::channel(Arc::default()).1,
+                Arc::default(),
             ),
         )
         .0

@@ -276,6 +276,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Refusal
         | Table::Tombstone
         | Table::PrivateName
+        | Table::Deleted
         | Table::FileBytes => None,
     }
 }

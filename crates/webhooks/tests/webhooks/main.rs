@@ -9,6 +9,7 @@ mod fixture;
 mod batches;
 mod decisions;
 mod definition;
+mod deletions;
 mod delivery;
 mod failures;
 mod notifying;

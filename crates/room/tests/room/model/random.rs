@@ -385,6 +385,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         Command::Confirm(asked) | Command::Rollback(asked) => asked.ids.len(),
         Command::Create(_)
         | Command::Delete(_)
+        | Command::DeleteAndReport(..)
         | Command::SetOptions(_)
         | Command::Trim(_)
         | Command::Index(_)

@@ -166,6 +166,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Import => String::from("import"),
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),
+        DueKind::Deleted(webhook) => format!("deleted-{webhook}"),
         DueKind::Tombstone(_) => "tombstone".to_owned(),
         DueKind::Restriction(user) => format!("restriction-{user}"),
         DueKind::Upload(user, id) => format!("upload-{user}-{id}"),

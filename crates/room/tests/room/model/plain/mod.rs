@@ -99,6 +99,7 @@ impl Model {
                 effects.push(Effect::Deleted { room: delete.room.clone(), life });
                 Ok(Outcome::Deleted { life })
             }
+            Command::DeleteAndReport(..) => unreachable!("the crate that submits it tests it"),
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
             Command::CreateConversation(_)
             | Command::Describe(_)
@@ -269,7 +270,8 @@ impl Model {
             | DueKind::Parts(_)
             | DueKind::Restriction(_)
             | DueKind::Upload(..)
-            | DueKind::Tombstone(_) => {}
+            | DueKind::Tombstone(_)
+            | DueKind::Deleted(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
         }

@@ -1,0 +1,29 @@
+//! What an owner needs from meta before it proposes a command.
+
+use std::sync::{Arc, OnceLock};
+
+use roomkeeper_meta::{Published, Records};
+use roomkeeper_room::Command;
+use roomkeeper_types::{ConsumerId, RoomName};
+
+/// Returns the cursors of the webhooks that report a room's deletion.
+pub(crate) type DeletionReporters = fn(&Records, &RoomName) -> Vec<ConsumerId>;
+
+/// This node's copy of meta. All its ownerships share one.
+#[derive(Default)]
+pub(crate) struct MetaView {
+    pub(crate) published: Arc<Published>,
+    pub(crate) reporters: OnceLock<DeletionReporters>,
+}
+
+impl MetaView {
+    /// Names the room's webhooks in a deletion, because applying cannot read meta. Needs format 6.
+    pub(super) fn add_reporters(&self, command: &mut Command) {
+        let (Command::Delete(delete), Some(reporters)) = (&*command, self.reporters.get()) else { return };
+        let records = self.published.records.borrow().clone();
+        let webhooks = reporters(&records, &delete.room);
+        if !webhooks.is_empty() {
+            *command = Command::DeleteAndReport(delete.clone(), webhooks);
+        }
+    }
+}
