@@ -223,7 +223,11 @@ async fn assemble(
     let published = Arc::<Published>::default();
     let apps =
         DeployedApps { published: published.clone(), consensus: consensus.clone(), meta: meta.clone() };
-    let meta_view = Arc::new(MetaView { published: published.clone(), ..MetaView::default() });
+    let meta_view = Arc::new(MetaView {
+        meta: Arc::downgrade(&meta),
+        published: published.clone(),
+        ..MetaView::default()
+    });
     let shared = Arc::new(Shared {
         meta_view,
         shown: Identity { cluster, node, client_url: config.advertise.client_url },

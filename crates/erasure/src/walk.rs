@@ -127,6 +127,7 @@ impl Part {
             | Table::Refusal
             | Table::Tombstone
             | Table::Lineage
+            | Table::AppFence
             | Table::PrivateName
             | Table::Stamp => None,
         };

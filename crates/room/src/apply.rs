@@ -202,6 +202,11 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
             Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
             Command::Commit(commit) => self.commit(stamp.time, commit, effects),
+            Command::FenceApp(fence) => {
+                let (key, value) = fence.row();
+                self.overlay.run().put(key, value.into());
+                Ok(Outcome::Swept)
+            }
             Command::Index(life) => self.extend_index(life),
             Command::CreateConversation(create) => self.create_conversation(stamp, &create, effects),
             Command::Describe(describe) => self.set_description(stamp.time, &describe, effects),

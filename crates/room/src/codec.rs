@@ -34,6 +34,7 @@
 //!           29 │ room │ count u32 │ (publish id (16) │ index u32) …                          refuse
 //!           30 │ room │ see `file_codec.rs`                                                 upload
 //!           34 │ room │ life? │ count u32 │ consumer …                                      delete and report
+//!           35 │ see `app_fences.rs`                                                         fence an app
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -56,9 +57,9 @@ use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
-    Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind, Erase,
-    Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran, Refuse,
-    Restrict, RoomOptions, Rules, SetOptions, TellId, Trim, Upload,
+    AppFence, Batch, Command, Commit, Create, CreateConversation, CursorId, Delete, Describe, Due, DueKind,
+    Erase, Forward, Grant, GrantChange, Hold, HoldRef, Import, Notify, Publish, PublishId, Quotas, Ran,
+    Refuse, Restrict, RoomOptions, Rules, SetOptions, TellId, Trim, Upload,
 };
 
 const V1: u8 = 1;
@@ -96,6 +97,7 @@ const RESTRICT: u8 = 28;
 const REFUSE: u8 = 29;
 const UPLOAD: u8 = 30;
 const DELETE_AND_REPORT: u8 = 34;
+const FENCE_APP: u8 = 35;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -227,6 +229,7 @@ impl Command {
             }
             Self::Refuse(refuse) => 4 + REFUSED_LEN * refuse.publishes.len(),
             Self::Forward(_) => 4,
+            Self::FenceApp(fence) => fence.encoded_len(),
             Self::Index(_) => LifeId::LEN,
             Self::Sweep(dues) => 4 + dues.iter().map(due_len).sum::<usize>(),
         };
@@ -326,6 +329,7 @@ impl Command {
                 out.put_u32(*index);
             }),
             Self::Forward(forward) => out.put_u32(forward.to.0),
+            Self::FenceApp(fence) => fence.put(out),
             Self::Index(life) => out.put_life(*life),
             Self::Sweep(dues) => {
                 out.put_u32(dues.len() as u32);
@@ -359,6 +363,7 @@ impl Command {
             Self::Commit(_) => COMMIT,
             Self::Forward(_) => FORWARD,
             Self::Sweep(_) => SWEEP,
+            Self::FenceApp(_) => FENCE_APP,
             Self::Index(_) => INDEX,
             Self::CreateConversation(_) => CREATE_CONVERSATION,
             Self::Describe(_) => DESCRIBE,
@@ -504,6 +509,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         }
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
+        FENCE_APP => Ok(Command::FenceApp(AppFence::read(entry)?)),
         INDEX => Ok(Command::Index(entry.life()?)),
         CREATE_CONVERSATION => {
             Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?)))

@@ -7,6 +7,7 @@ use roomkeeper_types::{
 };
 
 use crate::PublishId;
+use crate::app_fences::AppFence;
 use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 use crate::due::{Due, HoldId};
 use crate::file_commands::Upload;
@@ -49,6 +50,8 @@ pub enum Command {
     Delete(Delete),
     /// The same, and keep a [`DeletedRoom`](crate::DeletedRoom) for the webhooks with these cursors. Needs format 6.
     DeleteAndReport(Delete, Vec<ConsumerId>),
+    /// Tell later owners that an app exists. Needs format 6.
+    FenceApp(AppFence),
     /// Change a room's limits.
     SetOptions(SetOptions),
     /// Trim a room's oldest messages, by one step. Needs format 5.
@@ -106,6 +109,7 @@ impl Command {
             Self::Upload(upload) => Some(&upload.from),
             Self::Commit(commit) => Some(&commit.cursor.user),
             Self::Delete(_)
+            | Self::FenceApp(_)
             | Self::DeleteAndReport(..)
             | Self::SetOptions(_)
             | Self::Trim(_)
@@ -140,7 +144,7 @@ impl Command {
             Self::Restrict(restrict) => Some(&restrict.room),
             Self::Refuse(refuse) => Some(&refuse.room),
             Self::Upload(upload) => Some(&upload.room),
-            Self::Sweep(_) | Self::Index(_) => None,
+            Self::Sweep(_) | Self::FenceApp(_) | Self::Index(_) => None,
         }
     }
 }

@@ -40,6 +40,7 @@
 //! uploads   25 │ user, 1 to 128 bytes                                                    see `row/file.rs`
 //! bytes     26 │ alone                                                                   see `row/file.rs`
 //! deleted   2e │ consumer, 00 │ life (16)                                                see `deletions.rs`
+//! fence     2f │ app                                                                     see `app_fences.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing

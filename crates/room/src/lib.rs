@@ -18,6 +18,7 @@ mod ran;
 mod wire;
 
 // State: rows under keys.
+mod app_fences;
 pub mod hash;
 mod item;
 pub mod keys;
@@ -74,6 +75,7 @@ pub mod work;
 // Formats of earlier releases.
 mod released;
 
+pub use app_fences::AppFence;
 pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{

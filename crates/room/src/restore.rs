@@ -100,6 +100,7 @@ impl RestoreTag {
             | Table::Granted
             | Table::Refusal
             | Table::Tombstone
+            | Table::AppFence
             | Table::PrivateName => {
                 return Ok((key, value));
             }

@@ -98,6 +98,8 @@ tables! {
     FileBytes = 0x26,
     /// Webhook and life → a deletion that is not delivered yet.
     Deleted = 0x2e,
+    /// App → where meta's log last changed it.
+    AppFence = 0x2f,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -167,7 +169,8 @@ impl Table {
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
             Self::Name | Self::Rooms | Self::Granted | Self::Uploads => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
-            Self::Deleted
+            Self::AppFence
+            | Self::Deleted
             | Self::Stamp
             | Self::Refusal
             | Self::Tombstone

@@ -56,7 +56,7 @@ impl Node {
     }
 
     /// Deploys an app, in place of its present version. Returns its version, the present one if the code is the same, when
-    /// all reachable nodes have confirmed it, or have had two seconds for that.
+    /// all reachable nodes have confirmed it, or have had two seconds for that. From then on, no owner treats its rooms as plain ones.
     ///
     /// # Errors
     /// [`OperateError`].
@@ -137,11 +137,27 @@ impl Node {
         if !is_removal || version > AppVersion::default() {
             self.wait_for_all(&app, version).await;
         }
+        if !is_removal
+            && self.has_format_6()
+            && let Err(why) = self.shared.fence_app(&app).await
+        {
+            if !self.ran_before(&app, version) {
+                return Err(OperateError::Unavailable(format!(
+                    "{app} is stored, but {why}, so some rooms may not use it yet: run this again when `roomkeeper status` is healthy"
+                )));
+            }
+            tracing::warn!(%app, %version, why, "a new version of an app is not recorded in every shard");
+        }
         Ok(version)
     }
 
-    /// Waits until every node that runs knows of a version. An owner that has not heard of a new app would store its events as
-    /// plain messages. The app is deployed even if a node does not confirm it.
+    /// Whether this version replaced one that ran.
+    fn ran_before(&self, app: &AppName, version: AppVersion) -> bool {
+        let versions = self.deployments().remove(app).unwrap_or_default();
+        versions.iter().rfind(|former| former.version < version).is_some_and(|former| !former.is_removal())
+    }
+
+    /// Waits until every node that runs knows of a version. The app is deployed even if a node does not confirm it.
     async fn wait_for_all(&self, app: &AppName, version: AppVersion) {
         let Shared { apps, pings, .. } = &*self.shared;
         let request = Request::AwaitApp { app: app.clone(), version }.encode();

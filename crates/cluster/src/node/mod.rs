@@ -1,5 +1,6 @@
 //! A running node: its parts ([`Shared`]), its handle ([`Node`]), and the tasks that need several parts.
 
+mod app_fences;
 pub(crate) mod app_log;
 pub(crate) mod apps;
 pub(crate) mod backups;

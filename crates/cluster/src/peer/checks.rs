@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeaderChecks {
     /// How far the leader had applied meta's log.
-    applied: Option<LogPosition>,
+    pub(crate) applied: Option<LogPosition>,
     /// The records of checks and services. Empty without checks.
     records: Records,
 }

@@ -11,7 +11,9 @@ use roomkeeper_detector::VoterReport;
 use roomkeeper_meta::{
     AppOrder, CertificateOrder, Format, JoinNonce, Joined, NodeSpec, RecordTable, Refusal,
 };
-use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, LifeId, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{
+    AppName, AppVersion, ClusterId, Epoch, LifeId, LogPosition, NodeId, ReplicaId, ShardId,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::peer::checks::LeaderChecks;
@@ -112,6 +114,8 @@ pub(crate) enum Request {
     Standings(Vec<GroupId>),
     /// A majority knows no leader, so this replica should campaign, if it is still in this epoch. Only follows `Standings`.
     Campaign { group: GroupId, replica: ReplicaId, epoch: Epoch },
+    /// Store this app's fence in those of these shards that you own. From format 6 on.
+    FenceApp { app: AppName, at: LogPosition, shards: BTreeSet<ShardId> },
 }
 
 /// A node that wants in.
@@ -193,6 +197,8 @@ pub(crate) enum Answer {
     StateAndChecks { state: Bytes, checks: LeaderChecks },
     /// To `Standings`: of every group that this node has a replica of.
     Standings(Vec<(GroupId, Standing)>),
+    /// To `FenceApp`: the shards that have committed it.
+    Fenced(Vec<ShardId>),
 }
 
 impl Request {

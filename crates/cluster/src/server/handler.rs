@@ -173,6 +173,9 @@ impl Shared {
                 let reply = self.meta.propose_here(MetaCommand::App(order).encode()).await;
                 Ok(reply.map_or_else(|error| self.no_reply(error), |reply| Answer::Reply(reply.encode())))
             }
+            Request::FenceApp { app, at, shards } => {
+                Ok(Answer::Fenced(self.fence_owned(&app, at, &shards).await))
+            }
             Request::AwaitApp { app, version } => match self.apps.wait_for(&app, version).await {
                 true => Ok(Answer::Done),
                 false => Ok(Answer::Later(format!("{app} {version} has not arrived"))),

@@ -87,9 +87,16 @@ impl Completion {
 
     /// Reports the outcome. An error fails the sequence.
     pub fn complete(self, result: Result<Outcome, SubmitError>) {
-        if let (Err(_), Some(sequence)) = (&result, &self.sequence) {
-            sequence.has_failed.store(true, Ordering::Release);
+        if result.is_err() {
+            self.fail_sequence();
         }
         (self.report)(result);
+    }
+
+    /// Keeps later commands of its sequence from being proposed.
+    pub(crate) fn fail_sequence(&self) {
+        if let Some(sequence) = &self.sequence {
+            sequence.has_failed.store(true, Ordering::Release);
+        }
     }
 }

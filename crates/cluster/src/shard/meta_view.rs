@@ -1,10 +1,13 @@
 //! What an owner needs from meta before it proposes a command.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use roomkeeper_meta::{Published, Records};
 use roomkeeper_room::Command;
 use roomkeeper_types::{ConsumerId, RoomName};
+
+use crate::meta::Meta;
+use crate::shard::reads::Reads;
 
 /// Returns the cursors of the webhooks that report a room's deletion.
 pub(crate) type DeletionReporters = fn(&Records, &RoomName) -> Vec<ConsumerId>;
@@ -12,6 +15,8 @@ pub(crate) type DeletionReporters = fn(&Records, &RoomName) -> Vec<ConsumerId>;
 /// This node's copy of meta. All its ownerships share one.
 #[derive(Default)]
 pub(crate) struct MetaView {
+    pub(crate) meta: Weak<Meta>,
+    pub(crate) reads: Reads,
     pub(crate) published: Arc<Published>,
     pub(crate) reporters: OnceLock<DeletionReporters>,
 }

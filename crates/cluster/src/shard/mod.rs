@@ -4,6 +4,7 @@ mod backlog;
 pub(crate) mod batcher;
 pub(crate) mod completion;
 mod erased;
+mod fences;
 pub(crate) mod local;
 pub(crate) mod machine;
 pub(crate) mod meta_view;

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Tuning;
 use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
 use crate::shard::completion::Completion;
+use crate::shard::fences::Fences;
 use crate::shard::meta_view::MetaView;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
@@ -58,6 +59,7 @@ struct Inner {
     /// For the cluster's format.
     meta: watch::Receiver<Arc<MetaState>>,
     view: Arc<MetaView>,
+    fences: Fences,
 }
 
 /// The condition for ownership: this replica leads, an entry of its own term is applied, and a quorum was heard not too
@@ -112,6 +114,7 @@ impl Ownership {
             read_timeout,
             meta,
             view,
+            fences: Fences::default(),
         };
         (Self { inner: Arc::new(inner) }, batcher)
     }
@@ -198,6 +201,11 @@ impl Ownership {
         if let Err(why) = self.fit_format(&mut command) {
             // Not on the caller's stack.
             tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });
+            return;
+        }
+        if let Err(why) = self.inner.fences.admit(&command, &self.inner.store, &self.inner.view).await {
+            done.fail_sequence();
+            tokio::spawn(async move { done.complete(Err(SubmitError::Unknown(why))) });
             return;
         }
         if matches!(command, Command::Delete(_)) && self.inner.meta.borrow().format() >= Format(6) {

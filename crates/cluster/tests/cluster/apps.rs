@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::common::*;
 use futures::join;
-use roomkeeper_cluster::{Node, OperateError, Operation, ProofKey};
-use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion};
+use roomkeeper_cluster::{Node, OperateError, Operation, ProofKey, SubmitError};
+use roomkeeper_room::{AppFence, Command, Outcome};
+use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion, Epoch, LogPosition, ShardId};
 
 fn code(source: &str) -> AppCode {
     AppCode { entry: "clock.ts".into(), files: [("clock.ts".to_owned(), source.to_owned())].into() }
@@ -24,7 +25,7 @@ fn clock() -> AppName {
     "clock".parse().unwrap()
 }
 
-/// Otherwise the first event after a deploy could reach an owner that knows no app, and be stored as a plain message.
+/// Otherwise the first event after a deploy could reach an owner that runs the former version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deploy_returns_when_every_node_has_the_app() {
     let sites = three(2).await;
@@ -118,4 +119,50 @@ async fn first_use_of_a_feature_needs_only_a_majority() {
     a.node().operate(ROTATE).await.unwrap();
     a.node().enable_proofs().await.unwrap();
     stop_all([a, b, c]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deploy_fences_every_shard() {
+    let sites = three(4).await;
+    let nodes = sites.each_ref().map(Site::node);
+    nodes[1].deploy(clock(), code("one"), "ann".into()).await.unwrap();
+    for shard in (0..4).map(ShardId) {
+        let mut fences = Vec::new();
+        until(|| owner(&nodes, shard).map(|owned| fences = AppFence::list(owned.store()).unwrap())).await;
+        assert_eq!(Vec::from_iter(fences.into_iter().map(|fence| fence.app)), [clock()]);
+    }
+    stop_all(sites).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn owner_behind_a_fence_stores_nothing_in_the_rooms_of_its_app_until_it_has_the_app() {
+    let mut site = Site::new().await;
+    site.start(bootstrap(1, 1)).await;
+    let run = async |site: &Site, command| {
+        until_owned(&[site.node()]).await;
+        submit(&owner(&[site.node()], ShardId(0)).unwrap(), command).await
+    };
+    let event = |room: &str| publish(&room.parse().unwrap(), message("tick"));
+    let reached = LogPosition::default();
+    let ahead = LogPosition { epoch: Epoch(u64::MAX), ..reached };
+    for (app, at) in [("clock", ahead), ("removed", reached)] {
+        run(&site, Command::FenceApp(AppFence { app: app.parse().unwrap(), at })).await.unwrap();
+    }
+    for is_restarted in [false, true] {
+        if is_restarted {
+            site.stop().await;
+            site.start(bootstrap(1, 1)).await;
+        }
+        let refused = run(&site, event("clock:a")).await;
+        assert!(
+            matches!(&refused, Err(SubmitError::Unknown(why)) if why.contains("app clock")),
+            "{refused:?}"
+        );
+        for room in ["chat:a", "removed:a"] {
+            assert!(matches!(run(&site, event(room)).await, Ok(Outcome::Published { .. })), "{room}");
+        }
+    }
+    site.node().deploy(clock(), code("one"), "ann".into()).await.unwrap();
+    assert!(matches!(run(&site, event("clock:a")).await, Ok(Outcome::Published { .. })));
+    site.stop().await;
 }

@@ -32,7 +32,7 @@ impl Command {
             | Self::Sweep(_)
             | Self::Index(_) => false,
             // Its sender checks the format.
-            Self::Trim(_) | Self::DeleteAndReport(..) => false,
+            Self::Trim(_) | Self::DeleteAndReport(..) | Self::FenceApp(_) => false,
         }
     }
 }

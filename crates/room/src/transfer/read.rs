@@ -275,6 +275,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Staging
         | Table::Refusal
         | Table::Tombstone
+        | Table::AppFence
         | Table::PrivateName
         | Table::Deleted
         | Table::FileBytes => None,

@@ -5,12 +5,13 @@ use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId, TreeRow};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomRow};
 use roomkeeper_room::{
-    Applier, Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef,
-    Item, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomHash, RoomOptions, Rows, Rules,
-    keys, leaf, message_log,
+    AppFence, Applier, Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId,
+    HoldRef, Item, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomHash, RoomOptions, Rows,
+    Rules, keys, leaf, message_log,
 };
 use roomkeeper_types::{
-    Epoch, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, UserId, Via,
+    Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
+    UserId, Via,
 };
 
 use super::hex;
@@ -345,4 +346,28 @@ fn sweep_of_parts_has_these_bytes() {
     assert!(hex(&batch.encode()).ends_with(expected), "{}", hex(&batch.encode()));
     assert_eq!(hex(&keys::due(&due)[1..]), expected);
     assert_eq!(Batch::decode(batch.encode()), Ok(batch));
+}
+
+#[test]
+fn reported_deletion_and_fence_keep_their_bytes() {
+    let delete = Delete { room: "r".parse().unwrap(), life: None };
+    let due = Due { time: Timestamp(0), life: LifeId::NONE, what: DueKind::Deleted("w".parse().unwrap()) };
+    let at = LogPosition { epoch: Epoch(2), index: LogIndex(3) };
+    for (command, end) in [
+        (Command::DeleteAndReport(delete, vec!["w".parse().unwrap()]), &b"\x22\x01r\0\0\0\0\x01\x01w"[..]),
+        (Command::Sweep(vec![due]), b"\x14w\0"),
+        (
+            Command::FenceApp(AppFence { app: "a".parse().unwrap(), at }),
+            b"\x23\x01a\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03",
+        ),
+    ] {
+        let batch = Batch {
+            time: Timestamp(1),
+            quotas: Quotas::NONE,
+            rules: Rules::Format6,
+            commands: vec![command],
+        };
+        assert!(batch.encode().ends_with(end), "{batch:?}");
+        assert_eq!(Batch::decode(batch.encode()).unwrap(), batch);
+    }
 }

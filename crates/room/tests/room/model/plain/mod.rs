@@ -99,7 +99,9 @@ impl Model {
                 effects.push(Effect::Deleted { room: delete.room.clone(), life });
                 Ok(Outcome::Deleted { life })
             }
-            Command::DeleteAndReport(..) => unreachable!("the crate that submits it tests it"),
+            Command::DeleteAndReport(..) | Command::FenceApp(_) => {
+                unreachable!("the crate that submits it tests it")
+            }
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
             Command::CreateConversation(_)
             | Command::Describe(_)

@@ -1,0 +1,60 @@
+//! Records in each shard where meta's log last changed each app. An owner whose copy of meta is older thereby knows which rooms it must
+//! not treat as plain ones. From format 6 on.
+//!
+//! ```text
+//! fence    version u8 = 1 │ app │ epoch u64 │ index u64        the command has no version
+//! ```
+
+use bytes::BufMut;
+use roomkeeper_types::{AppName, Epoch, LogIndex, LogPosition};
+
+use crate::row::{self, V1};
+use crate::scan::{Order, collect};
+use crate::wire::{Reader, Reason, WriteExt};
+use crate::{Rows, RowsError, Table};
+
+/// An app, and a position in meta's log at which it exists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppFence {
+    /// The app.
+    pub app: AppName,
+    /// The position.
+    pub at: LogPosition,
+}
+
+impl AppFence {
+    /// All fences of a shard: one for each name that an app has had.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn list<R: Rows>(rows: &R) -> Result<Vec<Self>, RowsError> {
+        let all = Table::AppFence.range();
+        collect(rows, (all.start, all.end), Order::Forward, usize::MAX, |key, value| {
+            row::read_v1(key, value, Self::read).map(Some)
+        })
+    }
+
+    /// The key and value of its row.
+    pub(crate) fn row(&self) -> (Vec<u8>, Vec<u8>) {
+        let mut value = vec![V1];
+        self.put(&mut value);
+        ([&[Table::AppFence.byte()], self.app.as_str().as_bytes()].concat(), value)
+    }
+
+    pub(crate) fn encoded_len(&self) -> usize {
+        1 + self.app.as_str().len() + 16
+    }
+
+    pub(crate) fn put(&self, out: &mut impl BufMut) {
+        out.put_name(self.app.as_str());
+        out.put_u64(self.at.epoch.0);
+        out.put_u64(self.at.index.get());
+    }
+
+    pub(crate) fn read(bytes: &mut Reader<'_>) -> Result<Self, Reason> {
+        Ok(Self {
+            app: bytes.app()?,
+            at: LogPosition { epoch: Epoch(bytes.u64()?), index: LogIndex(bytes.u64()?) },
+        })
+    }
+}
