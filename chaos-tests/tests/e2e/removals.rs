@@ -178,15 +178,63 @@ async fn older_backup_gets_the_erasures_of_a_restored_cluster_but_not_of_a_stran
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_backup_gets_the_redactions_and_revocations_of_a_newer_one() {
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().join("place").display().to_string();
+    let cluster = start(1, &scratch).await;
+    let mut bob = connect(&cluster, "bob").await;
+    bob.ok("create", json!({ "room": "team", "options": { "access": "granted" } })).await.unwrap();
+    for user in ["ann", "eve", "kim"] {
+        bob.ok("grant", json!({ "room": "team", "user": user })).await.unwrap();
+    }
+    let regretted = publish(&mut bob, "team", json!(SECRET)).await;
+    publish(&mut bob, "team", json!(OTHER)).await;
+    let pinned = publish(&mut bob, "notes:a", json!({ "type": "pin", "text": SECRET })).await;
+    let created = run(&cluster, &["backup", "create", &place]).await;
+    let older = created.split(' ').nth(2).unwrap();
+    redact(&mut bob, "team", regretted).await;
+    redact(&mut bob, "notes:a", pinned).await;
+    for user in ["eve", "kim"] {
+        bob.ok("revoke", json!({ "room": "team", "user": user })).await.unwrap();
+    }
+    bob.ok("grant", json!({ "room": "team", "user": "kim", "since": "now" })).await.unwrap();
+    bob.ok("delete", json!({ "room": "team" })).await.unwrap();
+    run(&cluster, &["backup", "create", &place]).await;
+    drop(cluster);
+
+    let flags = ["--restore", &place, "--backup", older];
+    let settings = [("ROOMKEEPER_DISK_SCRUB_INTERVAL", "3s")];
+    let cluster = Cluster::start_restored_with(Setup::plain(1), &flags, &settings).await.unwrap();
+    assert_eq!(members(&cluster, "team").await, ["ann", "bob", "kim"]);
+    let mut bob = connect(&cluster, "bob").await;
+    let items = history(&mut bob, "team").await;
+    assert_eq!(
+        json!([items[4]["data"], items[5]["ref"], items[6]["kind"]]),
+        json!([OTHER, regretted, "revocation"])
+    );
+    assert!(!json!(history(&mut connect(&cluster, "kim").await, "team").await).to_string().contains(OTHER));
+    bob.ok("join", json!({ "room": "notes:a", "from": "beginning" })).await.unwrap();
+    bob.messages("notes:a", 3).await.unwrap();
+    assert!(exported(&cluster, "notes:a", "row").await.is_empty());
+    wait_until_scrubbed(&cluster, 0).await;
+
+    // The restored cluster remembers them too.
+    bob.ok("delete", json!({ "room": "team" })).await.unwrap();
+    run(&cluster, &["backup", "restore", &place, "--backup", older, "--room", "team"]).await;
+    assert_eq!(members(&cluster, "team").await, ["ann", "bob", "kim"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_repeats_no_erasure_of_a_drill() {
     let scratch = Scratch::new().unwrap();
     let place = scratch.path().join("place").display().to_string();
     let production = start(1, &scratch).await;
-    publish(&mut connect(&production, "ann").await, "team", json!(OTHER)).await;
+    let message = publish(&mut connect(&production, "ann").await, "team", json!(OTHER)).await;
     run(&production, &["backup", "create", &place]).await;
     let drill = Cluster::start_restored(Setup::plain(1), &place, &ONE_NODE).await.unwrap();
     let created = run(&production, &["backup", "create", &place]).await;
     let newest = created.split(' ').nth(2).unwrap();
+    redact(&mut connect(&drill, "ann").await, "team", message).await;
     run(&drill, &["user", "erase", "ann", "--yes"]).await;
     run(&drill, &["backup", "create", &place]).await;
     drop((production, drill));

@@ -1,11 +1,15 @@
-//! Finds the erasures, revoked tokens and retired token keys that newer backups record, so that restoring an older one does not undo them.
+//! Finds the removals that newer backups record, so that restoring an older one does not undo them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
+use roomkeeper_cluster::ReplicaStore;
 use roomkeeper_export::removals::Erased;
 use roomkeeper_meta::{Fingerprint, KeyRing, RecordTable, Removals};
 use roomkeeper_room::Write;
-use roomkeeper_types::Timestamp;
+use roomkeeper_room::later_tombstones::LaterTombstones;
+use roomkeeper_types::{ShardId, Timestamp};
 
 use crate::choice::{Origin, drills};
 use crate::error::Error;
@@ -24,6 +28,8 @@ pub struct OwnKeys {
 pub(crate) struct LaterRemovals {
     /// The erasures to repeat in the shards.
     pub(crate) erasures: Vec<Erased>,
+    /// The backups whose tombstones count: for each cluster, newest first.
+    pub(crate) backups: Vec<Vec<(BackupId, Manifest)>>,
     /// The changes to meta's rows.
     pub(crate) writes: Vec<Write>,
     /// The ring that they store.
@@ -34,11 +40,14 @@ pub(crate) struct LaterRemovals {
 struct ClusterRemovals {
     newest: Origin,
     removals: Removals,
+    /// Newest first.
+    backups: Vec<(BackupId, Manifest)>,
 }
 
 impl ClusterRemovals {
     /// A revocation can be withdrawn, so only the newest backup's list counts.
-    fn add_older(&mut self, older: Removals) {
+    fn add_older(&mut self, older: Removals, backup: (BackupId, Manifest)) {
+        self.backups.push(backup);
         self.removals.token_keys.merge(older.token_keys.keys());
         for (user, record) in older.erasures {
             self.removals.erasures.entry(user).or_insert(record);
@@ -68,15 +77,16 @@ impl Repository {
         let newer = self.newer_removals(chosen, &stored).await?;
         let origins = newer.iter().map(|cluster| cluster.newest).chain([Origin::of(manifest)]);
         let drills = drills(origins.collect());
-        for ClusterRemovals { newest, removals } in newer {
+        let mut counted = Vec::new();
+        for ClusterRemovals { newest, removals, backups } in newer {
             if newest.cluster != manifest.cluster && drills.contains(&newest.cluster) {
                 tracing::warn!(
                     cluster = %newest.cluster,
-                    "a cluster that ran beside an older one counts as a drill: its erasures, revoked tokens and retired token keys are \
-                     not applied"
+                    "a cluster that ran beside an older one counts as a drill: its removals are not applied"
                 );
                 continue;
             }
+            counted.push(backups);
             merged.token_keys.merge(removals.token_keys.keys());
             for (user, record) in removals.erasures {
                 let erased = Erased::decode(&record).map_err(Error::restore)?;
@@ -104,6 +114,7 @@ impl Repository {
         let writes = merged.replace(&stored);
         Ok(LaterRemovals {
             erasures: erasures.into_values().collect(),
+            backups: counted,
             writes,
             token_keys: merged.token_keys,
         })
@@ -122,13 +133,13 @@ impl Repository {
         {
             let read = async {
                 let manifest = manifest?;
-                Ok((Origin::of(&manifest), self.removals(&manifest).await?))
+                Ok((self.removals(&manifest).await?, manifest))
             };
-            let (origin, removals) = match read.await {
+            let (removals, manifest) = match read.await {
                 Ok(read) => read,
                 // This may be the reason for restoring an older one.
                 Err(error @ (Error::Damaged { .. } | Error::TooNew(_) | Error::Key { .. })) => {
-                    tracing::warn!(backup = %id, %error, "the erasures of a newer backup are unreadable, and are not applied");
+                    tracing::warn!(backup = %id, %error, "the removals of a newer backup are unreadable, and are not applied");
                     continue;
                 }
                 Err(error) => return Err(error),
@@ -136,12 +147,45 @@ impl Repository {
             if !removals.is_related_to(stored) {
                 continue;
             }
+            let origin = Origin::of(&manifest);
             match clusters.iter_mut().find(|known| known.newest.cluster == origin.cluster) {
-                Some(known) => known.add_older(removals),
-                None => clusters.push(ClusterRemovals { newest: origin, removals }),
+                Some(known) => known.add_older(removals, (id, manifest)),
+                None => {
+                    clusters.push(ClusterRemovals { newest: origin, removals, backups: vec![(id, manifest)] })
+                }
             }
         }
         Ok(clusters)
+    }
+
+    /// Reads a shard's tombstones from each cluster's newest intact backup, which also has those of its earlier ones.
+    pub(crate) async fn later_tombstones(
+        &self,
+        backups: &[Vec<(BackupId, Manifest)>],
+        shard: ShardId,
+        restored: &ReplicaStore,
+    ) -> Result<LaterTombstones, Error> {
+        let later = Arc::new(Mutex::new(LaterTombstones::default()));
+        for of_cluster in backups {
+            for (id, manifest) in of_cluster {
+                let later = later.clone();
+                let restored = restored.clone();
+                let read = async {
+                    self.shard(manifest, shard)
+                        .await?
+                        .read(move |newer| later.lock().add(newer, &restored))
+                        .await
+                };
+                match read.await {
+                    Ok(()) => break,
+                    Err(error @ Error::Damaged { .. }) => {
+                        tracing::warn!(backup = %id, %shard, %error, "some removals of a newer backup are unreadable, and are not applied");
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(std::mem::take(&mut *later.lock()))
     }
 
     pub(crate) async fn removals(&self, manifest: &Manifest) -> Result<Removals, Error> {

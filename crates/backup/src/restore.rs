@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use roomkeeper_cluster::{ReplicaStore, RestoreDir};
 use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
-use roomkeeper_export::removals::Erased;
+use roomkeeper_export::removals::{Erased, redacted_event};
 use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, refound};
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
@@ -137,26 +137,26 @@ impl Repository {
 
         if !later.erasures.is_empty() {
             tracing::info!(users = later.erasures.len(), "applying the erasures of newer backups");
-            let shards = shards.clone();
-            let now = Timestamp(now.as_millis() as u64);
-            let erase_all = move || {
-                for (shard, (rows, _, at)) in founded.shards.iter().zip(shards) {
-                    erase(
-                        &OfflineShard {
-                            rows: &rows,
-                            write: write_rows,
-                            shard,
-                            shards: founded.shards,
-                            at,
-                            now,
-                        },
-                        &later.erasures,
-                    )?;
-                    write_rows(&rows, &mark_for_scrub(&rows, at.index, Extent::All)?)?;
+        }
+        let now = Timestamp(now.as_millis() as u64);
+        for (shard, (rows, _, at)) in founded.shards.iter().zip(shards.clone()) {
+            let tombstones = self.later_tombstones(&later.backups, shard, &rows).await?;
+            let erasures = later.erasures.clone();
+            if erasures.is_empty() && tombstones.is_empty() {
+                continue;
+            }
+            let remove = move || {
+                let offline =
+                    OfflineShard { rows: &rows, write: write_rows, shard, shards: founded.shards, at, now };
+                if !erasures.is_empty() {
+                    erase(&offline, &erasures)?;
                 }
-                Ok::<_, RowsError>(())
+                if !tombstones.is_empty() {
+                    tombstones.apply(&offline, redacted_event)?;
+                }
+                write_rows(&rows, &mark_for_scrub(&rows, at.index, Extent::All)?)
             };
-            blocking(move || erase_all().map_err(Error::restore)).await?;
+            blocking(move || remove().map_err(Error::restore)).await?;
         }
 
         let founder = Member { replica: FOUNDER_META, node: FOUNDER };

@@ -74,7 +74,7 @@ impl Repository {
         }
     }
 
-    async fn shard(&self, manifest: &Manifest, shard: ShardId) -> Result<Arc<Shard>, Error> {
+    pub(crate) async fn shard(&self, manifest: &Manifest, shard: ShardId) -> Result<Arc<Shard>, Error> {
         let part = manifest.shards.get(shard.0 as usize);
         self.rows_of(part.ok_or_else(|| Error::damaged(self.name(), format!("it has no shard {shard}")))?)
             .await

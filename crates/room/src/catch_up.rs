@@ -61,15 +61,7 @@ impl<R: Rows> Applier<'_, R> {
                     if run.is_overspent() {
                         return Ok(false);
                     }
-                    if run.rules >= Rules::Format5 && room.redact_held(run, target, stamp.time)? {
-                        effects.extend(room.redacted(1));
-                        continue;
-                    }
-                    room.redact(run, target)?;
-                    room.redact_trimmed(run, target)?;
-                    let id = derived_id(&target.0, life, TellId { at: room.row.next, place: 0 });
-                    // Nobody subscribes to this life yet, so the item's effect is not needed.
-                    room.append_empty(run, (&UserId::from(&import.room), Via::Room), (id, &change), stamp)?;
+                    room.repeat_redaction(run, &change, target, stamp)?;
                     effects.extend(room.redacted(1));
                 }
                 (ItemKind::Grant | ItemKind::Revocation, _, Some((user, seen)))
@@ -105,6 +97,24 @@ impl OpenRoom {
             changes.extend(payload.attributes().filter(|it| !it.is_counted()).map(|it| *it));
         }
         Ok((changes.len() as u64 == expected).then_some(changes))
+    }
+
+    /// Redacts a message that the room's original has redacted. Nobody subscribes to this life yet, so there is no effect.
+    pub(crate) fn repeat_redaction<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        change: &Attributes,
+        target: MessageId,
+        stamp: Stamp,
+    ) -> Result<(), RowsError> {
+        if run.rules >= Rules::Format5 && self.redact_held(run, target, stamp.time)? {
+            return Ok(());
+        }
+        self.redact(run, target)?;
+        self.redact_trimmed(run, target)?;
+        let id = derived_id(&target.0, self.life, TellId { at: self.row.next, place: 0 });
+        let from = UserId::from(&self.row.name);
+        self.append_empty(run, (&from, Via::Room), (id, change), stamp).map(drop)
     }
 
     /// Drops the hold of a message that the original has confirmed and redacted since. Returns whether this room never stored it.

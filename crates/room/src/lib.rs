@@ -43,6 +43,7 @@ mod files;
 pub mod garbage;
 mod grants;
 mod holds;
+pub mod later_tombstones;
 pub mod lineage;
 mod notify;
 pub mod offline;

@@ -53,7 +53,8 @@ impl<R: Rows> OfflineShard<'_, R> {
                 life,
                 what: DueKind::Tell(TellId { at: Offset(0), place }),
             };
-            let mut place = 0;
+            // Starts at the id's last bytes, so that many timers do not probe the same places.
+            let mut place = u128::from_be_bytes(id.0) as u32 >> 1;
             while run.due(&due(place))?.is_some() {
                 place += 1;
             }

@@ -8,7 +8,7 @@
 //! ```
 
 use bytes::BufMut;
-use roomkeeper_types::{Actions, GrantStart, MessageId, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Actions, GrantStart, LifeId, MessageId, RestoredLog, RoomName, Timestamp, UserId};
 
 pub use crate::due::TombstoneId;
 use crate::open::OpenRoom;
@@ -52,7 +52,7 @@ impl TombstoneId {
 /// The record of one removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tombstone {
-    expires: Timestamp,
+    pub(crate) expires: Timestamp,
     /// The grant's latest actions.
     pub actions: Actions,
     /// Its latest start.
@@ -69,11 +69,25 @@ impl Tombstone {
         rows.get(&key)?.map(|value| Self::decode(&key, &value)).transpose()
     }
 
-    fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         row::read(key, value, V2, |version, row| {
             Ok(Self { expires: row.time()?, actions: row.actions()?, since: read_start(row, version)? })
         })
     }
+}
+
+/// The actions and start of a saved grant, without what its `latest` form lacks.
+#[must_use]
+pub fn narrow_grant(
+    saved: (Actions, GrantStart),
+    latest: (Actions, GrantStart),
+    log: RestoredLog<'_>,
+) -> (Actions, GrantStart) {
+    let (actions, since) = saved;
+    let (latest_actions, latest_since) = latest;
+    let carried = latest_since.carry(None, log, Some(since));
+    let actions = actions.iter().filter(|action| latest_actions.has(*action)).collect();
+    (actions, if carried.is_before(since) { since } else { carried })
 }
 
 impl OpenRoom {
@@ -145,17 +159,21 @@ impl OpenRoom {
         since: GrantStart,
         now: Timestamp,
     ) {
-        let expires = after(now, TOMBSTONE_MS);
-        let mut value = vec![version_for(since)];
-        value.put_time(expires);
-        value.put_u8(actions.bits());
-        put_start(&mut value, since);
-        run.put(keys::tombstone(id), value.into());
-        run.put_due(Due { time: expires, life: self.life, what: DueKind::Tombstone(id) });
+        run.put_tombstone(id, Tombstone { expires: after(now, TOMBSTONE_MS), actions, since }, self.life);
     }
 }
 
 impl<R: Rows> Run<'_, R> {
+    pub(crate) fn put_tombstone(&mut self, id: TombstoneId, tombstone: Tombstone, life: LifeId) {
+        let Tombstone { expires, actions, since } = tombstone;
+        let mut value = vec![version_for(since)];
+        value.put_time(expires);
+        value.put_u8(actions.bits());
+        put_start(&mut value, since);
+        self.put(keys::tombstone(id), value.into());
+        self.put_due(Due { time: expires, life, what: DueKind::Tombstone(id) });
+    }
+
     /// Deletes a tombstone, unless a later change has renewed it.
     pub(crate) fn expire_tombstone(&mut self, id: TombstoneId, now: Timestamp) -> Result<(), RowsError> {
         let key = keys::tombstone(id);

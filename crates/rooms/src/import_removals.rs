@@ -11,6 +11,7 @@ use roomkeeper_export::removals::{
 };
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::GRANTS_MAX;
+use roomkeeper_room::tombstones::narrow_grant;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
 use roomkeeper_types::{
     Access, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName, Timestamp, UserId,
@@ -201,12 +202,11 @@ impl<'a> Removals<'a> {
             for users in users.chunks(PAGE_MAX) {
                 for latest in self.ask_again(original, Question::Revoked(users.to_vec())).await?.grants {
                     grants.entry(latest.user).and_modify(|(_, grant)| {
-                        grant.actions =
-                            grant.actions.iter().filter(|action| latest.actions.has(*action)).collect();
-                        let since = latest.since.carry(None, self.log(), Some(grant.since));
-                        if !since.is_before(grant.since) {
-                            grant.since = since;
-                        }
+                        (grant.actions, grant.since) = narrow_grant(
+                            (grant.actions, grant.since),
+                            (latest.actions, latest.since),
+                            self.log(),
+                        );
                     });
                 }
             }

@@ -59,7 +59,8 @@ pub fn erased_event(user: &UserId) -> Bytes {
 }
 
 /// The event that makes an app run its handler `redact` for a message.
-pub(super) fn redacted_event(id: MessageId, Sender { from, via }: &Sender) -> Bytes {
+#[must_use]
+pub fn redacted_event(id: MessageId, Sender { from, via }: &Sender) -> Bytes {
     let target = serde_json::json!({ "id": id, "from": from, "via": via });
     serde_json::json!({ "type": "redacted", "target": target }).to_string().into()
 }

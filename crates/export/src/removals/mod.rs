@@ -7,6 +7,6 @@ mod erased;
 mod filter;
 mod query;
 
-pub use erased::{AsOf, Erased, NameFinder, SESSION_ROW, erased_event};
+pub use erased::{AsOf, Erased, NameFinder, SESSION_ROW, erased_event, redacted_event};
 pub use filter::{Filter, FilterError};
 pub use query::{Answer, Description, Grant, LogPage, PAGE_MAX, Probe, Query, Question};

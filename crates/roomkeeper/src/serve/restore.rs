@@ -19,8 +19,8 @@ use crate::config::{Config, ConfigError};
 use crate::token_keys;
 
 /// What the operator must do after a restore.
-pub(crate) const UNDONE: &str = "redactions and revoked grants after this backup are undone, and so are erasures after the newest \
-                                 backup: repeat them before you let clients in, erasures with `roomkeeper user erase`";
+pub(crate) const UNDONE: &str = "redactions, revoked grants and erasures after the newest backup are undone: repeat them before \
+                                 you let clients in, erasures with `roomkeeper user erase`";
 
 /// The flags of a restore.
 #[derive(Debug, Args)]
