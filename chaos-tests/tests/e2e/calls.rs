@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::probe::Http;
 use reqwest::Method;
+use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -198,4 +199,47 @@ async fn service_is_added_called_restored_replaced_and_removed() {
     assert!(run(&restored, &["service", "list"], 0).await.contains("no services"));
     ask(&restored, 6, false).await;
     assert_eq!(results(&restored, 6).await[5], json!([6, "not_configured"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drill_posts_nothing_until_it_is_resumed() {
+    let folder = tempfile::tempdir().unwrap();
+    let app = folder.path().join("bot.ts").display().to_string();
+    let place = folder.path().join("backups").display().to_string();
+    std::fs::write(&app, BOT).unwrap();
+    let service = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = |listener: &TcpListener| format!("http://{}/", listener.local_addr().unwrap());
+    let production = Cluster::start(1).await.unwrap();
+    run(&production, &["app", "deploy", &app], 0).await;
+    run(&production, &["service", "add", "model", "--to", &url(&service)], 0).await;
+    run(&production, &["webhook", "add", "all", "--rooms", "bot:*", "--url", &url(&receiver)], 0).await;
+    let check = ["check", "add", "safety", "--rooms", "dm:*", "--service", "model", "--on-failure", "accept"];
+    run(&production, &check, 0).await;
+    assert!(production.roomkeeper(&["doctor"]).await.unwrap().1.contains("pause_after_restore is off"));
+    run(&production, &["backup", "create", &place], 0).await;
+    drop(production);
+
+    let drill =
+        Cluster::start_restored_with(Setup::plain(1), &["--restore", &place, "--drill"], &[]).await.unwrap();
+    ask(&drill, 1, false).await;
+    let client = Http::new(drill.url(0)).unwrap().with("content-type", "application/json");
+    let client =
+        client.with_text("authorization", &drill.authorization().unwrap()).with("roomkeeper-user", "ann");
+    let publish = json!({ "messages": [{ "id": MessageId::generate(), "data": 1 }] }).to_string();
+    assert_eq!(client.send(Method::POST, "/v1/rooms/dm:1/messages", publish).await.unwrap().status, 503);
+    let begun = Instant::now();
+    while !run(&drill, &["webhook", "list"], 0).await.contains("outbound resume") {
+        assert!(begun.elapsed() < LIMIT, "the list does not name the pause");
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert!(run(&drill, &["doctor"], 1).await.contains("outbound resume"));
+    for listener in [&service, &receiver] {
+        assert!(timeout(Duration::ZERO, listener.accept()).await.is_err());
+    }
+
+    run(&drill, &["outbound", "resume"], 0).await;
+    answer(request(&service, 1).await.0).await;
+    assert_eq!(results(&drill, 1).await, json!([[1, null]]));
+    timeout(LIMIT, receiver.accept()).await.unwrap().unwrap();
 }

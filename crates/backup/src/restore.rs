@@ -8,7 +8,9 @@ use futures::TryStreamExt;
 use roomkeeper_cluster::{ReplicaStore, RestoreDir};
 use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
 use roomkeeper_export::removals::{Erased, redacted_event};
-use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, refound};
+use roomkeeper_meta::{
+    FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, pause, read_records, refound,
+};
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{RowsError, Write};
@@ -40,9 +42,19 @@ pub struct NewCluster {
     pub erase: Eraser,
     /// Decides which token keys it accepts.
     pub own_keys: OwnKeys,
+    /// Whether it sends nothing to webhooks and services until an operator says so.
+    pub is_paused: bool,
 }
 
 impl Repository {
+    /// Whether a backup has a webhook or service.
+    ///
+    /// # Errors
+    /// The storage failed, or the backup is damaged.
+    pub async fn has_receivers(&self, manifest: &Manifest) -> Result<bool, Error> {
+        Ok(pause::has_receivers(&self.rows_of(&manifest.meta).await?.read(read_records).await?))
+    }
+
     /// Restores a backup as a new cluster. Returns that cluster's token keys.
     ///
     /// # Errors
@@ -51,7 +63,7 @@ impl Repository {
         &self,
         id: BackupId,
         manifest: &Manifest,
-        NewCluster { dir, replicas, initial_nodes, erase, own_keys }: NewCluster,
+        NewCluster { dir, replicas, initial_nodes, erase, own_keys, is_paused }: NewCluster,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
     ) -> Result<KeyRing, Error> {
@@ -59,7 +71,8 @@ impl Repository {
             let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
             let (cluster, relay_key) = (ClusterId::generate(), RelayKey::draw());
             let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
-            let later = self.later_removals(id, manifest, &own_keys).await?;
+            let mut later = self.later_removals(id, manifest, &own_keys).await?;
+            later.writes.push(pause::write(is_paused));
             let token_keys = later.token_keys.clone();
             self.fill(manifest, &dir, founded, later, erase, on_progress)
                 .await

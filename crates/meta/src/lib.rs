@@ -14,6 +14,7 @@ mod identity;
 mod machine;
 mod members;
 mod overrides;
+pub mod pause;
 mod plans;
 mod proof_keys;
 mod records;

@@ -44,10 +44,12 @@ pub enum RecordTable {
     Checks = 6,
     /// The former clusters whose files in S3 this one sweeps, by id.
     Files = 7,
+    /// One record, while a restored cluster sends nothing to webhooks and services.
+    Pause = 8,
 }
 
 impl RecordTable {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -56,6 +58,7 @@ impl RecordTable {
         Self::Backups,
         Self::Checks,
         Self::Files,
+        Self::Pause,
     ];
 
     /// The first format that has the table.
@@ -63,6 +66,7 @@ impl RecordTable {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
+            Self::Pause => Format(6),
         }
     }
 
@@ -70,7 +74,7 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services | Self::Files => 32,
-            Self::TokenKeys | Self::Backups | Self::Checks => 1,
+            Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause => 1,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
@@ -88,6 +92,7 @@ impl fmt::Display for RecordTable {
             Self::Backups => "records of backups",
             Self::Checks => "checks",
             Self::Files => "adoptions of files",
+            Self::Pause => "pauses of outbound requests",
         })
     }
 }

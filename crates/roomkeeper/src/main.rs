@@ -20,6 +20,7 @@ mod limit;
 mod login;
 mod manual;
 mod node;
+mod outbound;
 mod provider;
 mod recover;
 mod replay;
@@ -100,6 +101,8 @@ enum Command {
     Service(service::ServiceArgs),
     /// Let your backend refuse messages before they are stored
     Check(check::CheckArgs),
+    /// Resume webhooks, calls and checks after a restore
+    Outbound(outbound::OutboundArgs),
     /// Deploy and manage apps, and read their logs
     App(app::AppArgs),
     /// Show the audit log, and export or verify proofs of messages
@@ -211,6 +214,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Limit(command) => limit::run(command).await,
         Command::Webhook(args) => webhook::run(args).await,
         Command::Service(args) => service::run(args).await,
+        Command::Outbound(args) => outbound::run(args).await,
         Command::Check(args) => check::run(args).await,
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,

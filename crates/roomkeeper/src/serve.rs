@@ -305,7 +305,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .transpose()
         .map_err(|error| ServeError::System("cannot serve clients", error))?;
     match args.restore.run(&config, &node_config, &peer, &asked.stop).await {
-        Ok(()) => {}
+        Ok(_) => {}
         Err(BackupError::Interrupted) => return Ok(()),
         Err(BackupError::Start(error)) => return Err(error.into()),
         Err(error) => return Err(ServeError::Restore(error)),
@@ -402,6 +402,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(webhooks)
         .merge(roomkeeper_services::routes(node.clone()))
         .merge(checks)
+        .merge(crate::outbound::routes(node.clone()))
         .merge(erasure)
         .merge(files)
         .merge(limits)

@@ -173,7 +173,17 @@ pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Res
     let nodes = admin.get::<Report>(connect, ROUTE).await?.nodes;
     let advice = "Make it equal, and reload or restart the nodes. `roomkeeper config show` says where each value comes from.";
     let problem = |text: String| Finding::problem(Topic::Settings, &[], text + ".", advice);
-    Ok(differences(&nodes).into_iter().map(problem).chain(unseparated_visitors(&nodes)).collect())
+    let is_off =
+        |shown: &Shown| shown.key == "outbound.pause_after_restore" && shown.value == Some(false.into());
+    let unguarded: Vec<NodeId> =
+        nodes.iter().filter(|it| it.settings.iter().any(is_off)).map(|it| it.node).collect();
+    let of_outbound = crate::outbound::diagnose_at(admin, connect, &unguarded).await;
+    Ok(differences(&nodes)
+        .into_iter()
+        .map(problem)
+        .chain(unseparated_visitors(&nodes))
+        .chain(of_outbound)
+        .collect())
 }
 
 /// Warns of nodes that give Centrifuge's visitors the scopes of users. A note, as the backend may sign no tokens for visitors.

@@ -94,6 +94,7 @@ fn init_overrides_the_unsafe_defaults() {
     let text = fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap();
     let settings: toml::Table = text.parse().unwrap();
     assert_eq!(settings["centrifuge"]["visitor_scopes"].as_array(), Some(&Vec::new()));
+    assert_eq!(settings["outbound"]["pause_after_restore"].as_bool(), Some(true));
 }
 
 #[test]

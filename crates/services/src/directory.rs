@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use reqwest::header::CONTENT_TYPE;
 use roomkeeper_apps::{PostError, Response, Service, Services};
-use roomkeeper_cluster::{Clock, Job, JobKind, Node, RecordTable};
+use roomkeeper_cluster::{Clock, Job, JobKind, Node, RecordTable, pause};
 use roomkeeper_outbound::retry::retry_after;
 use roomkeeper_outbound::{Client, Secret, SignedRequest, describe};
 use roomkeeper_types::{AppName, MessageId};
@@ -37,6 +37,13 @@ impl Services for Directory {
             return Err(format!("the service's --apps do not include {app}"));
         }
         Ok(Arc::new(HttpService { definition, client: self.client.clone(), signer: None }))
+    }
+
+    fn resumed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // `self` holds the sender, so the wait cannot fail.
+            drop(self.node.records().wait_for(|records| !pause::is_paused(records)).await);
+        })
     }
 
     fn job(&self, name: &str) -> Job {

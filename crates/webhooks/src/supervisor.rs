@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use roomkeeper_cluster::{Job, JobKind, Node, RecordTable, Records};
+use roomkeeper_cluster::{Job, JobKind, Node, RecordTable, Records, pause};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::host::Route;
@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::dispatcher::{Dispatcher, Environment, Handle};
 use crate::progress::Progress;
+use crate::transport::Paused;
 use crate::webhook::Webhook;
 
 /// Most rooms in one webhook's backlog on one node. Each takes about 400 bytes.
@@ -54,7 +55,9 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     if records.wait_for(|records| !records_of(records).is_empty()).await.is_err() {
         return;
     }
-    let environment = environment(&rooms, client);
+    let sending = environment(&rooms, client);
+    let paused = Environment { transport: Arc::new(Paused), ..sending.clone() };
+    let mut was_paused = false;
     let listening = running.clone();
     rooms.hub.listen_to_effects(Box::new(move |shard, effects| {
         for handle in listening.0.read().values() {
@@ -64,9 +67,14 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     let status = |name: &str| node.jobs().job(JobKind::Webhook, name);
     let mut tasks: BTreeMap<String, (Bytes, Option<AbortOnDropHandle<()>>)> = BTreeMap::new();
     loop {
-        let wanted = records_of(&records.borrow_and_update());
-        let outdated: Vec<_> =
-            tasks.extract_if(.., |name, (record, _)| wanted.get(name) != Some(record)).collect();
+        let present = records.borrow_and_update().clone();
+        let wanted = records_of(&present);
+        let is_paused = pause::is_paused(&present);
+        let restarts_all = std::mem::replace(&mut was_paused, is_paused) != is_paused;
+        let environment = if is_paused { &paused } else { &sending };
+        let outdated: Vec<_> = tasks
+            .extract_if(.., |name, (record, _)| restarts_all || wanted.get(name) != Some(record))
+            .collect();
         for (name, (_, task)) in outdated {
             if let Some(task) = task {
                 task.abort();
@@ -78,7 +86,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
         running.0.write().retain(|name, _| tasks.contains_key(name));
         for (name, record) in wanted {
             tasks.entry(name).or_insert_with_key(|name| {
-                (record.clone(), start(name, &record, &environment, &running, status(name)))
+                (record.clone(), start(name, &record, environment, &running, status(name)))
             });
         }
         if records.changed().await.is_err() {

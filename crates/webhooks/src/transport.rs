@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use reqwest::Response;
+use roomkeeper_cluster::pause;
 pub use roomkeeper_outbound::SignedRequest as Request;
 use roomkeeper_outbound::retry::retry_after;
 use roomkeeper_outbound::{Client, Endpoint, describe};
@@ -67,6 +68,15 @@ impl Transport for Client {
                 Err(Failure::Status { code: status.as_u16(), retry_after })
             }
         })
+    }
+}
+
+/// Sends nothing, so the backlog stays and the webhook's last error says why.
+pub(crate) struct Paused;
+
+impl Transport for Paused {
+    fn post<'a>(&'a self, _: &'a Endpoint, _: Request) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async { Err(Failure::Network(pause::NOTICE.to_owned())) })
     }
 }
 

@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct LeaderChecks {
     /// How far the leader had applied meta's log.
     pub(crate) applied: Option<LogPosition>,
-    /// The records of checks and services. Empty without checks.
+    /// The records of checks, services and their pause. Empty without checks.
     records: Records,
 }
 
 impl LeaderChecks {
     pub(crate) fn new(all: &Records, applied: Option<LogPosition>) -> Self {
         let has_checks = all.keys().any(|(table, _)| *table == RecordTable::Checks);
-        let tables = [RecordTable::Checks, RecordTable::Services];
+        let tables = [RecordTable::Checks, RecordTable::Services, RecordTable::Pause];
         let needed = all.iter().filter(|((table, _), _)| has_checks && tables.contains(table));
         Self { applied, records: needed.map(|(id, record)| (id.clone(), record.clone())).collect() }
     }

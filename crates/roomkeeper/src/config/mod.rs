@@ -307,6 +307,8 @@ settings! {
         proxy: Option<String>,
         /// Domains, addresses and networks that are reached without the proxy.
         no_proxy: Vec<String>,
+        /// Whether a restored cluster pauses webhooks, calls and checks until `roomkeeper outbound resume`; `init` writes true.
+        pause_after_restore: bool,
     }
 
     /// Centrifuge's client protocol and Centrifugo's HTTP API.

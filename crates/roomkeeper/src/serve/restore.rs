@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use roomkeeper_backup::{BackupId, Error, NewCluster, Place};
-use roomkeeper_cluster::{NodeConfig, RestoreDir, StartError, has_identity};
+use roomkeeper_cluster::{NodeConfig, RestoreDir, StartError, has_identity, pause};
 use roomkeeper_datadir::{BOOTSTRAP_FILE, LOCK, LOST_AND_FOUND, UNFINISHED_RESTORE};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -19,7 +19,7 @@ use crate::config::{Config, ConfigError};
 use crate::token_keys;
 
 /// What the operator must do after a restore.
-pub(crate) const UNDONE: &str = "redactions, revoked grants and erasures after the newest backup are undone: repeat them before \
+const UNDONE: &str = "redactions, revoked grants and erasures after the newest backup are undone: repeat them before \
                                  you let clients in, erasures with `roomkeeper user erase`";
 
 /// The flags of a restore.
@@ -35,6 +35,9 @@ pub(crate) struct RestoreArgs {
     /// With --restore: the file with the key of an encrypted backup [default: the setting backup.key_file]
     #[arg(long, value_name = "FILE", requires = "restore", value_parser = input::path())]
     key_file: Option<PathBuf>,
+    /// With --restore: pause webhooks, calls and checks until `roomkeeper outbound resume`, whatever outbound.pause_after_restore says
+    #[arg(long, requires = "restore")]
+    drill: bool,
 }
 
 impl RestoreArgs {
@@ -53,6 +56,7 @@ impl RestoreArgs {
             .into_iter()
             .filter_map(|(flag, value)| Some([OsString::from(flag), value?]))
             .flatten()
+            .chain(self.drill.then(|| OsString::from("--drill")))
             .collect()
     }
 
@@ -66,14 +70,15 @@ impl RestoreArgs {
     }
 
     /// Restores the backup, if this node founds the cluster. After a failure, a start without these flags founds no empty one.
+    /// Returns the warnings that it has logged.
     pub(crate) async fn run(
         &self,
         config: &Config,
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<(), Error> {
-        let Some(place) = &self.restore else { return Ok(()) };
+    ) -> Result<Vec<&'static str>, Error> {
+        let Some(place) = &self.restore else { return Ok(Vec::new()) };
         if !config.cluster.bootstrap {
             let founds = async {
                 Ok::<_, StartError>(!holds_node(&node.data_dir) && is_founding_peer(config, node).await?)
@@ -82,7 +87,7 @@ impl RestoreArgs {
                 tracing::info!(
                     "--restore is ignored: only the first peer restores, and only if no peer has data"
                 );
-                return Ok(());
+                return Ok(Vec::new());
             }
         }
         let forbid = || {
@@ -106,7 +111,7 @@ impl RestoreArgs {
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<&'static str>, Error> {
         if let Some(restored) = RestoreDir::restored_from(&node.data_dir)
             && let Some((id, from)) = restored.trim_end().split_once(' ')
             && from == place.to_string()
@@ -116,16 +121,24 @@ impl RestoreArgs {
                 backup = id,
                 "--restore is ignored: this node was restored before, and keeps its data"
             );
-            return Ok(());
+            return Ok(Vec::new());
         }
         let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
         let repository = open(place, key_file, config.backup.credentials, false)?;
         let own_keys = token_keys::own_keys(config).map_err(|error| Error::Input(format!("{error:#}")))?;
         let begin = async {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
-            Ok::<_, Error>((id, manifest, node.begin_restore(peers, format!("{id} {place}\n")).await?))
+            let pauses = self.drill || config.outbound.pause_after_restore;
+            let is_paused = pauses && repository.has_receivers(&manifest).await?;
+            Ok::<_, Error>((
+                id,
+                manifest,
+                is_paused,
+                node.begin_restore(peers, format!("{id} {place}\n")).await?,
+            ))
         };
-        let (id, manifest, dir) = stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
+        let (id, manifest, is_paused, dir) =
+            stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
         tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
         let bar = Bar::default();
         let new = NewCluster {
@@ -134,6 +147,7 @@ impl RestoreArgs {
             initial_nodes: config.cluster.initial_nodes,
             erase: roomkeeper_erasure::replay,
             own_keys,
+            is_paused,
         };
         let ring = repository.restore(id, &manifest, new, &|at| bar.show(at), stop).await?;
         drop(bar);
@@ -143,8 +157,11 @@ impl RestoreArgs {
             tracing::warn!(%error, "commands on this machine may sign with a retired token key");
         }
         tracing::info!(backup = %id, "restored");
-        tracing::warn!("{UNDONE}");
-        Ok(())
+        let warnings = Vec::from_iter([UNDONE].into_iter().chain(is_paused.then_some(pause::NOTICE)));
+        for warning in &warnings {
+            tracing::warn!("{warning}");
+        }
+        Ok(warnings)
     }
 }
 

@@ -190,6 +190,7 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
 /// Overrides the defaults that only existing clusters need. Not for `--peers`, which rewrites an existing cluster's set-up at each start.
 fn set_safe_values(settings: &mut Table) -> Result<()> {
     set(settings, "centrifuge.visitor_scopes", Value::Array(Vec::new()))?;
+    set(settings, "outbound.pause_after_restore", true.into())?;
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::serve::restore::{RestoreArgs, UNDONE, mark_unfinished};
+use crate::serve::restore::{RestoreArgs, mark_unfinished};
 
 /// Restores the backup into the existing data directory of a node that is set up. Its owner gets the files.
 pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()> {
@@ -39,9 +39,11 @@ pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()
         give_contents(dir, &owner)
             .with_context(|| format!("cannot give {} to the node's user", dir.display()))?;
     }
-    restored.context("nothing was restored, and `init --restore` can be repeated")?;
+    let warnings = restored.context("nothing was restored, and `init --restore` can be repeated")?;
     println!("The backup is restored.");
-    eprintln!("warning: {UNDONE}");
+    for warning in warnings {
+        eprintln!("warning: {warning}");
+    }
     if config.backup.place.is_none() {
         eprintln!(
             "warning: this node schedules no backups: a backup has no settings, so add yours before other machines join"

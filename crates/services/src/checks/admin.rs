@@ -10,7 +10,7 @@ use futures::future::join_all;
 use roomkeeper_admin::Method::{Delete, Get, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
-use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_cluster::{Node, RecordTable, pause};
 use roomkeeper_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -73,9 +73,10 @@ pub(super) fn routes(node: Node) -> Routes {
 
 async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
     let definitions = decode(record_of(&node).as_deref()).map_err(Refused::conflict)?;
+    let paused = pause::is_paused(&node.records().borrow()).then_some(pause::NOTICE);
     let checks = definitions.into_iter().map(|(name, definition)| {
         let CheckDefinition { rooms, service, timeout_ms, on_failure, secret } = definition;
-        let error = require_service(&node, &service).err();
+        let error = require_service(&node, &service).err().or(paused.map(str::to_owned));
         Listed { name, rooms, service, timeout_ms, on_failure, signed: secret.is_some(), error }
     });
     Ok(Json(Listing { checks: checks.collect(), can_sign: node.has_format_6() }))

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_apps::Service;
-use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records};
+use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records, pause};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::{Check, Checks};
 use tokio::sync::watch;
@@ -102,6 +102,9 @@ impl Follower {
     }
 
     fn service(&self, records: &Records, check: &CheckDefinition) -> Result<Arc<dyn Service>, String> {
+        if pause::is_paused(records) {
+            return Err(pause::NOTICE.to_owned());
+        }
         let name = &check.service;
         let record = records.get(&(RecordTable::Services, name.to_owned()));
         let record = record.ok_or_else(|| format!("there is no service {name}"))?;
@@ -129,7 +132,9 @@ fn decode_and_report(record: Option<&[u8]>, jobs: &JobRegistry) -> Option<Defini
 
 /// A change of any other record must not replace the checks, whose limits would begin anew.
 fn of_checks_and_services(records: &Records) -> Records {
-    let relevant = records.iter().filter(|((table, _), _)| [TABLE, RecordTable::Services].contains(table));
+    let relevant = records
+        .iter()
+        .filter(|((table, _), _)| [TABLE, RecordTable::Services, RecordTable::Pause].contains(table));
     relevant.map(|(id, record)| (id.clone(), record.clone())).collect()
 }
 

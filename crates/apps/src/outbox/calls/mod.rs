@@ -56,6 +56,12 @@ impl Calls {
         Self { services, slots: Mutex::default() }
     }
 
+    async fn resumed(&self) {
+        if let Some(services) = &self.services {
+            services.resumed().await;
+        }
+    }
+
     async fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, Ending> {
         let not_configured = |why| Ending::failed(CallOutcome::NotConfigured, why);
         let services =

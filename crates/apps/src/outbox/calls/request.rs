@@ -1,9 +1,11 @@
 //! Sends a call's request, retries it, and reads the response.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::poll_immediate;
 use roomkeeper_outbound::retry::{Backoff, RETRY_AFTER_MAX, is_transient};
 use roomkeeper_types::AppName;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -53,6 +55,13 @@ impl<'a> Request<'a> {
 
     /// `Err` ends the call, as `Ok` does.
     async fn retry(&mut self, app: &AppName) -> Result<Ending, Ending> {
+        let mut resumed = pin!(self.caller.outbox.calls.resumed());
+        if poll_immediate(&mut resumed).await.is_none() {
+            self.unless_cancelled(resumed).await?;
+            if self.caller.has_ended(self.intent.id, 0).await {
+                return Ok(Ending::new(CallOutcome::Cancelled));
+            }
+        }
         let mut until = Instant::now() + RETRY_FOR;
         let latest = until + RETRY_AFTER_MAX;
         let mut failures = 0;

@@ -17,6 +17,11 @@ pub trait Services: Send + Sync + 'static {
     /// There is none, or the app may not call it.
     fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, String>;
 
+    /// Resolves when calls may be sent. A restored cluster may wait for its operator.
+    fn resumed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Takes the reports on calls to a service of this name, whether or not it exists.
     fn job(&self, name: &str) -> Job;
 }
