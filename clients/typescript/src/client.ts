@@ -471,6 +471,7 @@ class ClientState {
   #push({ messages, sync, presence, signal, deleted, resumed, moved, view }: Push): void {
     const news = messages ?? sync;
     if (news) this.#rooms.get(news.room)?.messages(news.items);
+    if (news) this.#queue.redactDeleted(news.room, news.items.filter(({ from, redacted }) => from === this.#account.user && !redacted));
     if (presence) this.#rooms.get(presence.room)?.presence(presence);
     if (signal) this.#rooms.get(signal.room)?.signal(signal);
     if (view) this.#rooms.get(view.room)?.view(view);
@@ -509,15 +510,20 @@ class ClientState {
   /** Checks the connection when the page becomes visible again or the network changes, and saves when the page is hidden. */
   #listen(on: boolean): void {
     if (globalThis.document === undefined) return;
-    for (const event of ["online", "offline", "pageshow", "pagehide", "visibilitychange"]) {
+    for (const event of ["online", "offline", "pageshow", "pagehide", "storage", "visibilitychange"]) {
       if (on) globalThis.addEventListener(event, this.#wake, true);
       else globalThis.removeEventListener(event, this.#wake, true);
     }
   }
 
-  readonly #wake = ({ type }: Event) => {
-    if (type === "pagehide") {
-      if (!this.#isEnded) void this.#queue.disk.saveBeforeUnload();
+  readonly #wake = (event: Event) => {
+    const { type } = event;
+    if (this.#isEnded) return;
+    if (type === "pagehide" || type === "pageshow") this.#queue.setUnloading(type === "pagehide");
+    if (type === "pagehide" || this.#connection.isClosed) return;
+    if (type === "storage") {
+      // A page's last broadcast may arrive before its journal.
+      if (this.#queue.disk.journal.local?.isWrittenBy(event as StorageEvent)) void this.#queue.load();
       return;
     }
     if (type === "online") this.#connection.transports.networkChanged();
@@ -567,7 +573,6 @@ class ClientState {
   }
 
   async #close(): Promise<void> {
-    this.#listen(false);
     this.#expiry.close();
     this.#disconnect("closed");
     if (!this.#isEnded) this.#inbox.park();
@@ -575,6 +580,7 @@ class ClientState {
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
     await this.#queue.disk.close();
+    this.#listen(false);
     this.#downloads.reset();
     this.#isEnded = true;
     this.#tabs.close();

@@ -10,7 +10,7 @@ import type { KnownRooms } from "./known.js";
 import { isEqual } from "./outbox/disk.js";
 import { continuationOf, currentOf } from "./lineage.js";
 import { withoutEarlyChanges } from "./outbox/amend.js";
-import { discard, end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./outbox/changes.js";
+import { end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./outbox/changes.js";
 import type { Transaction } from "./outbox/transaction.js";
 import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
@@ -88,7 +88,7 @@ export class Delivery {
     subscribe: (listener) => this.queue.store.subscribe(listener),
     getSnapshot: () => this.queue.store.getSnapshot(),
     retry: (id) => this.#retry(id),
-    discard: (id) => this.queue.disk.change((outbox) => discard(outbox, id)),
+    discard: (id) => this.queue.discard(id),
     drained: () => this.#drained(),
   };
 

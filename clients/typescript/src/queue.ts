@@ -4,14 +4,15 @@ import { RoomkeeperError } from "./errors.js";
 import type { UnsentBytes } from "./files/bytes.js";
 import { type Ended, type Group, isSameAuthor, type Signature } from "./group.js";
 import { amend } from "./outbox/amend.js";
-import { keepsIds, recordAttempt } from "./outbox/changes.js";
+import { discard, keepsIds, recordAttempt } from "./outbox/changes.js";
 import { Disk } from "./outbox/disk.js";
+import { RecentIds } from "./outbox/local.js";
 import { inOrder } from "./outbox/table.js";
 import { type Change, Transaction } from "./outbox/transaction.js";
 import { Store } from "./store.js";
 import type { Tabs } from "./tabs.js";
 import type { Entry, OutboxSnapshot, UnsentMessage } from "./types.js";
-import { uuid } from "./uuid.js";
+import { follow, uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
 import type { Life, NewMessage } from "./wire.js";
 
@@ -29,6 +30,8 @@ export interface Draft {
   readonly privateLife?: string | undefined;
   readonly bytes?: Group["bytes"];
   readonly pictures?: Group["pictures"];
+  /** Set for a change that has to reach the server, whatever the outbox knows of its message. */
+  readonly mayBeStored?: true;
 }
 
 /** A stored group and the offset of its first message. */
@@ -85,6 +88,13 @@ export class Queue {
   readonly #gaps = new Map<string, number>();
   /** The ids of the last messages that were redacted before their first attempt. */
   readonly withdrawn = new Set<string>();
+  /** The messages that the user has deleted from the outbox. */
+  readonly #deleted: RecentIds;
+  readonly #unrecorded: RecentIds;
+  /** True from `pagehide` to `pageshow`. */
+  #isUnloading = false;
+  #isJournalDue = false;
+  #isClearing = false;
 
   constructor(
     private readonly vault: Vault,
@@ -93,7 +103,10 @@ export class Queue {
     readonly bytes: UnsentBytes,
     private readonly host: QueueHost,
   ) {
-    this.disk = new Disk(vault, tabs, bytes, {
+    this.#deleted = new RecentIds(tabs.sharedAs, "deleted", () => this.user);
+    this.#unrecorded = new RecentIds(tabs.sharedAs, "tried", () => this.user);
+    this.disk = new Disk(vault, tabs, bytes, this.#unrecorded, {
+      amend: (outbox, room) => this.amend(outbox, room),
       admit: (group) => this.#admit(group),
       ready: () => account.read(),
       changed: (rooms) => this.#changed(rooms),
@@ -206,7 +219,9 @@ export class Queue {
 
   /** Queues a group. The index of a part counts all earlier parts of its stream, including discarded ones. */
   add(room: string, draft: Draft): Group {
-    const { action, life, together, allowGaps, needsRoom, privateLife, bytes, pictures } = draft;
+    const { action, life, together, allowGaps, needsRoom, privateLife, bytes, pictures, mayBeStored } = draft;
+    // A replay from the journal places the group by its id.
+    follow(this.view.table.lastPlace);
     const messages = draft.messages.map((message) => ({ ...message, id: uuid() }));
     const first = messages[0]!;
     const { ref = "", part_index } = first;
@@ -222,18 +237,49 @@ export class Queue {
       ...(privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),
+      ...(mayBeStored && { mayBeStored }),
       ...(target?.ended?.state === "refused" && !keepsIds(target) && { ofRefused: true }),
       ...(bytes && { bytes, pictures }),
       ...((bytes || this.#followsFiles(first.ref)) && { withFiles: true }),
     };
-    const append: Change = (outbox) => {
+    const numbered = (outbox: Transaction): Group => {
       const gaps = (this.#gaps.get(ref) ?? 0) + outbox.gaps.filter((stream) => stream === ref).length;
-      outbox.append(part_index && gaps ? { ...group, messages: [{ ...first, part_index: part_index - gaps }] } : group);
+      return part_index && gaps ? { ...group, messages: [{ ...first, part_index: part_index - gaps }] } : group;
     };
-    this.disk.add(append, (outbox) => {
+    const append: Change = (outbox) => {
+      outbox.append(numbered(outbox));
       if (action) this.amend(outbox, room);
-    });
+    };
+    void this.disk.change(append, "user", { id: group.id, group: numbered(this.view) });
+    this.#saveIfUnloading();
     return group;
+  }
+
+  discard(id: string): Promise<boolean> {
+    this.#saveIfUnloading();
+    return this.disk.change((outbox) => discard(outbox, id), "user", { id: uuid(), discard: id });
+  }
+
+  setUnloading(isUnloading: boolean): void {
+    this.#isUnloading = isUnloading;
+    this.#saveIfUnloading();
+  }
+
+  /** Saves when the current listener returns, so that its calls share one record. */
+  #saveIfUnloading(): void {
+    if (!this.#isUnloading || this.#isJournalDue) return;
+    this.#isJournalDue = true;
+    queueMicrotask(() => {
+      this.#isJournalDue = false;
+      if (!this.#isClearing) this.disk.saveJournal();
+    });
+  }
+
+  /** Redacts those of these stored messages that the user has deleted. A tab of an earlier release can publish one from its memory. */
+  redactDeleted(room: string, stored: readonly { readonly id: string }[]): void {
+    for (const ref of this.#deleted.take(stored.map(({ id }) => id))) {
+      this.add(room, { action: "redact", messages: [{ ref, data: null }], needsRoom: true, mayBeStored: true });
+    }
   }
 
   /** Returns the time and the author for new groups with these ids. */
@@ -262,8 +308,13 @@ export class Queue {
   }
 
   /** Removes all groups of the user. */
-  clear(): Promise<void> {
-    return this.disk.change((outbox) => outbox.erase(outbox.all()));
+  async clear(): Promise<void> {
+    this.#isClearing = true;
+    this.disk.journal.remove((operation) => "group" in operation && this.#admit(operation.group) !== undefined);
+    await this.disk.change((outbox) => outbox.erase(outbox.all()));
+    this.#deleted.clear();
+    this.#unrecorded.clear();
+    this.#isClearing = false;
   }
 
   /** Sets the progress of a group's files, in all tabs. */
@@ -302,6 +353,12 @@ export class Queue {
   }
 
   #removeStored(stored: readonly Stored[]): readonly Stored[] {
+    // They are the groups of one publish or one push, so they have the same room.
+    if (stored[0])
+      this.redactDeleted(
+        stored[0][0].room,
+        stored.flatMap(([group]) => group.messages),
+      );
     const known = stored.filter(([group]) => this.get(group.id));
     if (known.length === 0) return known;
     const entries = this.host.stored(known);
@@ -311,7 +368,8 @@ export class Queue {
     return known;
   }
 
-  #committed({ erased, gaps, withdrawn, table }: Transaction): void {
+  #committed({ erased, gaps, withdrawn, deleted, table }: Transaction): void {
+    this.#deleted.add([...deleted]);
     this.#forgetStatuses();
     this.#noteStreams(gaps, withdrawn);
     if (gaps.length + withdrawn.size > 0) this.tabs.tell({ gaps, withdrawn: [...withdrawn] });

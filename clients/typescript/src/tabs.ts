@@ -2,10 +2,15 @@
 import type { Answers } from "./delivery.js";
 import type { Group } from "./group.js";
 import type { QueueNews } from "./queue.js";
+import { within } from "./time.js";
 import { follow, uuid } from "./uuid.js";
 
 /** Another tab takes over if the sending one does not answer within this time. Phones freeze tabs that hold a lock. */
 const SILENCE_MS = 5_000;
+/** Prefix of a lock that a tab holds while it has or requests the sender's lock. Releases up to ef52f7c do not take it. */
+const TRANSACTS = "roomkeeper:transacts/";
+/** How long to wait for the list of locks. */
+const QUERY_MS = 1_000;
 
 export interface News extends QueueNews {
   /** A new read position. */
@@ -77,8 +82,8 @@ export class Tabs {
    * @param hasTransactions whether the storage can read and write atomically without a lock
    */
   constructor(
-    private readonly sharedAs: string | undefined,
-    private readonly hasTransactions: boolean,
+    readonly sharedAs: string | undefined,
+    readonly hasTransactions: boolean,
     private readonly host: TabsHost,
   ) {}
 
@@ -122,6 +127,20 @@ export class Tabs {
   announce(rewritten: readonly Group[], removed: readonly string[], { hasNew = false, keepsContent = false } = {}): void {
     const groups = rewritten.filter(({ withFiles }) => !withFiles);
     this.tell({ groups, fileGroups: rewritten.filter(({ withFiles }) => withFiles), removed, keepsContent, ask: hasNew });
+  }
+
+  /** Finds out whether a tab of an earlier release has the sender's lock. A paused one answers no broadcast. */
+  async identifySender(): Promise<void> {
+    if (!this.#channel || !this.#hasLocks || this.#isGranted) return;
+    const query = async () => {
+      const { held = [] } = await navigator.locks.query();
+      const sender = held.find(({ name }) => name === this.#name);
+      if (!sender || held.some(({ name, clientId }) => clientId === sender.clientId && name?.startsWith(TRANSACTS))) return;
+      this.hasRelease = true;
+      this.#mayReleaseSend = true;
+    };
+    // A browser that refuses the query refuses the lock to every tab.
+    await within(Promise.allSettled([query()]), QUERY_MS);
   }
 
   /** Runs a transaction. Beside a tab of an earlier release, it takes the sender's lock if that is free. */
@@ -216,14 +235,21 @@ export class Tabs {
       this.#lead(true);
       await unlocked;
     };
-    // The browser may never answer.
-    if (steal) this.#lead(true);
+    let unmark = (): void => {};
+    const ended = new Promise<void>((resolve) => (unmark = resolve));
+    void this.#locked(TRANSACTS + uuid(), {}, () => ended);
+    if (steal) {
+      void this.identifySender();
+      // The browser may never answer.
+      this.#lead(true);
+    }
     let isStolen = false;
     try {
       await navigator.locks.request(this.#name!, steal ? { steal } : { signal }, hold);
     } catch (error) {
       isStolen = (error as Error).name === "AbortError";
     }
+    unmark();
     if (signal.aborted) return;
     this.yield();
     // Otherwise it was refused, for example where the user blocks site data.

@@ -102,13 +102,13 @@ it("nothing more is sent for a message that was taken back", async () => {
   expect([log(), unsent(client)]).toEqual([[], []]);
 });
 
-it("a message that was taken back and arrives after all can be redacted", async () => {
-  const { room } = await page();
+it.each(["redact", "discard"])("a message that arrives in spite of a %s is redacted", async (action) => {
+  const { client, room } = await page();
   const id = room.send("text");
-  room.redact(id);
-  server.add({ id, from: "ann", data: "text" });
+  if (action === "redact") room.redact(id);
+  else void client.outbox.discard(id);
   await pass();
-  room.redact(id);
+  server.add({ id, from: "ann", data: "text" });
   await pass();
   expect(server.items).toMatchObject([{ id, redacted: true }, { kind: "redaction" }]);
 });

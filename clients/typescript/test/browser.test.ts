@@ -39,6 +39,62 @@ it("three tabs send each message once, and those of each tab in order, though th
   for (const [, tab] of tabs) await expect.poll(() => shown(tab)).toEqual(stored(...log));
 });
 
+it.each(["navigates", "reloads", "closes"])("a page that %s while another tab blocks the disk loses no change", async (how) => {
+  const name = newRoom();
+  const person = await pages.person();
+  const open = () => pages.tab(person, { url: url(), user: "ann", room: name, connect: false });
+  const writer = await open();
+  const other = await open();
+  const ids = await writer.evaluate(() => ["typo", "redacted", "discarded"].map((text) => room.send(text)));
+  await onDisk(writer, "discarded");
+  const blocker = await other.evaluateHandle(async () => {
+    const request = indexedDB.open("roomkeeper-ann");
+    await new Promise((resolve) => (request.onsuccess = resolve));
+    const store = request.result.transaction("entries", "readwrite").objectStore("entries");
+    const spin = () => (store.get("").onsuccess = spin);
+    spin();
+    await new Promise((resolve) => (store.get("").onsuccess = resolve));
+    return store.transaction;
+  });
+  await writer.evaluate(([edited, redacted, discarded]) => {
+    room.edit(edited!, "edited");
+    room.redact(redacted!);
+    void client.outbox.discard(discarded!);
+    room.send("sent");
+    addEventListener("pagehide", () => room.send("goodbye"));
+  }, ids);
+  if (how === "navigates") await writer.goto("about:blank");
+  else await (how === "reloads" ? writer.reload() : writer.close());
+  await blocker.evaluate((transaction) => transaction.abort());
+
+  await onDisk(other, "goodbye");
+  await other.evaluate(() => client.connect());
+  await expect.poll(() => shown(other)).toEqual(stored("edited", "sent", "goodbye"));
+  expect(await logOf(name)).toEqual(["edited", "sent", "goodbye"]);
+  await expect.poll(() => other.evaluate(() => JSON.stringify(localStorage))).not.toContain("goodbye");
+  await person.close();
+});
+
+it.each([
+  ["/index.js", true],
+  ["/releases/ef52f7c/npm/client.js", false],
+])("beside a silent sending tab of %s, a discard returns %s", async (sdk, isDone) => {
+  const options = { url: url(), user: "ann", room: newRoom() };
+  const person = await pages.person();
+  const sender = await pages.tab(person, { ...options, sdk });
+  const locks = () => sender.evaluate(async () => (await navigator.locks.query()).held?.map(({ name }) => name));
+  await expect.poll(locks).toContain("roomkeeper-ann/ann");
+  await expect.poll(() => sender.evaluate(() => room.getSnapshot().status)).toBe("live");
+  const paused = sender.waitForEvent("dialog");
+  await sender.evaluate(() => void setTimeout(() => confirm("Paused")));
+  await paused;
+  const writer = await pages.tab(person, { ...options, connect: false });
+  const id = await writer.evaluate(() => room.send("secret"));
+  await onDisk(writer, "secret");
+  expect(await writer.evaluate((id) => client.outbox.discard(id), id)).toBe(isDone);
+  await person.close();
+});
+
 it("a message that a closed tab left on disk is sent before newer ones, though another tab sends for all", async () => {
   const name = newRoom();
   const person = await pages.person();

@@ -1,5 +1,5 @@
 /**
- * Three tabs send, edit, redact, discard and retry, and may pause at every await. Nothing is lost, doubled, reordered, sent after a
+ * Three tabs send, edit, redact, discard, retry and reload, and may pause at every await. Nothing is lost, doubled, reordered, sent after a
  * successful discard, or left with old text. `SCHEDULE=<seed>` repeats one schedule, and `SCHEDULES=<count>` sets their number.
  */
 import { afterEach, expect, it, vi } from "vitest";
@@ -9,19 +9,24 @@ import { Actor, SimulatedBrowser } from "./support/simulated-browser.js";
 
 const { SCHEDULE, SCHEDULES, TEST_SEED, TEST_TIER } = process.env;
 /** For each device. */
-const COUNT = Number(SCHEDULES ?? (TEST_TIER === "all" ? 1_000 : 60));
+const COUNT = Number(SCHEDULES ?? (TEST_TIER === "all" ? 1_000 : 40));
 const SEEDS = SCHEDULE ? [Number(SCHEDULE)] : Array.from({ length: COUNT }, (_, at) => Number(TEST_SEED) + at);
 const STEPS = 24;
+const RELEASE = "ef52f7c";
+const sdk = await import(`../../../chaos-tests/tests/releases/${RELEASE}/npm/client.js`);
 
 interface Device {
   readonly lacksLocks?: true;
   readonly hasOwnStorage?: true;
   readonly fillsUp?: true;
   readonly isLarge?: true;
+  readonly reloads?: true;
+  /** A fourth tab runs this release. The user does nothing in it. */
+  readonly release?: typeof createClient;
 }
 
 interface Tab {
-  readonly actor: Actor;
+  actor: Actor;
   client: Client;
 }
 
@@ -38,6 +43,8 @@ interface Intent {
   version: number;
   isRedacted: boolean;
   isDiscarded: boolean;
+  /** A page was left before its discard had a result. */
+  mayBeDiscarded?: true;
 }
 
 const { random } = Math;
@@ -54,6 +61,7 @@ class Schedule {
   readonly #tabs: Tab[] = [];
   /** By key. */
   readonly #intents: Intent[] = [];
+  readonly #openDiscards = new Set<{ actor: Actor; intent: Intent }>();
 
   constructor(
     private readonly create: typeof createClient,
@@ -74,6 +82,13 @@ class Schedule {
       const id = `0-${count}`;
       await browser.disk.write([[`o/${id}`, { id, room: "b", user: "bob", messages: [{ id, data: 0 }] }]]);
     }
+    const { release } = this.device;
+    const released = new Actor();
+    if (release) {
+      browser.schedule(released, 0, () => this.#open(released, release).connect());
+      await browser.run(500);
+      released.pausedUntil = browser.now + browser.pick([0, 3_000]);
+    }
     for (const actor of [new Actor(), new Actor(), new Actor()]) {
       browser.schedule(actor, 0, () => this.#tabs.push({ actor, client: this.#open(actor) }));
     }
@@ -83,21 +98,26 @@ class Schedule {
       const tab = browser.pick(this.#tabs);
       // Backdated, like the code after `confirm`: it runs before the events that have arrived during the pause.
       browser.schedule(tab.actor, browser.pick([0, -60_000]), () => this.#act(tab));
+      if (this.device.reloads && browser.random() < 0.3) browser.schedule(tab.actor, browser.pick([0, 0, 2, 10]), () => this.#leave(tab));
+      if (release && browser.random() < 0.1) released.pausedUntil = browser.now + browser.pick([2_000, 12_000]);
       await browser.run(browser.pick([0, 0, 3, 10, 30, 100, 300, 3_000]));
     }
     browser.pauseRate = 0;
-    await browser.run(Math.max(0, ...this.#tabs.map(({ actor }) => actor.pausedUntil - browser.now)));
+    const isPaused = (actor: Actor) => actor.pausedUntil > browser.now;
+    do await browser.run(1_000);
+    while (isPaused(released) || this.#tabs.some(({ actor }) => isPaused(actor)));
     for (let round = 0; round < 30 && (round < 2 || this.#isBusy()); round++) {
       for (const tab of this.#tabs) browser.schedule(tab.actor, 0, () => this.#heal(tab));
       await browser.run(2_000);
     }
     const violations = this.#intents.flatMap((intent, key) => this.#check(intent, key).map((fault) => `${fault}: message ${key}`));
+    if (JSON.stringify(localStorage).includes("version")) violations.push("content left in localStorage");
     return this.#isBusy() ? ["stuck"] : violations;
   }
 
-  #open(actor: Actor): Client {
+  #open(actor: Actor, create = this.create): Client {
     const browser = this.#browser;
-    const client = this.create({
+    const client = create({
       url: "http://127.0.0.1:9",
       user: "ann",
       device: "laptop",
@@ -107,6 +127,25 @@ class Schedule {
     });
     if (browser.random() < 0.5) client.room("a").subscribe(() => {});
     return client;
+  }
+
+  /** The page is replaced by a new one, or spends some time in the back/forward cache. */
+  #leave(tab: Tab): void {
+    const browser = this.#browser;
+    const { actor } = tab;
+    actor.window.dispatchEvent(new Event("pagehide"));
+    if (browser.random() < 0.3) this.#act(tab);
+    for (const open of this.#openDiscards) if (open.actor === actor) open.intent.mayBeDiscarded = true;
+    if (browser.random() < 0.3) {
+      actor.pausedUntil = browser.now + browser.pick([200, 12_000]);
+      browser.schedule(actor, -120_000, () => actor.window.dispatchEvent(new Event("pageshow")));
+      return;
+    }
+    browser.destroy(actor);
+    const next = new Actor();
+    next.isDiskFull = actor.isDiskFull;
+    tab.actor = next;
+    browser.schedule(next, -120_000, () => (tab.client = this.#open(next)));
   }
 
   #act(tab: Tab): void {
@@ -134,7 +173,8 @@ class Schedule {
         id: room.send({ key: this.#intents.length, version: 0 }),
         writer: client,
         editor: browser.pick(this.#tabs),
-        needsRetry: browser.random() < 0.25,
+        // A tab of a release writes its own copy of a refused message over any correction.
+        needsRetry: browser.random() < 0.25 && !this.device.release,
         version: 0,
         isRedacted: false,
         isDiscarded: false,
@@ -144,7 +184,14 @@ class Schedule {
       const intent = this.#intents[key]!;
       if (action === "edit" && intent.editor === tab) room.edit(message.id, { key, version: ++intent.version });
       if (action === "retry") client.outbox.retry(message.id);
-      if (action === "discard") void client.outbox.discard(message.id).then((isDone) => (intent.isDiscarded ||= isDone));
+      if (action === "discard") {
+        const open = { actor, intent };
+        this.#openDiscards.add(open);
+        void client.outbox.discard(message.id).then((isDone) => {
+          this.#openDiscards.delete(open);
+          intent.isDiscarded ||= isDone;
+        });
+      }
       if (action === "redact") {
         room.redact(message.id);
         intent.isRedacted = true;
@@ -162,13 +209,13 @@ class Schedule {
     return this.#tabs.flatMap(unsent).some(({ action, state }) => !action || state !== "refused");
   }
 
-  #check({ id, writer, needsRetry, version, isRedacted, isDiscarded }: Intent, key: number): string[] {
+  #check({ id, writer, needsRetry, version, isRedacted, isDiscarded, mayBeDiscarded }: Intent, key: number): string[] {
     const { items } = this.#server;
     const copies = items.filter(({ data }) => (data as Text | undefined)?.key === key);
     const [stored] = copies;
     if (copies.length > 1) return ["doubled"];
     if (isDiscarded) return stored || items.some((item) => item.id === id) ? ["sent after its discard"] : [];
-    if (!stored) return isRedacted ? [] : ["lost"];
+    if (!stored) return isRedacted || mayBeDiscarded ? [] : ["lost"];
     // A tab that has missed both the refusal and the retry names an id that no longer exists. The user sees that the change has failed.
     if (needsRetry && this.#tabs.flatMap(unsent).some(({ ref }) => ref === id)) return [];
     if (isRedacted) return ["kept after its redaction"];
@@ -191,14 +238,15 @@ it.each<[string, Device]>([
   ["no Web Locks", { lacksLocks: true }],
   ["a storage without transactions", { hasOwnStorage: true }],
   ["a disk that fills up", { fillsUp: true }],
-  ["a large outbox", { isLarge: true }],
+  ["reloads and a large outbox", { reloads: true, isLarge: true }],
+  ["reloads", { reloads: true }],
+  ["reloads and a disk that fills up", { reloads: true, fillsUp: true }],
+  ["a paused tab of release ef52f7c", { release: sdk.createClient }],
 ])("with %s, every schedule ends as the user intended", { timeout: 1_800_000 }, async (_, device) => {
   expect(await violations(createClient, device, SEEDS)).toEqual([]);
 });
 
 it("the schedules find the faults of release ef52f7c, whose tabs decide from their memory", async () => {
-  const release = "ef52f7c";
-  const sdk = await import(`../../../chaos-tests/tests/releases/${release}/npm/client.js`);
   const seeds = Array.from({ length: 30 }, (_, seed) => seed);
   expect(await violations(sdk.createClient, {}, seeds)).not.toEqual([]);
 });

@@ -27,13 +27,18 @@ export function amend(outbox: Transaction, room: string, withdrawn: ReadonlySet<
     if (!result) continue;
     const { successor, obsolete } = result;
     groupOf.delete(ref);
+    const isDeleted = !successor?.messages.some(({ id }) => id === ref);
+    if (isDeleted) outbox.deleted.add(ref);
     // An attempt before a refusal may have stored the message, so a further redaction has to reach the server.
-    if (!target.ended && !successor?.messages.some(({ id }) => id === ref)) outbox.withdrawn.add(ref);
-    outbox.erase([target, ...obsolete]);
+    if (isDeleted && !target.ended) outbox.withdrawn.add(ref);
     if (successor) {
+      outbox.erase([target, ...obsolete]);
       outbox.put(successor);
       index(successor);
-    } else closeGaps(outbox, [target]);
+    } else {
+      outbox.takeBack([target, ...obsolete]);
+      closeGaps(outbox, [target]);
+    }
   }
 
   const dependents = outbox.of(room).filter((group) => group.action || isPart(group));
@@ -45,7 +50,7 @@ export function amend(outbox: Transaction, room: string, withdrawn: ReadonlySet<
     if (group.ended) return group.action === "edit" && lastEdits.get(ref) !== group;
     return outbox.isUnsent(group) && (withdrawn.has(ref) || outbox.withdrawn.has(ref) || (group.action !== "redact" && redacted.has(ref)));
   };
-  outbox.erase(dependents.filter(isObsolete));
+  outbox.takeBack(dependents.filter(isObsolete));
 }
 
 /** A room's waiting groups, without the changes whose message is sent after them, or is refused and cannot be changed yet. */

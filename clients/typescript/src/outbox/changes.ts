@@ -14,9 +14,16 @@ export function discard(outbox: Transaction, id: string): boolean {
   const isFinal = (group: Group) => canDelete(group) && (group.ended || (!hasAttempt(group) && isExclusive(group)));
   if (!groups[0] || !groups.every(isFinal)) return false;
   const ids = groups.flatMap((group) => group.messages.map((message) => message.id));
-  outbox.erase([...groups, ...outbox.dependents(groups[0].room, ids)]);
+  if (!groups.some((group) => group.action || mayHaveCopy(group))) for (const message of ids) outbox.deleted.add(message);
+  outbox.takeBack([...groups, ...outbox.dependents(groups[0].room, ids)]);
   closeGaps(outbox, groups);
   return true;
+}
+
+/** Whether the user may discard a failed group because the room has it already. */
+function mayHaveCopy(group: Group): boolean {
+  const { ended } = group;
+  return ended !== undefined && (ended.state === "uncertain" || ended.code === "conflict" || keepsIds(group));
 }
 
 /** Records the attempt of a tab that could not write it. That tab may also have prepared pictures only in its memory. */

@@ -10,6 +10,9 @@ import { pause } from "../time.js";
 import type { Entry } from "../types.js";
 import { uuid } from "../uuid.js";
 import { RETRY_MS, storageError, UNSAVED_MAX, type Vault } from "../vault.js";
+import { discard } from "./changes.js";
+import { type Checkpoints, JOURNAL, Journal, type Operation } from "./journal.js";
+import type { RecentIds } from "./local.js";
 import { type Row, Table } from "./table.js";
 import { type Access, type Change, Transaction } from "./transaction.js";
 
@@ -17,7 +20,7 @@ import { type Access, type Change, Transaction } from "./transaction.js";
 const REVISION = "revision";
 /** An outbox with more groups is large. */
 const SMALL_MAX = 100;
-const PREFIXES = [REVISION, OUTBOX, FILE_OUTBOX];
+const PREFIXES = [REVISION, JOURNAL, OUTBOX, FILE_OUTBOX];
 /** Delay of work that the sending tab will probably do first. It grows with the outbox, which that work has to read. */
 const LAZY_MS = 1_000;
 const LAZY_MS_PER_GROUP = 3;
@@ -31,6 +34,7 @@ type Scope = (typeof SCOPES)[number];
 
 export interface DiskHost {
   admit: Access["admit"];
+  amend: (transaction: Transaction, room: string) => void;
   /** Resolves with whether `admit` knows the storage's users. */
   ready: () => Promise<boolean>;
   /** The groups of these rooms may have changed in `view`. */
@@ -53,8 +57,8 @@ interface Pending {
   readonly kind: Kind;
   /** Runs the change, and returns the function that reports its result. */
   readonly run: Change<() => void>;
-  /** The part of the change that adds a new group. */
-  readonly append?: Change;
+  /** Set if the change has to outlast the page. */
+  readonly operation?: Operation | undefined;
 }
 
 interface Outcome {
@@ -66,9 +70,11 @@ interface Write extends Outcome {
   readonly rows: readonly Row[];
   readonly entries: readonly Entry[];
   readonly revision: unknown;
+  readonly checkpoints: Checkpoints | undefined;
 }
 
 export class Disk {
+  readonly journal: Journal;
   readonly #saved = new Table();
   #unsaved = new Table(this.#saved);
   #pending: Pending[] = [];
@@ -84,8 +90,8 @@ export class Disk {
   #revision: unknown;
   /** The ids in a write that the disk has not answered in time. Other tabs may see these groups. */
   #inDoubt = new Set<string>();
-  /** The changes that a transaction has passed to the storage. */
-  readonly #submitted = new WeakSet<Pending>();
+  /** The rows of the last write that was passed to the storage. */
+  #submitted: readonly Row[] = [];
   /** Reads and commits run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<boolean> | undefined;
@@ -94,12 +100,15 @@ export class Disk {
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #isClosed = false;
 
+  /** @param unrecorded the groups with an attempt that the disk has refused to record */
   constructor(
     private readonly vault: Vault,
     private readonly tabs: Tabs,
     private readonly bytes: UnsentBytes,
+    private readonly unrecorded: RecentIds,
     private readonly host: DiskHost,
   ) {
+    this.journal = new Journal(tabs.hasTransactions ? tabs.sharedAs : undefined);
     this.view = this.#preview();
   }
 
@@ -133,13 +142,14 @@ export class Disk {
   async confirmAttempt(groups: readonly Group[], tried: number): Promise<boolean> {
     const ids = groups.map(({ id }) => id).filter((id) => this.#mayHave(id) && this.#saved.get(id)?.tried === undefined);
     if (ids.length === 0 || !this.tabs.isShared) return true;
+    this.unrecorded.add(ids);
     this.tabs.tell({ attempt: [ids, tried] });
     await pause(NOTICE_MS);
     return (await this.read()) || this.#announcedAtErasure <= this.#announcedAtRead;
   }
 
   /** Resolves with the result that the change had on disk, or in memory if the disk fails. Changes of one task share a transaction. */
-  change<T>(change: Change<T>, kind: Kind = "user"): Promise<T> {
+  change<T>(change: Change<T>, kind: Kind = "user", operation?: Operation): Promise<T> {
     if (kind !== "attempt") {
       change(this.view);
       this.host.changed(this.view.table.takeChangedRooms());
@@ -151,42 +161,30 @@ export class Disk {
         const result = change(transaction);
         return () => resolve(result);
       };
-      this.#pending.push({ kind, run });
+      this.#pending.push({ kind, run, operation });
     });
   }
 
-  /** Like `change`, for a new group. A page that unloads may write only `append`, so loading the outbox has to repeat `amend`. */
-  add(append: Change, amend: Change): void {
-    const run = (transaction: Transaction) => {
-      append(transaction);
-      amend(transaction);
-      return () => {};
-    };
-    run(this.view);
-    this.host.changed(this.view.table.takeChangedRooms());
-    void this.commit();
-    this.#pending.push({ kind: "user", run, append });
-  }
-
-  /** Writes the new groups without a read, whose answer an unloading page would not get. No other tab knows them, so they replace nothing. */
-  async saveBeforeUnload(): Promise<void> {
-    const additions = new Set(this.#pending.filter((pending) => pending.append && !this.#submitted.has(pending)));
-    if (additions.size === 0 || !this.tabs.isShared || !this.#isRead || this.hasUnsaved) return;
-    // The page may return from the back/forward cache after another tab has sent or discarded them.
-    this.#pending = this.#pending.filter((pending) => !additions.has(pending));
-    const transaction = this.#begin(false, false);
-    for (const { append } of additions) append?.(transaction);
-    const rows = [...transaction.table.rows.values()];
-    const groups = rows.map(({ group }): Entry => [keyOf(group), group]);
-    const written = this.vault.writeNow([...groups, ...this.bytes.entries(rows, this.#saved, transaction.table), [REVISION, undefined]]);
+  /** Logs what the disk may lack. It needs no answer from the disk, which an unloading page would not get. */
+  saveJournal(): void {
+    if (!this.tabs.isShared) return;
+    const unsaved = [...this.#unsaved.rows.values()].filter(({ group, isDeleted }) => !isDeleted && !this.#saved.get(group.id));
+    const waiting = this.#pending.flatMap(({ operation }) => operation ?? []);
+    const operations = [...unsaved.map(({ group }) => ({ id: group.id, group })), ...waiting].map((operation): Operation => {
+      const shown = this.view.table.get(operation.id);
+      if (!shown || "discard" in operation) return operation;
+      // The author may have become known since. The content is the original, because the waiting changes are logged too.
+      const { user, login, candidates } = shown;
+      return { ...operation, group: { ...operation.group, user, login, candidates } };
+    });
+    if (operations.length === 0) return;
+    const submitted = new Set(this.#submitted.map(({ group }) => group.id));
+    const withNewBytes = this.view.table.withFiles().filter(({ id }) => !submitted.has(id) && !this.#mayHave(id));
+    const entries = this.journal.log(operations);
+    const rows = withNewBytes.filter(({ id }) => this.journal.has(id)).map((group) => ({ group, isDeleted: false }));
+    entries.push(...this.bytes.entries(rows, this.#saved, this.view.table));
+    if (entries.length > 0) this.vault.writeNow(entries).catch((cause: unknown) => this.host.failed(storageError(cause)));
     this.tabs.announce([], [], { hasNew: true });
-    try {
-      await written;
-    } catch (cause) {
-      this.#pending.unshift(...additions);
-      this.host.failed(storageError(cause));
-    }
-    this.host.retry();
   }
 
   /** Updates the copy. Returns false if the disk fails. */
@@ -198,13 +196,14 @@ export class Disk {
       if (this.#isClosed || !(await this.host.ready())) return false;
       // These reads are not atomic. If the revision is older than the groups, the next transaction only reads them again.
       const announced = this.#announced;
-      const revision = await this.vault.list(REVISION);
-      if (!revision) return false;
+      const [revision, journal] = await Promise.all([this.vault.list(REVISION), this.tabs.isShared ? this.vault.list(JOURNAL) : []]);
+      if (!revision || !journal) return false;
       if (!this.#isCurrent(revision)) {
         const [plain, withFiles] = await Promise.all([this.vault.list(OUTBOX), this.vault.list(FILE_OUTBOX)]);
         if (!plain || !withFiles) return false;
         this.#accept([...revision, ...plain, ...withFiles]);
       }
+      if (this.#replay(journal) || (this.journal.needsCommit && !this.failure)) void this.commit();
       this.#announcedAtRead = announced;
       return true;
     });
@@ -218,7 +217,8 @@ export class Disk {
       this.#nextCommit = undefined;
       clearTimeout(this.#lazyTimer);
       this.#lazyTimer = undefined;
-      if (this.#pending.length + this.#unsaved.rows.size === 0 && !this.failure && !this.#isStale) return;
+      if (this.#pending.length + this.#unsaved.rows.size === 0 && !this.failure && !this.#isStale && !this.journal.needsCommit) return;
+      if (this.view.erased.length > 0) await this.tabs.identifySender();
       if (isReady && !this.#isClosed) await this.tabs.excludingReleases((isLocked) => this.#commit(isLocked));
       else this.#finishInMemory();
     });
@@ -246,10 +246,12 @@ export class Disk {
     this.#isClosed = true;
     clearTimeout(this.#lazyTimer);
     clearTimeout(this.#retryTimer);
+    if (this.journal.local) this.saveJournal();
     if (!this.vault.isLate || !this.hasUnsaved) return;
     // The storage stays open until it has answered.
     const save = (found: readonly Entry[]) => {
       this.#accept(found);
+      this.#replay(found);
       return this.#plan("all", false)?.entries ?? [];
     };
     this.vault.update(PREFIXES, save, this.tabs).catch((cause: unknown) => this.host.failed(storageError(cause)));
@@ -278,7 +280,7 @@ export class Disk {
   /** Reads, runs the waiting changes and writes, in one transaction. Returns false if they still wait. */
   async #transact(scope: Scope, isLocked: boolean, tries = TRIES_MAX): Promise<boolean> {
     if (this.vault.isLate) return false;
-    let prefixes = this.#revision === undefined ? PREFIXES : [REVISION];
+    let prefixes = this.#revision === undefined ? PREFIXES : [REVISION, JOURNAL];
     if (this.#isRead && !this.tabs.isShared) prefixes = [];
     let write: Write | undefined;
     let mustRepeat = false;
@@ -295,6 +297,7 @@ export class Disk {
         mustRepeat = true;
         return [];
       }
+      this.#replay(found);
       this.#announcedAtRead = announced;
       const planned = this.#plan(scope, isLocked);
       // The counterpart of `confirmAttempt`. A page that was paused has yet to hear of attempts, and it may be paused before it announces.
@@ -304,7 +307,7 @@ export class Disk {
         this.tabs.announce([], []);
       }
       write = planned;
-      for (const pending of write?.reports.keys() ?? []) this.#submitted.add(pending);
+      this.#submitted = write?.rows ?? [];
       return write?.entries ?? [];
     };
     const written = this.vault.update(prefixes, decide, this.tabs).then(() => {
@@ -327,31 +330,71 @@ export class Disk {
 
   /** Runs the waiting changes on what a transaction has read. Returns `undefined` if their result does not fit the scope. */
   #plan(scope: Scope, isLocked: boolean): Write | undefined {
-    const outcome = this.#run(this.#begin(true, isLocked), KINDS);
+    if (scope === "deletions") return this.#planDeletions(isLocked);
+    const outcome = this.#run(
+      this.#begin(() => true, isLocked),
+      KINDS,
+    );
     const { table } = outcome.transaction;
     const hasNewBytes = this.bytes.lackedBy(this.#saved);
-    const isInScope = ({ group, isDeleted }: Row): boolean => {
-      if (scope === "all") return true;
-      if (scope === "deletions") return isDeleted && table.rows.has(group.id);
-      return isDeleted || !group.withFiles || (group.bytes ? !hasNewBytes(group) : this.#mayHave(group.id));
-    };
+    const isInScope = ({ group, isDeleted }: Row): boolean =>
+      scope === "all" || isDeleted || !group.withFiles || (group.bytes ? !hasNewBytes(group) : this.#mayHave(group.id));
     // A change of saved groups is written whole or not at all.
-    const omitted = [...table.rows.values()].filter((row) => !isInScope(row));
-    if (omitted.some(({ group }) => scope === "deletions" || this.#mayHave(group.id))) return undefined;
+    if ([...table.rows.values()].some((row) => !isInScope(row) && this.#mayHave(row.group.id))) return undefined;
     const rows = [...new Map([...this.#unsaved.rows, ...table.rows]).values()].filter(isInScope);
-    const entries = rows.map(({ group, isDeleted }): Entry => [keyOf(group), isDeleted ? undefined : group]);
-    let revision = this.#revision;
-    if (rows.length > 0) revision = this.isLarge && this.tabs.isShared ? uuid() : undefined;
-    if (revision !== this.#revision) entries.push([REVISION, revision]);
-    return { ...outcome, rows, revision, entries: [...entries, ...this.bytes.entries(rows, this.#saved, table)] };
+    const write = this.#toWrite(outcome, rows, this.isLarge && this.tabs.isShared ? uuid() : undefined);
+    const hasNew = rows.some(({ group }) => !this.#saved.get(group.id));
+    if (!this.tabs.isShared || !(hasNew || this.journal.needsCommit)) return write;
+    const { checkpoints, entries } = this.journal.checkpoint();
+    return { ...write, checkpoints, entries: [...write.entries, ...entries] };
   }
 
-  /** @param isLocked this tab holds the sender's lock for the transaction */
-  #begin(isOnDisk: boolean, isLocked: boolean): Transaction {
+  /** A full disk still deletes. The changes act on disk for the groups that the user takes back, and in memory for all others. */
+  #planDeletions(isLocked: boolean): Write | undefined {
+    // Without a checkpoint, a replay would undo the deletion of a logged group.
+    const { takenBack } = this.#run(
+      this.#begin((id) => !this.journal.has(id), isLocked),
+      KINDS,
+    ).transaction;
+    const outcome = this.#run(
+      this.#begin((id) => takenBack.has(id) && !this.journal.has(id), isLocked),
+      KINDS,
+    );
+    const { table, gaps } = outcome.transaction;
+    const rows = [...table.rows.values()];
+    // The parts after a discarded one need their new indexes in the same write.
+    const needsWrite = ({ id }: Group) => this.#mayHave(id) && (takenBack.has(id) || gaps.length > 0);
+    if (rows.some(({ group, isDeleted }) => !isDeleted && needsWrite(group))) return undefined;
+    return this.#toWrite(
+      outcome,
+      rows.filter(({ isDeleted }) => isDeleted),
+      undefined,
+    );
+  }
+
+  #toWrite(outcome: Outcome, rows: readonly Row[], nextRevision: string | undefined): Write {
+    const entries = rows.map(({ group, isDeleted }): Entry => [keyOf(group), isDeleted ? undefined : group]);
+    const revision = rows.length > 0 ? nextRevision : this.#revision;
+    if (revision !== this.#revision) entries.push([REVISION, revision]);
+    const bytes = this.bytes.entries(rows, this.#saved, outcome.transaction.table);
+    return { ...outcome, rows, revision, checkpoints: undefined, entries: [...entries, ...bytes] };
+  }
+
+  /**
+   * @param isOnDisk whether the transaction's result for a group will be written
+   * @param isLocked this tab holds the sender's lock for the transaction
+   */
+  #begin(isOnDisk: (id: string) => boolean, isLocked = false): Transaction {
+    let unrecorded: ReadonlySet<unknown> | undefined;
+    const isExclusive = ({ id }: Group): boolean => {
+      if (!this.tabs.isShared || !this.#mayHave(id)) return true;
+      unrecorded ??= this.unrecorded.read();
+      return isOnDisk(id) && (isLocked || this.tabs.isExclusive) && !unrecorded.has(id);
+    };
     return new Transaction(this.#unsaved, {
       admit: this.host.admit,
-      isExclusive: ({ id }) => !this.tabs.isShared || (isOnDisk && (isLocked || this.tabs.isExclusive)) || !this.#mayHave(id),
-      canDelete: ({ id }) => isOnDisk || !this.#mayHave(id),
+      isExclusive,
+      canDelete: ({ id }) => isOnDisk(id) || !this.#mayHave(id),
     });
   }
 
@@ -361,11 +404,20 @@ export class Disk {
   }
 
   #preview(): Transaction {
-    return this.#run(this.#begin(!this.failure && !this.vault.isLate, false), ["fact", "user"]).transaction;
+    const isWorking = !this.failure && !this.vault.isLate;
+    return this.#run(
+      this.#begin(() => isWorking),
+      ["fact", "user"],
+    ).transaction;
   }
 
   #finishInMemory(): void {
-    this.#finish(this.#run(this.#begin(false, false), KINDS));
+    this.#finish(
+      this.#run(
+        this.#begin(() => false),
+        KINDS,
+      ),
+    );
   }
 
   #finish({ transaction, reports }: Outcome, write?: Write): void {
@@ -374,6 +426,7 @@ export class Disk {
     this.#pending = this.#pending.filter((pending) => !reports.has(pending));
     this.host.committed(transaction);
     if (write) this.#record(write);
+    if (this.journal.needsCommit) this.journal.remove(({ id }) => transaction.table.rows.get(id)?.isDeleted === true);
     this.#rebuild([...unsaved.values()]);
     for (const report of reports.values()) report();
   }
@@ -389,7 +442,8 @@ export class Disk {
   }
 
   /** Applies a write to the copy, and has the other tabs read again. */
-  #record({ rows, revision, transaction }: Write): void {
+  #record({ rows, revision, checkpoints, transaction }: Write): void {
+    if (checkpoints) this.journal.committed(checkpoints);
     if (rows.length === 0) return;
     const kept = rows.filter((row) => !row.isDeleted).map(({ group }) => group);
     const rewritten = kept.filter(({ id }) => this.#saved.get(id));
@@ -404,7 +458,7 @@ export class Disk {
 
   /** Whether the copy has the revision that was read. Tabs of earlier releases do not replace it. */
   #isCurrent([entry]: readonly Entry[]): boolean {
-    return entry !== undefined && entry[1] === this.#revision && !this.tabs.hasRelease;
+    return entry?.[0] === REVISION && entry[1] === this.#revision && !this.tabs.hasRelease;
   }
 
   /** Replaces the copy. Where another tab has changed a group, its version replaces one that this tab could not write. */
@@ -412,6 +466,7 @@ export class Disk {
     const found = new Map<string, Group>();
     this.#revision = undefined;
     for (const [key, value] of entries) {
+      if (key.startsWith(JOURNAL)) continue;
       if (key === REVISION) this.#revision = value;
       else if (isGroup(value)) found.set(value.id, value);
       else if (!this.failure) void this.vault.setAside([key, value]);
@@ -431,8 +486,32 @@ export class Disk {
     this.#rebuild([...unsaved.values()]);
   }
 
+  /** Queues the operations of unloaded pages, and drops those that another tab has finished. Returns whether there are new ones. */
+  #replay(entries: readonly Entry[]): boolean {
+    const { fresh, finished } = this.journal.read(entries);
+    if (fresh.length + finished.size === 0) return false;
+    for (const operation of fresh) {
+      const run = (outbox: Transaction) => {
+        if ("discard" in operation) discard(outbox, operation.discard);
+        else if (!outbox.table.get(operation.id)) {
+          outbox.put(operation.group);
+          if (operation.group.action) this.host.amend(outbox, operation.group.room);
+        }
+        return () => {};
+      };
+      const previous = this.#pending.findLastIndex((pending) => pending.operation && pending.operation.id < operation.id);
+      this.#pending.splice(previous + 1, 0, { kind: "user", run, operation });
+    }
+    // A discard stays, because its caller waits for a result.
+    const isOpen = ({ operation }: Pending) => !operation || "discard" in operation || !finished.has(operation.id);
+    this.#pending = this.#pending.filter(isOpen);
+    this.#rebuild([...this.#unsaved.rows.values()].filter(({ group }) => !finished.has(group.id) || this.#saved.get(group.id)));
+    return fresh.length > 0;
+  }
+
+  /** Whether other tabs may know the group. */
   #mayHave(id: string): boolean {
-    return this.#saved.rows.has(id) || this.#inDoubt.has(id);
+    return this.#saved.rows.has(id) || this.#inDoubt.has(id) || this.journal.has(id);
   }
 
   /** Builds the layers above the copy again. */

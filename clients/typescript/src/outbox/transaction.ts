@@ -22,6 +22,10 @@ export class Transaction {
   readonly erased: Group[] = [];
   /** The ids of the messages that were redacted before their first attempt. */
   readonly withdrawn = new Set<string>();
+  /** The ids of the messages that the user has deleted, and that the room must not have. */
+  readonly deleted = new Set<string>();
+  /** The ids of the erased groups that nothing replaces. */
+  readonly takenBack = new Set<string>();
   /** For each discarded part, the id of its stream. */
   readonly gaps: string[] = [];
 
@@ -114,6 +118,12 @@ export class Transaction {
       this.delete(group.id);
       this.erased.push(group);
     }
+  }
+
+  /** Erases groups that nothing replaces. That works on a full disk. */
+  takeBack(groups: readonly Group[]): void {
+    this.erase(groups);
+    for (const { id } of groups) this.takenBack.add(id);
   }
 
   #admitted(groups: readonly Group[]): Group[] {

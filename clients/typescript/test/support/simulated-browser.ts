@@ -6,6 +6,7 @@ import { setImmediate as microtasksDone } from "node:timers/promises";
 import { vi } from "vitest";
 import { setUpdate } from "../../src/atomic.js";
 import { type Entry, memoryStorage, type Storage, type WebSocketConstructor } from "../../src/index.js";
+import { FakeLocalStorage } from "./local-storage.js";
 
 const RealDate = Date;
 
@@ -13,6 +14,11 @@ const RealDate = Date;
 export class Actor {
   pausedUntil = 0;
   isDiskFull = false;
+  readonly window = new EventTarget();
+  readonly id = crypto.randomUUID();
+  isDestroyed = false;
+  /** Aborts the transaction that waits for this tab. */
+  abort = () => {};
   /** For each source of events, the time of its last one. */
   readonly lastDue = new Map<string, number>();
 }
@@ -24,6 +30,8 @@ interface Event {
 }
 
 interface LockRequest {
+  readonly tab: Actor;
+  readonly leave: () => void;
   readonly grant: () => void;
   readonly abort: () => void;
 }
@@ -51,7 +59,10 @@ export class SimulatedBrowser {
     vi.stubGlobal("setTimeout", (run: () => void, ms = 0) => this.schedule(this.#current, ms, run));
     vi.stubGlobal("clearTimeout", (event: Event) => this.#events.delete(event));
     vi.stubGlobal("fetch", () => Promise.reject(new Error("no list of nodes")));
-    vi.stubGlobal("navigator", hasLocks ? { locks: { request: this.#requestLock } } : {});
+    vi.stubGlobal("navigator", hasLocks ? { locks: { request: this.#requestLock, query: this.#queryLocks } } : {});
+    vi.stubGlobal("localStorage", new FakeLocalStorage());
+    vi.stubGlobal("document", {});
+    vi.stubGlobal("addEventListener", (type: string, listener: () => void) => this.#current.window.addEventListener(type, listener));
     vi.stubGlobal("BroadcastChannel", this.#channelClass());
   }
 
@@ -70,11 +81,19 @@ export class SimulatedBrowser {
     return event;
   }
 
+  /** Ends a page: it gets no more events, and loses its locks and its unfinished transactions. */
+  destroy(tab: Actor): void {
+    tab.isDestroyed = true;
+    tab.abort();
+    for (const request of [...this.#locks.values()].flat()) if (request.tab === tab) request.leave();
+  }
+
   /** Runs the events of the next `ms`. A tab that continues gets its oldest event first. */
   async run(ms: number): Promise<void> {
     const end = this.now + ms;
     const timeOf = ({ actor, due }: Event) => Math.max(due, actor.pausedUntil);
     for (;;) {
+      for (const event of this.#events) if (event.actor.isDestroyed) this.#events.delete(event);
       let next: Event | undefined;
       for (const event of this.#events) if (!next || (timeOf(event) - timeOf(next) || event.due - next.due) < 0) next = event;
       if (!next || timeOf(next) > end) break;
@@ -108,15 +127,18 @@ export class SimulatedBrowser {
       durable: true,
       sharedAs: "device",
       read: (...range) => transact(() => read(...range)),
-      write: (entries) => transact(() => write(entries)),
+      write: (entries) => transact(async () => (tab.isDestroyed ? undefined : write(entries))),
       close: async () => {},
     };
     if (!hasUpdate) return storage;
     setUpdate(storage, (prefixes, decide) =>
       transact(async () => {
         const found = await Promise.all(prefixes.map((prefix) => read(prefix, `${prefix}\uffff`)));
-        await turn(tab);
-        await write(decide(found.flat()));
+        if (!tab.isDestroyed) await Promise.race([turn(tab), new Promise<void>((resolve) => (tab.abort = resolve))]);
+        if (tab.isDestroyed) return;
+        const entries = decide(found.flat());
+        await turn(this.#system);
+        if (!tab.isDestroyed || this.random() < 0.5) await write(entries);
       }),
     );
     return storage;
@@ -171,6 +193,11 @@ export class SimulatedBrowser {
     return Channel;
   }
 
+  readonly #queryLocks = (): Promise<LockManagerSnapshot> => {
+    const held = [...this.#locks].flatMap(([name, [holder]]) => (holder ? { name, clientId: holder.tab.id } : []));
+    return new Promise((resolve) => this.#post(this.#current, "locks", () => resolve({ held })));
+  };
+
   readonly #requestLock = (name: string, options: LockOptions, task: (lock: object | null) => unknown): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const tab = this.#current;
@@ -184,6 +211,8 @@ export class SimulatedBrowser {
       const call = (lock: object | null) =>
         this.#post(tab, "locks", () => Promise.resolve(task(lock)).finally(leave).then(resolve, reject));
       const request: LockRequest = {
+        tab,
+        leave,
         grant: () => call({}),
         abort: () => this.#post(tab, "locks", () => reject(new DOMException("aborted", "AbortError"))),
       };

@@ -1,0 +1,98 @@
+/** What outlasts a page whose disk is full. `schedules.test.ts` has the races. */
+import { beforeEach, expect, it, vi } from "vitest";
+import { setUpdate } from "../src/atomic.js";
+import type { Storage } from "../src/index.js";
+import { close, disk, page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { FakeLocalStorage } from "./support/local-storage.js";
+import { log, settled, shared } from "./support/with-files.js";
+
+let storage: Storage;
+let isFull: boolean;
+let window: EventTarget;
+
+beforeEach(() => {
+  const base = shared();
+  isFull = false;
+  const write: Storage["write"] = async (entries) => {
+    if (isFull && entries.some(([, value]) => value)) throw new DOMException("full", "QuotaExceededError");
+    await base.write(entries);
+  };
+  storage = { ...base, write };
+  setUpdate(storage, async (prefixes, decide) => {
+    const found = await Promise.all(prefixes.map((prefix) => base.read(prefix, `${prefix}\uffff`)));
+    await write(decide(found.flat()));
+  });
+  window = new EventTarget();
+  vi.stubGlobal("localStorage", new FakeLocalStorage());
+  vi.stubGlobal("document", {});
+  vi.stubGlobal("addEventListener", window.addEventListener.bind(window));
+  vi.stubGlobal("removeEventListener", window.removeEventListener.bind(window));
+});
+
+it.each([1, 150])("a full disk deletes messages while an edit waits, beside %i others", async (count) => {
+  const { client, room } = await page({ storage, connect: false });
+  const others = Array.from({ length: count }, () => room.send("typo"));
+  const redacted = room.send("secret");
+  const discarded = room.send("secret");
+  await pass();
+  isFull = true;
+  room.edit(others[0]!, "edited");
+  await pass();
+  room.redact(redacted);
+  expect(await settled(client.outbox.discard(discarded))).toBe(true);
+  expect(await disk()).not.toContain("secret");
+  expect(unsent(client).at(-1)).toEqual(["edit", "edited", undefined]);
+});
+
+it("later pages know of an attempt and a redaction that the disk has refused", async () => {
+  const first = await page({ storage, connect: false });
+  const id = first.room.send("secret");
+  await pass();
+  isFull = true;
+  server.intercept = (command) => command === "publish" && first.client.disconnect();
+  first.client.connect();
+  await vi.advanceTimersByTimeAsync(3_000);
+  await close(first.client);
+  server.intercept = () => {};
+  expect(log()).toEqual(["secret"]);
+
+  const second = await page({ storage, connect: false });
+  expect(await settled(second.client.outbox.discard(id))).toBe(false);
+  second.room.redact(id);
+  await close(second.client);
+
+  const { client, room } = await page({ storage });
+  await settled(client.outbox.drained());
+  expect(shown(room)).toEqual(["(ann)"]);
+});
+
+it("a wipe deletes the journal of its user, and keeps that of another", async () => {
+  isFull = true;
+  for (const user of ["ann", "bob"]) {
+    const { client, room } = await page({ storage, user, connect: false });
+    room.send(`text of ${user}`);
+    await close(client);
+  }
+  const { client } = await page({ storage, connect: false });
+  expect(unsent(client)).toEqual([[undefined, "text of ann", undefined]]);
+  await settled(client.wipe());
+  expect(JSON.stringify(localStorage).match(/text of \w+/g)).toEqual(["text of bob"]);
+});
+
+it("the content of an application's own storage stays out of localStorage", async () => {
+  const { room } = await page({ storage: { ...storage, write: (entries) => storage.write(entries) }, connect: false });
+  isFull = true;
+  room.send("secret");
+  window.dispatchEvent(new Event("pagehide"));
+  await pass();
+  expect(Object.keys(localStorage)).toEqual([]);
+});
+
+it("a damaged record is dropped", async () => {
+  localStorage.setItem("tabs:journal/1", "{");
+  localStorage.setItem("tabs:journal/2", '[null, {"id": "1", "page": "1", "group": {}}]');
+  const { room } = await page({ storage });
+  room.send("text");
+  await pass();
+  expect([log(), Object.keys(localStorage)]).toEqual([["text"], []]);
+});
