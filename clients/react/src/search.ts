@@ -17,11 +17,27 @@ export interface SearchResults<T = Json> extends SearchSnapshot<T>, Pick<Search<
 
 const IDLE: SearchSnapshot<never> = { status: "idle", hits: [], hasMore: false };
 
+/** The server's limits. */
+const QUERY_BYTES_MAX = 256;
+const TERMS_MAX = 8;
+const TERM = /-?"[^"]*"?|\S+/g;
+/** An exclusion, or at most one letter. One ideograph or emoji is a word. */
+const VAGUE = /^-[^-]|^"?\s*(\p{ASCII}|(?![\p{sc=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}])[\p{L}\p{N}])?\s*"?$/u;
+
+/** The start of `typed` that the server accepts, or nothing while it has no word to look for. */
+function toQuery(typed: string, needsWord: boolean): string {
+  const fitting = typed.slice(0, new TextEncoder().encodeInto(typed, new Uint8Array(QUERY_BYTES_MAX)).read);
+  const terms = (fitting.match(TERM) ?? []).slice(0, TERMS_MAX);
+  return needsWord && terms.every((term) => VAGUE.test(term)) ? "" : terms.join(" ");
+}
+
 /**
- * Searches messages as the user types. The hits always belong to the current query, and a blank one without `has` is `idle`.
+ * Searches messages as the user types, for the first eight words. The hits always belong to the current query. Without `has`, the search
+ * is `idle` until a word has two letters.
  * @param options need not be the same object each time
  */
-export function useSearch<T = Json>(q: string, options: UseSearchOptions = {}): SearchResults<T> {
+export function useSearch<T = Json>(typed: string, options: UseSearchOptions = {}): SearchResults<T> {
+  const q = toQuery(typed, options.has === undefined);
   const client = useClient();
   const key = JSON.stringify(options);
   const search = useMemo(() => {
@@ -30,7 +46,7 @@ export function useSearch<T = Json>(q: string, options: UseSearchOptions = {}): 
     return found && { ...found, subscribe: delayed(found, delayMs) };
   }, [client, q, key]);
   const snapshot = useReadable<SearchSnapshot<T>>(search, IDLE);
-  const isWaiting = snapshot.status === "idle" && (q.trim() !== "" || options.has !== undefined);
+  const isWaiting = snapshot.status === "idle" && (q !== "" || options.has !== undefined);
   return useMemo(
     () => ({ ...snapshot, ...(isWaiting && { status: "loading" }), loadMore: search?.loadMore ?? noClient }),
     [search, snapshot, isWaiting],

@@ -48,6 +48,22 @@ test("a search starts when typing pauses, and never shows the answer to an earli
   expect([page.textContent, started()]).toEqual(["loading", []]);
 });
 
+test.each([
+  ["l", ""],
+  ['é "a" -soup', ""],
+  ["海", "海"],
+  ["--force", "--force"],
+  ['"on friday" 2 3 4 5 6 7 8 9', '"on friday" 2 3 4 5 6 7 8'],
+  ["海".repeat(90), "海".repeat(85)],
+])("typing %j searches only for what the server accepts", (typed, sent) => {
+  const search = vi.fn(() => new Cell<SearchSnapshot>({ status: "idle", hits: [], hasMore: false }));
+  const Found = () => useSearch(typed).status;
+  const { page, show } = mount({ search } as unknown as Client);
+  show(<Found />);
+  expect(search).toHaveBeenLastCalledWith(sent, {});
+  expect(page.textContent).toBe(sent ? "loading" : "idle");
+});
+
 test("read positions are watched while a component shows them", () => {
   const fake = new FakeClient();
   const { seen } = fake.room("a");
