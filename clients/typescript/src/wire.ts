@@ -1,5 +1,5 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
-import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen } from "./conversation/types.js";
+import type { Badges, Mentions, NotifyLevel, ShownMeta, Seen } from "./conversation/types.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import { RoomkeeperError } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
@@ -92,7 +92,7 @@ export interface Summary {
   /** Names this value in a later watch. Older servers give none. */
   tag?: string;
   mentions?: number;
-  meta?: RoomMeta;
+  meta?: ShownMeta;
   members?: string[];
   member_count?: number;
   receipts?: true;

@@ -14,6 +14,12 @@ export interface RoomMeta {
   readonly [key: string]: Json | undefined;
 }
 
+/** A description as the inbox has it. The server does not check these two types: any manager of the room can store other JSON. */
+export interface ShownMeta extends RoomMeta {
+  readonly title?: string;
+  readonly picture?: string;
+}
+
 /** What `room.describe` replaces. A missing field stays as it is. */
 export interface Description {
   /** `{}` removes the description. */
@@ -56,7 +62,7 @@ export interface NotifyOptions {
 export interface ConversationInfo {
   /** Number of unread messages that mention the user or everybody, including replies that stay in their threads. */
   readonly mentions?: number;
-  readonly meta?: RoomMeta;
+  readonly meta?: ShownMeta;
   /** The first five users with a grant, by name. Only in rooms with `meta`. */
   readonly firstMembers?: readonly string[];
   /** Number of grants, in rooms with `meta`. `members` counts who is present. */
