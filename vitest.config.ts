@@ -10,6 +10,7 @@ const SLOW = [
   "clients/typescript/test/players.test.ts",
   "clients/typescript/test/scenarios/browsers.test.ts",
   "clients/typescript/test/soak.test.ts",
+  "clients/ui/test/browser.test.ts",
   "comparison/users/test/run.test.ts",
   "console/test/browser.test.ts",
   "console/test/readme.test.ts",
@@ -98,6 +99,7 @@ export default defineConfig(({ mode }) => {
         project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
         project("backend", { include: testsIn("clients/backend") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
+        project("ui", { include: testsIn("clients/ui") }),
         project("client", {
           include: testsIn("clients/typescript"),
           exclude: [...STANDALONE, ...testsIn(BROWSER_CHAOS)],

@@ -11,7 +11,7 @@ scripts/setup.sh web || echo "The team chat needs Node.js." >&2
 
 echo "[2/3] Building the server and the team chat. The first build compiles about 420 crates, in about 9 minutes on two cores …"
 mkdir -p target
-nice scripts/npm.sh run build -w clients/typescript -w clients/react -w clients/backend -w examples/team-chat >"$chat_log" 2>&1 &
+nice scripts/npm.sh run build -w clients/typescript -w clients/react -w clients/ui -w clients/backend -w examples/team-chat >"$chat_log" 2>&1 &
 chat_build=$!
 make --silent --no-print-directory server
 chat=(node examples/team-chat/dist/server/demo.js)

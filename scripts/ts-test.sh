@@ -17,6 +17,7 @@ packages=(clients/typescript)
 if grep --quiet --invert-match -e ^clients/typescript/ -e ^clients/backend/ -e ^model-tests/ <<<"$files" || [[ $files == *release* ]]; then
     packages+=(clients/react clients/ai)
 fi
+[[ $files != *examples/* && $files != *clients/ui/* ]] || packages+=(clients/ui)
 [[ $files != *comparison/* ]] || packages+=(comparison/users)
 [[ $files != *examples/* ]] || packages+=(clients/backend examples/chat-react examples/team-chat)
 

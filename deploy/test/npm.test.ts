@@ -1,11 +1,11 @@
-/** The npm tarballs in projects outside the checkout, installed as clients/react/README.md and the tutorial say. */
+/** The npm tarballs in projects outside the checkout, installed as clients/ui/README.md and the tutorial say. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
-import { enter, saveFiles, take } from "../../examples/test/support/tutorial.js";
+import { enter, invite, saveFiles, take } from "../../examples/test/support/tutorial.js";
 import { artifact, DIST, Program, repository, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();
@@ -15,12 +15,12 @@ const installed = (name: string) => join(project, "node_modules/@roomkeeper", na
 
 beforeAll(async () => {
   cpSync(join(repository, "examples/chat-react"), project, { recursive: true, filter: (path) => !/\/(node_modules|dist)$/.test(path) });
-  const [command = "false"] = /npm install .*/.exec(readFileSync(join(repository, "clients/react/README.md"), "utf8")) ?? [];
-  await inProject("sh", "-c", `${command.replaceAll("PATH/target/dist", DIST)} ${join(DIST, artifact(/^roomkeeper-backend-/))}`);
+  const [command = "false"] = /npm install .*/.exec(readFileSync(join(repository, "clients/ui/README.md"), "utf8")) ?? [];
+  await inProject("bash", "-c", `${command.replaceAll("PATH/target/dist", DIST)} ${join(DIST, artifact(/^roomkeeper-backend-/))}`);
   await inProject("npm", "install", join(DIST, artifact(/^roomkeeper-app-/)), join(DIST, artifact(/^roomkeeper-ai-/)), "ai@6");
 });
 
-test.each(["client", "react", "app", "ai", "backend"])("@roomkeeper/%s has its licence and every file that it exports", (name) => {
+test.each(["client", "react", "ui", "app", "ai", "backend"])("@roomkeeper/%s has its licence and every file that it exports", (name) => {
   expect(readFileSync(join(installed(name), "LICENSE"), "utf8")).toBe(readFileSync(join(repository, "LICENSE"), "utf8"));
   const { exports } = JSON.parse(readFileSync(join(installed(name), "package.json"), "utf8"));
   const files = JSON.stringify(exports).match(/\.\/[\w/.]+\.[jt]s/g) ?? ["no exports"];
@@ -43,6 +43,8 @@ test("the types compile, and Node.js imports every entry point", async () => {
     "@roomkeeper/client",
     "@roomkeeper/client/node",
     "@roomkeeper/react",
+    "@roomkeeper/ui",
+    "@roomkeeper/ui/text",
     "@roomkeeper/ai",
     "@roomkeeper/backend",
     "roomkeeper:app",
@@ -76,17 +78,17 @@ test("in the tutorial's chat, a user on the development server writes to another
     page.setDefaultTimeout(180_000);
     await page.goto(`${await start(server).says(/Local: +(\S+)/)}?user=${user}`);
     await page.getByRole("heading", { name: "Inbox" }).waitFor();
-    await page.getByText("No connection.").waitFor({ state: "detached" });
+    await page.getByText("You are offline").waitFor({ state: "detached" });
     return page;
   };
   const ann = await open("npx vite", "ann");
   const bob = await open("npx vite preview", "bob");
   await enter(ann, "New channel", "launch");
-  await enter(ann, "Invite a user", "bob");
+  await invite(ann, "bob");
   await enter(ann, "Message", "hello from ann");
   await bob.getByRole("button", { name: "ann: hello from ann" }).click();
   await enter(bob, "Message", "hello from bob");
   for (const page of [ann, bob]) {
-    await expect.poll(() => page.locator("li.stored p").allInnerTexts()).toEqual(["ann hello from ann", "bob hello from bob"]);
+    await expect.poll(() => page.locator(".rk-body, article .rk-pending").allInnerTexts()).toEqual(["hello from ann", "hello from bob"]);
   }
 });

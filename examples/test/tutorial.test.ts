@@ -11,7 +11,8 @@ import { launchChromium } from "../../clients/typescript/test/support/launch.js"
 import { isOnDisk, picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
-import { code, commands, enter, outputOf, saveFiles, take } from "./support/tutorial.js";
+import { code, commands, enter, invite, outputOf, saveFiles, take } from "./support/tutorial.js";
+import { act, badge, link, react, texts, thread } from "./team-chat/pages.js";
 
 const eventually = { timeout: PATIENCE_MS, interval: 50 };
 /** Starts the cluster without tokens. */
@@ -94,7 +95,8 @@ async function expectOutput(command: string): Promise<void> {
 
 const say = (page: Page, text: string) => enter(page, "Message", text);
 const button = (page: Page, name: string) => page.getByRole("button", { name });
-const message = (page: Page, state: string, text: string) => page.locator(`li.${state}`, { hasText: text });
+const message = (page: Page, state: "stored" | "queued", text: string) =>
+  page.getByRole("article").filter({ hasText: text, [state === "queued" ? "has" : "hasNot"]: page.getByText("Waiting to be sent") });
 const withBackendPort = (text: string) => text.replace("3001", String(backendPort));
 
 test("the code on the page is that of the examples", () => {
@@ -127,8 +129,8 @@ test("the page's files make a project that shows the inbox", async () => {
   site = await run(take("npx vite"), project).says(/Local: +(\S+)/);
   ann = await open(site);
   bob = await open(`${site}?user=bob`);
-  await button(ann, "group:general ann: Welcome, Bob").waitFor();
-  await button(bob, "group:general 1 ann: Welcome, Bob").waitFor();
+  await button(ann, "You: Welcome, Bob").waitFor();
+  await button(bob, "Ann: Welcome, Bob 1").waitFor();
 });
 
 test("a new channel reaches the inbox of an invited user, who reads it", async () => {
@@ -137,31 +139,31 @@ test("a new channel reaches the inbox of an invited user, who reads it", async (
   await enter(ann, "New channel", "launch");
   await say(ann, "Shall we ship on Friday?");
   await message(ann, "stored", "Friday").waitFor();
-  expect(await button(bob, "group:launch").count()).toBe(0);
+  expect(await link(bob, "launch").count()).toBe(0);
 
-  await enter(ann, "Invite a user", "bob");
-  await button(bob, "group:launch 1 ann: Shall we").click();
-  await button(bob, "group:launch ann: Shall we").waitFor();
-  await bob.getByText("ann, bob").waitFor();
-  expect(await bob.getByPlaceholder("Invite a user").count()).toBe(0);
+  await invite(ann, "bob");
+  await button(bob, "Ann: Shall we ship on Friday? 1").click();
+  await expect.poll(() => badge(bob, "launch")).toBe(0);
+  expect(await button(bob, "Invite").count()).toBe(0);
 });
 
 test("a reaction and a reply belong to their message, and the reaction can be taken back", async () => {
-  await button(bob, "👍").click();
+  await react(bob, "Friday", "👍");
   await button(ann, "👍 1").waitFor();
-  await button(bob, "Reply").click();
+  await act(bob, "Friday", "Reply in thread");
   await enter(bob, "Reply", "Yes, the tests pass");
-  await button(ann, "Replies: 1").click();
-  await expect.poll(() => ann.locator("aside li.stored p").allInnerTexts(), eventually).toEqual(["bob Yes, the tests pass"]);
-  expect(await ann.locator("section li p").allInnerTexts()).toEqual(["ann Shall we ship on Friday?"]);
+  await button(ann, "1 reply").click();
+  await expect.poll(() => texts(thread(ann).getByRole("log")), eventually).toEqual(["Yes, the tests pass"]);
+  expect(await texts(ann.getByRole("log", { name: "Messages" }))).toEqual(["Shall we ship on Friday?"]);
   await expectOutput(take("room read"));
   await picture(bob, "tutorial-react");
   if (process.env["SCREENSHOTS"]) {
     // The picture at the top of the page.
-    await bob.setViewportSize({ width: 960, height: 300 });
+    await bob.setViewportSize({ width: 1100, height: 400 });
     await bob.screenshot({ path: join(process.env["SCREENSHOTS"], "tutorial.png") });
   }
 
+  for (const page of [ann, bob]) await button(page, "Close thread").click();
   await button(bob, "👍 1").click();
   await button(ann, "👍 1").waitFor({ state: "detached" });
 });
@@ -169,21 +171,19 @@ test("a reaction and a reply belong to their message, and the reaction can be ta
 test("a removed user loses the channel and its cached messages", async () => {
   await expect.poll(() => isOnDisk(bob, "Friday"), eventually).toBe(true);
   await run(take("room revoke")).ends();
-  await expect.poll(() => bob.getByText("group:launch").count(), eventually).toBe(0);
+  await expect.poll(() => link(bob, "launch").count(), eventually).toBe(0);
   await expect.poll(() => isOnDisk(bob, "Friday"), eventually).toBe(false);
 });
 
 test("messages that are written without a cluster survive a reload and arrive once", async () => {
   await cluster.stop();
-  await ann.getByText("No connection.").waitFor();
+  await ann.getByText("You are offline").waitFor();
   await say(ann, "in the tunnel");
   await message(ann, "queued", "in the tunnel").waitFor();
-  await ann.getByText("Waiting to be sent: 1").waitFor();
   await expect.poll(() => isOnDisk(ann, "in the tunnel"), eventually).toBe(true);
   // The inbox is saved separately.
   await expect.poll(() => isOnDisk(ann, '"name":"group:launch"'), eventually).toBe(true);
   await ann.reload();
-  await button(ann, "group:launch").click();
   await message(ann, "queued", "in the tunnel").waitFor();
   await message(ann, "stored", "Friday").waitFor();
   await picture(ann, "tutorial-offline");
@@ -191,14 +191,6 @@ test("messages that are written without a cluster survive a reload and arrive on
   await startCluster(DEV);
   await message(ann, "stored", "in the tunnel").waitFor();
   expect(await ann.getByRole("log").getByText("in the tunnel").count()).toBe(1);
-});
-
-test("a refused message can be discarded", async () => {
-  await say(ann, "x".repeat(70_000));
-  await ann.getByText("Not sent: “xxx").waitFor();
-  await picture(ann, "tutorial-refused");
-  await button(ann, "Discard").click();
-  await expect.poll(() => ann.locator("li.refused").count(), eventually).toBe(0);
 });
 
 test("with tokens, the sign-in names the user, who still creates channels and invites others", async () => {
@@ -212,14 +204,14 @@ test("with tokens, the sign-in names the user, who still creates channels and in
 
   ann = await open(site, "ann");
   bob = await open(`${site}?user=ann`, "bob");
-  await button(ann, "group:launch").waitFor();
-  await button(bob, "group:general").waitFor();
-  expect(await button(bob, "group:launch").count()).toBe(0);
+  await link(ann, "launch").waitFor();
+  await link(bob, "general").waitFor();
+  expect(await link(bob, "launch").count()).toBe(0);
   await enter(bob, "New channel", "lunch");
-  await enter(bob, "Invite a user", "ann");
+  await invite(bob, "ann");
   await say(bob, "Soup?");
-  await button(ann, "group:lunch 1 bob: Soup?").click();
-  await button(ann, "👍").click();
+  await button(ann, "Bob: Soup? 1").click();
+  await react(ann, "Soup?", "👍");
   await button(bob, "👍 1").waitFor();
 });
 

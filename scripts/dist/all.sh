@@ -74,7 +74,7 @@ step tarball "$steps/tree" scripts/dist/all.sh -- pack_tarball "${facts[@]}"
 step deb "$tree" scripts/dist/deb.sh deploy/debian -- pack_deb "${facts[@]}" "${DEBFULLNAME:-}" "${DEBEMAIL:-}"
 step image "$tree" scripts/dist/image.sh deploy/Dockerfile -- pack_image "${facts[@]}"
 step chart deploy/helm scripts/dist/all.sh -- pack_chart "${facts[@]}"
-step npm clients/{typescript,react,app,ai,backend} package{,-lock}.json tsconfig.base.json scripts/dist/npm.sh -- pack_npm
+step npm clients/{typescript,react,ui,app,ai,backend} package{,-lock}.json tsconfig.base.json scripts/dist/npm.sh -- pack_npm
 step wheel clients/python scripts/{python,dist/wheel}.sh -- pack_wheel "${facts[@]}"
 
 # The checksums are last, so a folder that has them is complete.

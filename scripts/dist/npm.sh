@@ -5,7 +5,7 @@ mkdir -p "${1:?usage: scripts/dist/npm.sh OUT}"
 out=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 
-packages=(-w clients/typescript -w clients/react -w clients/app -w clients/ai -w clients/backend)
+packages=(-w clients/typescript -w clients/react -w clients/ui -w clients/app -w clients/ai -w clients/backend)
 # The compiler leaves the output of deleted sources behind.
 rm -rf clients/*/dist
 scripts/npm.sh run build --silent --if-present "${packages[@]}"

@@ -1,4 +1,4 @@
-/** One user with the app open. It makes the SDK's calls that the pages in examples/team-chat/web make. */
+/** One user with the app open. It makes the SDK's calls that the team chat's page makes. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Room, RoomkeeperError, RoomWindow, Storage } from "@roomkeeper/client";
 import { chatLine } from "./backend.js";

@@ -8,7 +8,7 @@ async function fetchSession(): Promise<{ user: string; token: string }> {
   return response.json();
 }
 
-const { user } = await fetchSession();
+export const { user } = await fetchSession();
 
 export const client = createClient({
   url: "http://127.0.0.1:7700",

@@ -1,5 +1,5 @@
 import { createClient } from "@roomkeeper/client";
 
-const user = new URLSearchParams(location.search).get("user") ?? "ann";
+export const user = new URLSearchParams(location.search).get("user") ?? "ann";
 
 export const client = createClient({ url: "http://127.0.0.1:7700", user });

@@ -2,30 +2,23 @@
 import type { IncomingMessage } from "node:http";
 import { type Notification, notificationsOf, WebhookSecret } from "@roomkeeper/backend";
 import { answerOf } from "@roomkeeper/client";
+import { previewOf } from "@roomkeeper/ui/text";
 
 import { BACKEND, BOT, conversationOf, type Entry, type Notice } from "../app/model.ts";
-import { describeFiles } from "../web/files.ts";
-import { plainText } from "../web/markdown.ts";
 import type { WebPush } from "./push.ts";
 
-/** In UTF-16 code units. A push has at most 4 kB. */
-const PREVIEW_MAX = 400;
 const HANDLED_MAX = 10_000;
 const VERBS = { mention: "mentioned you", reply: "replied", message: "wrote" };
-
-/** Cuts between graphemes, so that every emoji stays whole. */
-const shorten = (text: string): string => text.slice(0, new Intl.Segmenter().segment(text).containing(PREVIEW_MAX)?.index);
 
 function noticeOf({ room, tag, meta, user, reason, message }: Notification<Entry>): Notice | undefined {
   const conversation = conversationOf(room, user, meta);
   if (!conversation) return undefined;
-  const { id, from, ref, data, files } = message;
+  const { id, from, ref, data } = message;
   const answer = answerOf({ ...message, data });
-  const text = answer?.text ?? (data?.type === "say" ? data.text : "");
   const place = conversation.kind === "direct" ? "a direct message" : `#${conversation.title}`;
   return {
     title: `${answer ? BOT : from} ${VERBS[reason]} in ${place}`,
-    body: `${shorten(plainText(text))} ${describeFiles(files)}`.trim(),
+    body: previewOf(message),
     tag,
     url: `/?user=${user}#${room}?${new URLSearchParams({ ...(ref && { thread: ref }), message: id })}`,
   };

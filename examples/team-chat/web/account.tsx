@@ -1,9 +1,9 @@
 /** The signed-in user: the connection, this device's notifications, and signing out. */
 import { useClient, useConnection } from "@roomkeeper/react";
+import { wipeChat } from "@roomkeeper/ui";
 import { useEffect, useState } from "react";
 
-import { deleteDrafts } from "./drafts.ts";
-import { Avatar, IconButton, Problem } from "./parts.tsx";
+import { IconButton, Problem, Teammate } from "./parts.tsx";
 import { canPush, isPushOn, resumePush, turnPushOff, turnPushOn } from "./push.ts";
 import { me, useAction } from "./session.ts";
 
@@ -25,30 +25,31 @@ export function Account() {
   async function signOut(): Promise<void> {
     if (client.outbox.getSnapshot().messages.length > 0 && !confirm("Your unsent messages will be deleted. Sign out anyway?")) return;
     await turnPushOff();
-    deleteDrafts();
-    await client.wipe();
+    await wipeChat(me);
     location.assign("/");
   }
 
   return (
-    <footer>
-      <Avatar user={me} isOnline={status === "online"} />
-      <div>
-        <b>{me}</b>
-        <small>
-          {status === "online" ? `Connected to node ${node}${transport === "websocket" ? "" : ` (${transport})`}` : "Not connected"}
-        </small>
+    <>
+      <div className="account">
+        <Teammate user={me} />
+        <div>
+          <b>{me}</b>
+          <small>
+            {status === "online" ? `Connected to node ${node}${transport === "websocket" ? "" : ` (${transport})`}` : "Not connected"}
+          </small>
+        </div>
+        {canPush && (
+          <IconButton
+            icon={isNotified ? "bell" : "muted"}
+            label="Notifications on this device"
+            aria-pressed={isNotified}
+            onClick={() => isBusy || run(togglePush)}
+          />
+        )}
+        <IconButton icon="leave" label="Sign out" onClick={() => run(signOut)} />
       </div>
-      {canPush && (
-        <IconButton
-          icon={isNotified ? "bell" : "muted"}
-          label="Notifications on this device"
-          aria-pressed={isNotified}
-          onClick={() => isBusy || run(togglePush)}
-        />
-      )}
-      <IconButton icon="leave" label="Sign out" onClick={() => run(signOut)} />
       <Problem>{error}</Problem>
-    </footer>
+    </>
   );
 }

@@ -1,21 +1,20 @@
 /** Finding and creating channels, and managing their members. */
 import type { AccessChange } from "@roomkeeper/client";
-import { type Grants, useMessages, usePresence } from "@roomkeeper/react";
+import { useGrants, useMessages } from "@roomkeeper/react";
+import { Dialog } from "@roomkeeper/ui";
 import { useEffect, useState } from "react";
+import { flushSync } from "react-dom";
 
 import { BACKEND, type Conversation, GENERAL, publicRoom, TITLE_MAX, TOPIC_MAX } from "../app/model.ts";
-import { Avatar, Dialog, Icon, Problem } from "./parts.tsx";
-import { goTo, INBOX } from "./place.tsx";
-import { api, me, useAction } from "./session.ts";
-import { exactly, HOUR_MS } from "./time.ts";
+import { exactly, HOUR_MS, Icon, Problem, Teammate } from "./parts.tsx";
+import { api, goTo, me, openRoom, useAction } from "./session.ts";
 
 interface AddChannelProps {
   joined: string[];
-  onOpen: (kind: Conversation["kind"], name: string, topic?: string) => Promise<void>;
   onClose: () => void;
 }
 
-export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
+export function AddChannel({ joined, onClose }: AddChannelProps) {
   const [channels, setChannels] = useState<string[]>([]);
   const [listError, setListError] = useState("");
   const [name, setName] = useState("");
@@ -27,46 +26,55 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
   }, []);
   const others = channels.filter((channel) => !joined.includes(publicRoom(channel)));
 
+  async function open(kind: Conversation["kind"], channel: string, description?: string): Promise<void> {
+    const room = await openRoom(kind, channel, description);
+    // An open dialog would keep the focus.
+    flushSync(onClose);
+    goTo(room);
+  }
+
   return (
     <Dialog title="Add a channel" onClose={onClose}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          run(() => onOpen(isPrivate ? "private" : "public", name, topic));
-        }}
-      >
-        <label>
-          Name
-          <input
-            required
-            maxLength={TITLE_MAX}
-            value={name}
-            onChange={({ target }) => setName(target.value.toLowerCase().replace(/\s/g, "-"))}
-          />
-        </label>
-        <label>
-          Topic
-          <input maxLength={TOPIC_MAX} value={topic} onChange={({ target }) => setTopic(target.value)} />
-        </label>
-        <label>
-          <input type="checkbox" checked={isPrivate} onChange={({ target }) => setPrivate(target.checked)} /> Private, by invitation only
-        </label>
-        <button type="submit" disabled={isBusy}>
-          Create
-        </button>
-      </form>
-      {others.length > 0 && <h3>Or join a public channel</h3>}
-      <ul>
-        {others.map((channel) => (
-          <li key={channel}>
-            <Icon name="public" /> <span>{channel}</span>
-            <button type="button" onClick={() => run(() => onOpen("public", channel))}>
-              Join
-            </button>
-          </li>
-        ))}
-      </ul>
-      <Problem>{error || listError}</Problem>
+      <div className="fields">
+        <form
+          onSubmit={(event) => {
+            event.preventDefault();
+            run(() => open(isPrivate ? "private" : "public", name, topic));
+          }}
+        >
+          <label>
+            Name
+            <input
+              required
+              maxLength={TITLE_MAX}
+              value={name}
+              onChange={({ target }) => setName(target.value.toLowerCase().replace(/\s/g, "-"))}
+            />
+          </label>
+          <label>
+            Topic
+            <input maxLength={TOPIC_MAX} value={topic} onChange={({ target }) => setTopic(target.value)} />
+          </label>
+          <label>
+            <input type="checkbox" checked={isPrivate} onChange={({ target }) => setPrivate(target.checked)} /> Private, by invitation only
+          </label>
+          <button type="submit" disabled={isBusy}>
+            Create
+          </button>
+        </form>
+        {others.length > 0 && <h3>Or join a public channel</h3>}
+        <ul>
+          {others.map((channel) => (
+            <li key={channel}>
+              <Icon name="public" /> <span>{channel}</span>
+              <button type="button" onClick={() => run(() => open("public", channel))}>
+                Join
+              </button>
+            </li>
+          ))}
+        </ul>
+        <Problem>{error || listError}</Problem>
+      </div>
     </Dialog>
   );
 }
@@ -74,7 +82,6 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
 interface MembersProps {
   room: string;
   users: string[];
-  access: Grants;
   onClose: () => void;
 }
 
@@ -87,9 +94,8 @@ function describe({ kind, from, user, actions }: AccessChange): string {
   return from === BACKEND ? `${user} joined` : `${from} added ${user}`;
 }
 
-export function Members({ room, users, access, onClose }: MembersProps) {
-  const { status, grants, hasMore, loadMore, grant, revoke, restrict } = access;
-  const { members: present } = usePresence(GENERAL);
+export function Members({ room, users, onClose }: MembersProps) {
+  const { status, grants, hasMore, loadMore, grant, revoke, restrict } = useGrants(room);
   const { accessChanges = [] } = useMessages(room);
   const { error, run } = useAction();
   const changes = accessChanges.filter(({ user }) => user !== BACKEND).slice(-CHANGES_MAX);
@@ -101,7 +107,7 @@ export function Members({ room, users, access, onClose }: MembersProps) {
   const invitable = isManager && !hasMore ? users.filter((user) => !members.some((member) => member.user === user)) : [];
   // The last manager stays.
   const canLeave = isLive && room !== GENERAL && (!isManager || managers.length > 1);
-  const leave = () => revoke().then(() => goTo(INBOX));
+  const leave = () => revoke().then(() => goTo(""));
   const button = (label: string, action: () => Promise<void>) => (
     <button type="button" onClick={() => run(action)}>
       {label}
@@ -110,44 +116,46 @@ export function Members({ room, users, access, onClose }: MembersProps) {
 
   return (
     <Dialog title="Members" onClose={onClose}>
-      {status === "loading" && <p>Loading the members…</p>}
-      {status === "stale" && <p>This list may be outdated. You can change it when you are online.</p>}
-      <ul>
-        {members.map(({ user, actions, restrictedUntil }) => (
-          <li key={user}>
-            <Avatar user={user} isOnline={present.some((member) => member.user === user)} />
-            <span>
-              {user} {managers.includes(user) && <small>manager</small>}
-              {restrictedUntil && <small className="note">muted until {exactly(restrictedUntil)}</small>}
-            </span>
-            {isManager && !managers.includes(user) && button("Make manager", () => grant(user, { actions: [...actions, "manage"] }))}
-            {isManager && restrictedUntil && user !== me && button("Unmute", () => restrict(user, 0))}
-            {isManager && !restrictedUntil && !managers.includes(user) && button("Mute 1 h", () => restrict(user, Date.now() + HOUR_MS))}
-            {isManager && user !== me && button("Remove", () => revoke(user))}
-            {canLeave && user === me && button("Leave", leave)}
-          </li>
+      <div className="fields">
+        {status === "loading" && <p>Loading the members…</p>}
+        {status === "stale" && <p>This list may be outdated. You can change it when you are online.</p>}
+        <ul>
+          {members.map(({ user, actions, restrictedUntil }) => (
+            <li key={user}>
+              <Teammate user={user} />
+              <span>
+                {user} {managers.includes(user) && <small>manager</small>}
+                {restrictedUntil && <small className="note">muted until {exactly(restrictedUntil)}</small>}
+              </span>
+              {isManager && !managers.includes(user) && button("Make manager", () => grant(user, { actions: [...actions, "manage"] }))}
+              {isManager && restrictedUntil && user !== me && button("Unmute", () => restrict(user, 0))}
+              {isManager && !restrictedUntil && !managers.includes(user) && button("Mute 1 h", () => restrict(user, Date.now() + HOUR_MS))}
+              {isManager && user !== me && button("Remove", () => revoke(user))}
+              {canLeave && user === me && button("Leave", leave)}
+            </li>
+          ))}
+        </ul>
+        {hasMore && (
+          <button type="button" onClick={loadMore}>
+            Show more
+          </button>
+        )}
+        {invitable.length > 0 && <h3>Not in this channel</h3>}
+        <ul>
+          {invitable.map((user) => (
+            <li key={user}>
+              <Teammate user={user} /> <span>{user}</span> {button("Invite", () => grant(user))}
+            </li>
+          ))}
+        </ul>
+        {changes.length > 0 && <h3>Recent changes</h3>}
+        {changes.map((change) => (
+          <small key={change.id} className="note">
+            {describe(change)}
+          </small>
         ))}
-      </ul>
-      {hasMore && (
-        <button type="button" onClick={loadMore}>
-          Show more
-        </button>
-      )}
-      {invitable.length > 0 && <h3>Not in this channel</h3>}
-      <ul>
-        {invitable.map((user) => (
-          <li key={user}>
-            <Avatar user={user} /> <span>{user}</span> {button("Invite", () => grant(user))}
-          </li>
-        ))}
-      </ul>
-      {changes.length > 0 && <h3>Recent changes</h3>}
-      {changes.map((change) => (
-        <small key={change.id} className="note">
-          {describe(change)}
-        </small>
-      ))}
-      <Problem>{error || access.error?.message}</Problem>
+        <Problem>{error || (status === "failed" && "The members could not be loaded.")}</Problem>
+      </div>
     </Dialog>
   );
 }

@@ -1,18 +1,12 @@
 import { createClient } from "@roomkeeper/client";
-import { RoomkeeperProvider } from "@roomkeeper/react";
-import type { ReactNode } from "react";
+import { type ReactNode, StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 
-import type { Team } from "../app/model.ts";
-import { Avatar } from "./parts.tsx";
-import { putInboxBehind } from "./place.tsx";
+import { GENERAL, type Team } from "../app/model.ts";
 import { api, me } from "./session.ts";
 import { Workspace } from "./workspace.tsx";
+import "@roomkeeper/ui/style.css";
 import "./style.css";
-import "./workspace.css";
-import "./chat.css";
-import "./message.css";
-import "./files.css";
 
 function SignIn({ users }: { users: string[] }) {
   return (
@@ -21,24 +15,35 @@ function SignIn({ users }: { users: string[] }) {
       <p>Choose a demo user. Open a second window as another one.</p>
       {users.map((user) => (
         <a key={user} href={`?user=${user}${location.hash}`}>
-          <Avatar user={user} /> {user}
+          {user}
         </a>
       ))}
     </main>
   );
 }
 
+/** A wide screen starts in #general. On a phone that has opened a link or a notification, Back leads to the inbox. */
+function chooseFirstPlace(): void {
+  const { hash, search } = location;
+  const isPhone = matchMedia("(width < 700px)").matches;
+  if (!isPhone && !hash) history.replaceState(null, "", `#${GENERAL}`);
+  if (isPhone && hash && !history.state) {
+    history.replaceState(null, "", search);
+    history.pushState({}, "", hash);
+  }
+}
+
 function start({ nodes, users, hasTokens }: Team): ReactNode {
   if (!users.includes(me)) return <SignIn users={users} />;
-  putInboxBehind();
+  chooseFirstPlace();
   // Each user starts on another node, and moves to the next if it fails.
   const first = users.indexOf(me) % nodes.length;
   const url = [...nodes.slice(first), ...nodes.slice(0, first)];
   const client = createClient(hasTokens ? { url, profile: me, token: () => api<string>("POST", "token") } : { url, user: me });
   return (
-    <RoomkeeperProvider client={client}>
-      <Workspace users={users} />
-    </RoomkeeperProvider>
+    <StrictMode>
+      <Workspace client={client} users={users} />
+    </StrictMode>
   );
 }
 

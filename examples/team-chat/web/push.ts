@@ -1,6 +1,7 @@
 /** Subscribes this browser to the user's notifications. */
-import { goTo, type Place, placeOf } from "./place.tsx";
-import { api, me } from "./session.ts";
+import type { Place } from "@roomkeeper/ui";
+
+import { api, goTo, me } from "./session.ts";
 
 /** Each scope has a separate subscription, so the demo's users can share a browser. */
 const SCOPE = `/push/${me}/`;
@@ -41,28 +42,27 @@ export async function turnPushOn(): Promise<void> {
 
 /** The backend learns of it from the push service. */
 export async function turnPushOff(): Promise<void> {
-  await closeNotifications();
+  for (const shown of await listNotifications()) shown.close();
   await (await findSubscription())?.unsubscribe();
 }
 
 /** Renews the subscription after a page load, and follows clicks on notifications. */
 export async function resumePush(): Promise<void> {
   if (!canPush) return;
-  navigator.serviceWorker.onmessage = ({ data }) => goTo(placeOf(data));
+  navigator.serviceWorker.onmessage = ({ data }) => goTo(data);
   if (await isPushOn()) await subscribe();
 }
 
 export interface ShownNotification extends Place {
+  room: string;
   close: () => void;
 }
 
 /** This device's notifications, each with the place of its message. */
 export async function listNotifications(): Promise<ShownNotification[]> {
   const shown = (await (await findWorker())?.getNotifications()) ?? [];
-  return shown.map((one) => ({ ...placeOf(new URL(one.data, location.href).hash), close: () => one.close() }));
-}
-
-/** Removes this device's notifications of one room, or of all. */
-export async function closeNotifications(room?: string): Promise<void> {
-  for (const shown of await listNotifications()) if (room === undefined || shown.room === room) shown.close();
+  return shown.map((one) => {
+    const [room = "", query] = new URL(one.data, location.href).hash.slice(1).split("?");
+    return { ...Object.fromEntries(new URLSearchParams(query)), room, close: () => one.close() };
+  });
 }

@@ -1,5 +1,5 @@
 /** The signed-in user, and the backend's API. */
-import { appRoom } from "@roomkeeper/client";
+import { appRoom, RoomkeeperError } from "@roomkeeper/client";
 import { useClient } from "@roomkeeper/react";
 import { useState } from "react";
 
@@ -22,6 +22,11 @@ export async function api<Reply>(method: "GET" | "POST", path: string, body?: ob
   return reply;
 }
 
+/** The chat follows the address. An empty place is the inbox. */
+export function goTo(place: string): void {
+  location.hash = place;
+}
+
 /** Joins or creates a conversation, and returns its room. */
 export const openRoom = (kind: Conversation["kind"], name: string, topic = "") =>
   api<string>("POST", `open?${new URLSearchParams({ kind, name, topic })}`);
@@ -35,8 +40,12 @@ export function useAction() {
       await action();
       setState({ isBusy: false, error: "" });
     } catch (error) {
-      setState({ isBusy: false, error: (error as Error).message });
+      console.warn(error);
+      // The SDK's messages are for developers.
+      const sentence =
+        error instanceof RoomkeeperError ? "That did not work. Check your connection, and try again." : (error as Error).message;
+      setState({ isBusy: false, error: sentence });
     }
   }
-  return { ...state, run, clearError: () => setState({ ...state, error: "" }) };
+  return { ...state, run };
 }

@@ -1,10 +1,8 @@
-/** Removes from this device what the user has lost or read: drafts and notifications. It shows nothing. */
-import type { RoomInfo } from "@roomkeeper/client";
+/** Removes this device's notifications of what the user has lost or read. It shows nothing. */
+import type { RoomInfo, WindowSnapshot } from "@roomkeeper/client";
 import { useWindow } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
 
-import { isOutdated } from "./content.ts";
-import { deleteDrafts } from "./drafts.ts";
 import { listNotifications, type ShownNotification } from "./push.ts";
 
 /** Following a notification joins its room. The others follow when these are closed. */
@@ -15,7 +13,6 @@ export function Tidy({ rooms }: { rooms: readonly RoomInfo[] }) {
   const [followed, setFollowed] = useState<ShownNotification[]>([]);
   useEffect(() => {
     const names = rooms.map(({ name }) => name);
-    deleteDrafts(names);
     let isCurrent = true;
     listNotifications().then((all) => {
       if (!isCurrent) return;
@@ -27,6 +24,15 @@ export function Tidy({ rooms }: { rooms: readonly RoomInfo[] }) {
     };
   }, [rooms]);
   return followed.map((shown) => <Follow key={shown.message} {...shown} />);
+}
+
+/** Whether the notification of the message `id` should go, by a window around that message: it was read or deleted. */
+export function isOutdated(id: string, view: Pick<WindowSnapshot<unknown>, "status" | "error" | "messages" | "root" | "read">): boolean {
+  if (view.status !== "live") return view.error?.code === "not_found";
+  const message = view.messages.find((item) => item.kind === "message" && item.id === id);
+  if (message?.kind !== "message") return true;
+  // The room's read position passes replies that stay in their thread.
+  return message.thread ? view.root?.unreadReplies === 0 : (message.offset ?? Infinity) <= view.read;
 }
 
 function Follow({ room, thread, message, close }: ShownNotification) {

@@ -3,8 +3,8 @@ import { defineConfig } from "vite";
 export default defineConfig({
   build: {
     // The page needs all of its code for the first screen.
-    chunkSizeWarningLimit: 600,
-    // virtua's "use client" means nothing in a page without server components.
+    chunkSizeWarningLimit: 900,
+    // "use client" means nothing in a page without server components.
     rolldownOptions: { checks: { moduleLevelDirective: false } },
   },
 });

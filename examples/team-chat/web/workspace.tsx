@@ -1,148 +1,145 @@
-/** The inbox, beside the open conversation. */
-import { useEnter, useGrantedRooms, useMessages, useUnsent } from "@roomkeeper/react";
-import { type ReactNode, useEffect, useRef, useState } from "react";
-import { flushSync } from "react-dom";
+/** The chat of @roomkeeper/ui, with the team's channels, dialogs and bot. */
+import type { Client, RoomInfo } from "@roomkeeper/client";
+import { useEnter, useGrantedRooms } from "@roomkeeper/react";
+import { Chat, type ChatAction, type RoomDescription, type Texts } from "@roomkeeper/ui";
+import { useEffect, useState } from "react";
 
-import { type Conversation, conversationOf, GENERAL } from "../app/model.ts";
-import { Chat } from "./chat.tsx";
-import { AddChannel } from "./dialogs.tsx";
-import { describeFiles } from "./files.ts";
-import { Inbox } from "./inbox.tsx";
-import { Problem } from "./parts.tsx";
-import { goTo, INBOX, isPhone, usePlace } from "./place.tsx";
-import { me, openRoom, useAction } from "./session.ts";
+import { BOT, conversationOf, directRoom, GENERAL } from "../app/model.ts";
+import { Account } from "./account.tsx";
+import { people, renderMessage } from "./bot.tsx";
+import { AddChannel, Members } from "./dialogs.tsx";
+import { Icon, IconButton, Problem, Teammate } from "./parts.tsx";
+import { goTo, me, openRoom, useAction } from "./session.ts";
+import { Settings } from "./settings.tsx";
 import { Tidy } from "./tidy.tsx";
-import { LeaveWarning } from "./unsaved.tsx";
 
-const toGeneral = () => goTo({ room: GENERAL });
+const TEXTS: Partial<Texts> = {
+  inbox: "Team chat",
+  search: matchMedia("(pointer: coarse)").matches ? "Search" : "Search (Ctrl+K)",
+  start: "This is the start of the conversation. Mention @bot to ask the bot.",
+  restricted: (until) => `A manager has muted you here until ${until}.`,
+  // Only direct messages have receipts. Without tokens, the backend is their third member.
+  seenBy: () => "Seen",
+};
 
-export function Workspace({ users }: { users: string[] }) {
-  const granted = useGrantedRooms();
-  const place = usePlace();
-  // Everybody belongs to #general, so its presence says who is online.
+type OpenDialog = { kind: "add" } | { kind: "members" | "settings"; room: string };
+
+export function Workspace({ client, users }: { client: Client; users: string[] }) {
+  const [dialog, setDialog] = useState<OpenDialog>();
+  useEffect(() => {
+    addEventListener("keydown", searchOnShortcut);
+    return () => removeEventListener("keydown", searchOnShortcut);
+  }, []);
+
+  function describeRoom({ name, meta }: RoomInfo): RoomDescription | null {
+    const conversation = conversationOf(name, me, meta);
+    if (!conversation) return null;
+    const { kind, title, topic } = conversation;
+    const icon = kind === "direct" ? <Teammate user={title} /> : <Icon name={kind} />;
+    return { title, subtitle: topic, icon, mentionable: [...users, BOT] };
+  }
+
+  function roomActions({ name: room }: RoomInfo): ChatAction[] {
+    const settings = { label: "Settings", icon: <Icon name="settings" />, run: () => setDialog({ kind: "settings", room }) };
+    const members = { label: "Members", icon: <Icon name="members" />, run: () => setDialog({ kind: "members", room }) };
+    return conversationOf(room, me)?.kind === "direct" ? [settings] : [settings, members];
+  }
+
+  return (
+    <main className="workspace">
+      <Chat
+        client={client}
+        user={me}
+        people={people}
+        texts={TEXTS}
+        describeRoom={describeRoom}
+        roomActions={roomActions}
+        renderMessage={renderMessage}
+        slots={{
+          inboxHeader: <IconButton icon="plus" label="Add a channel" onClick={() => setDialog({ kind: "add" })} />,
+          inboxEnd: (query) => <Teammates users={users.filter((user) => user.includes(query.replace(/^@/, "").toLowerCase()))} />,
+          inboxFooter: <Account />,
+          notMember: (room) => <JoinButton room={room} />,
+        }}
+      >
+        <Background />
+        {dialog && <Dialogs dialog={dialog} users={users} onClose={() => setDialog(undefined)} />}
+      </Chat>
+    </main>
+  );
+}
+
+function searchOnShortcut(event: KeyboardEvent): void {
+  if (event.key !== "k" || !(event.ctrlKey || event.metaKey)) return;
+  event.preventDefault();
+  const field = document.querySelector<HTMLElement>("input[type=search]");
+  field?.focus();
+  if (document.activeElement === field) return;
+  // A narrow window shows the field only with the inbox.
+  addEventListener("hashchange", () => setTimeout(() => field?.focus()), { once: true });
+  goTo("");
+}
+
+/** Keeps the user's presence, the tab's title and the device's notifications up to date. */
+function Background() {
+  const { status, rooms, badge } = useGrantedRooms();
   useEnter(GENERAL);
-  const [isAdding, setAdding] = useState(false);
-  const searchField = useRef<HTMLInputElement>(null);
-
-  const rooms = granted.rooms.filter(({ name }) => conversationOf(name, me));
-  const current = rooms.find(({ name }) => name === place.room);
-  const conversation = conversationOf(place.room, me, current?.meta);
-  // The open conversation stays joined when it leaves the list, to learn why.
-  const [opened, setOpened] = useState<string>();
-  if (current && opened !== place.room) setOpened(place.room);
-
-  // The badge follows each room's level and mute. A mention in a thread is no unread message.
-  const unread = Math.max(granted.badge.messages, granted.badge.mentions);
+  // The badge follows each room's level and mute.
+  const unread = Math.max(badge.messages, badge.mentions);
   useEffect(() => {
     document.title = unread > 0 ? `(${unread}) Team chat` : "Team chat";
   }, [unread]);
+  return status === "live" && <Tidy rooms={rooms} />;
+}
 
+function Dialogs({ dialog, users, onClose }: { dialog: OpenDialog; users: string[]; onClose: () => void }) {
+  const { rooms } = useGrantedRooms();
+  const info = rooms.find(({ name }) => dialog.kind !== "add" && name === dialog.room);
+  const isLost = dialog.kind !== "add" && !info;
   useEffect(() => {
-    function onKeyDown(event: KeyboardEvent): void {
-      if (event.key !== "k" || !(event.ctrlKey || event.metaKey)) return;
-      event.preventDefault();
-      if (isPhone()) flushSync(() => goTo(INBOX));
-      searchField.current?.focus();
-    }
-    addEventListener("keydown", onKeyDown);
-    return () => removeEventListener("keydown", onKeyDown);
-  }, []);
-
-  async function open(kind: Conversation["kind"], name: string, topic?: string): Promise<void> {
-    const room = await openRoom(kind, name, topic);
-    await granted.refresh();
-    // An open dialog would keep the focus.
-    flushSync(() => setAdding(false));
-    goTo({ room });
+    if (isLost) onClose();
+    addEventListener("popstate", onClose);
+    return () => removeEventListener("popstate", onClose);
+  }, [isLost, onClose]);
+  switch (dialog.kind) {
+    case "add":
+      return <AddChannel joined={rooms.map(({ name }) => name)} onClose={onClose} />;
+    case "members":
+      return <Members room={dialog.room} users={users} onClose={onClose} />;
+    case "settings":
+      return info && <Settings info={info} onClose={onClose} />;
   }
+}
 
-  const content =
-    current && conversation ? (
-      <Chat key={place.room} info={current} conversation={conversation} users={users} />
-    ) : granted.status === "live" ? (
-      <Closed room={place.room}>
-        <h2>You are not a member of this conversation</h2>
-        {conversation?.kind === "public" && <JoinButton channel={conversation.title} />}
-      </Closed>
-    ) : (
-      <main className="empty">{granted.error?.message ?? "Connecting…"}</main>
-    );
+/** Those with whom the user has no direct conversation yet. */
+function Teammates({ users }: { users: string[] }) {
+  const { rooms } = useGrantedRooms();
+  const { error, run } = useAction();
+  const others = users.filter((user) => user !== me && !rooms.some(({ name }) => name === directRoom(me, user)));
   return (
-    <div className={place.isInbox ? "workspace list-shown" : "workspace"}>
-      <Inbox
-        rooms={rooms}
-        users={users}
-        searchField={searchField}
-        onAddChannel={() => setAdding(true)}
-        onStartDirect={(user) => open("direct", user)}
-      />
-      {opened === place.room ? (
-        <UnlessDeleted room={place.room} hasSuccessor={current !== undefined}>
-          {content}
-        </UnlessDeleted>
-      ) : (
-        content
-      )}
-      {granted.status === "live" && <Tidy rooms={granted.rooms} />}
-      <LeaveWarning />
-      {isAdding && <AddChannel joined={rooms.map(({ name }) => name)} onOpen={open} onClose={() => setAdding(false)} />}
+    <div className="teammates">
+      {others.length > 0 && <h3>Start a conversation</h3>}
+      {others.map((user, index) => (
+        <button key={user} type="button" tabIndex={index === 0 ? 0 : -1} onClick={() => run(() => openRoom("direct", user).then(goTo))}>
+          <Teammate user={user} /> <bdi>{user}</bdi>
+        </button>
+      ))}
+      <Problem>{error}</Problem>
     </div>
   );
 }
 
 /** For a link into a public channel. The linked message appears with the grant. */
-function JoinButton({ channel }: { channel: string }) {
+function JoinButton({ room }: { room: string }) {
   const { error, run } = useAction();
+  const channel = conversationOf(room, me);
+  if (channel?.kind !== "public") return null;
   return (
     <>
-      <button type="button" onClick={() => run(() => openRoom("public", channel))}>
-        Join #{channel}
+      <button type="button" onClick={() => run(() => openRoom("public", channel.title))}>
+        Join #{channel.title}
       </button>
       <Problem>{error}</Problem>
     </>
-  );
-}
-
-interface ClosedProps {
-  room: string;
-  children: ReactNode;
-}
-
-function UnlessDeleted({ room, hasSuccessor, children }: ClosedProps & { hasSuccessor: boolean }) {
-  const { status, rejoin } = useMessages(room);
-  if (status !== "deleted") return children;
-  return (
-    <Closed room={room}>
-      <h2>This conversation was deleted</h2>
-      {hasSuccessor && (
-        <button type="button" onClick={rejoin}>
-          Open the new one of this name
-        </button>
-      )}
-    </Closed>
-  );
-}
-
-/** Shown after a removal or a deletion, with the messages that were refused because of it. */
-function Closed({ room, children }: ClosedProps) {
-  const { messages, discard } = useUnsent();
-  const unsent = messages.filter((message) => message.room === room);
-  return (
-    <main className="empty">
-      {children}
-      {unsent.map(({ id, data, files }) => (
-        <p key={id} role="alert">
-          Not sent: {(data as { text?: string } | null)?.text ?? "a change"} {describeFiles(files)}{" "}
-          <button type="button" onClick={() => discard(id)}>
-            Discard
-          </button>
-        </p>
-      ))}
-      {room !== GENERAL && (
-        <button type="button" onClick={toGeneral}>
-          Go to #general
-        </button>
-      )}
-    </main>
   );
 }

@@ -44,3 +44,8 @@ export async function enter(page: Page, label: string, text: string): Promise<vo
   await field.fill(text);
   await field.press("Enter");
 }
+
+export async function invite(page: Page, user: string): Promise<void> {
+  page.once("dialog", (prompt) => prompt.accept(user));
+  await page.getByRole("button", { name: "Invite" }).click();
+}

@@ -7,7 +7,7 @@ import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
 import { isOnDisk } from "../../../console/test/chromium.js";
-import { act, badge, button, goOffline, goOnline, inspect, link, message, openBrowser, say, texts } from "./pages.js";
+import { act, badge, button, goOffline, goOnline, inspect, link, message, openBrowser, react, remove, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 
 const MARKUP = "The heading still says <b>Beta</b>";
@@ -22,7 +22,7 @@ async function manage(page: Page, user: string, action: string): Promise<void> {
 
 async function createChannel(page: Page, name: string, isPrivate: boolean): Promise<void> {
   await button(page, "Add a channel").click();
-  await page.getByLabel("Name").fill(name);
+  await page.keyboard.type(name);
   await page.getByLabel("Private").setChecked(isPrivate);
   await button(page, "Create").click();
   await page.getByRole("heading", { name }).waitFor();
@@ -77,7 +77,7 @@ test("invite, chat, edit, mute and remove a member, ask the bot, and lose the ow
   // Typing, markup that stays text, an edit, reactions and a deletion.
   await expect
     .poll(async () => {
-      await bob.getByPlaceholder("Message #launch").press("x");
+      await bob.getByPlaceholder("Message launch").press("x");
       return ann.getByRole("status").textContent();
     })
     .toBe("bob is typing…");
@@ -85,12 +85,12 @@ test("invite, chat, edit, mute and remove a member, ask the bot, and lose the ow
   await act(ann, "Tuesday", "Edit");
   await ann.getByLabel("Edit message").fill("The release is on Thursday.");
   await ann.keyboard.press("Enter");
-  for (const page of [bob, carol]) await act(page, "Thursday", "React with 🎉");
+  for (const page of [bob, carol]) await react(page, "Thursday", "🎉");
   await button(ann, "🎉 2").waitFor();
   await button(bob, "🎉 2").click();
   await button(ann, "🎉 1").waitFor();
   await say(carol, "Wrong channel");
-  await act(carol, "Wrong channel", "Delete");
+  await remove(carol, "Wrong channel");
   const expected = ["The release is on Thursday. (edited)", MARKUP, "This message was deleted"];
   for (const page of [ann, bob, carol]) await expect.poll(() => texts(page)).toEqual(expected);
 
@@ -100,11 +100,11 @@ test("invite, chat, edit, mute and remove a member, ask the bot, and lose the ow
   await manage(ann, "bob", "Mute 1 h");
   await goOnline(bob);
   await message(bob, "From the tunnel").getByText("Not sent: A manager has muted you here until").waitFor();
-  await bob.getByText("You can still read").waitFor();
+  await bob.getByText(/^A manager has muted you/).waitFor();
   await inspect(bob, "team-muted");
   await button(bob, "Discard").click();
   await manage(ann, "bob", "Unmute");
-  await bob.getByPlaceholder("Message #launch").waitFor();
+  await bob.getByPlaceholder("Message launch").waitFor();
   await button(ann, "Settings").click();
   await ann.getByLabel("Topic").fill("Version 2");
   await button(ann, "Save").click();
@@ -125,7 +125,7 @@ test("invite, chat, edit, mute and remove a member, ask the bot, and lose the ow
   await carol.getByRole("heading", { name: "ann", exact: true }).waitFor();
   await carol.getByPlaceholder("Message ann").fill("Good luck with the release!");
   await link(carol, "general").click();
-  expect(await carol.getByPlaceholder("Message #general").inputValue()).toBe("");
+  expect(await carol.getByPlaceholder("Message general").inputValue()).toBe("");
   await carol.reload();
   await link(carol, "ann").click();
   await carol.getByPlaceholder("Message ann").press("Enter");
@@ -158,7 +158,7 @@ test("invite, chat, edit, mute and remove a member, ask the bot, and lose the ow
   const [, pid] = new RegExp(`│ ${owner} +http.* (\\d+) +│`).exec(readFileSync(chat.log, "utf8")) ?? [];
   process.kill(Number(pid), "SIGKILL");
   await say(ann, "Is anything left to do?");
-  await message(ann, "anything left").locator(".pending").waitFor({ state: "detached" });
+  await message(ann, "anything left").locator(".rk-pending").waitFor({ state: "detached" });
   await goOnline(bob);
   expected.push("@bot And then?", "Then", "Is anything left to do?", "Fixed the heading on the train.");
   for (const page of [ann, bob]) {

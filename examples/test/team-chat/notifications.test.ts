@@ -88,9 +88,9 @@ test("the absent user is notified although the owner dies during the delay, and 
 
   // A tap shows a message's actions below the question and the first reply, where they neither cover it nor are cut off.
   for (const text of ["release notes", "On it."]) {
-    const body = message(thread(dan), text).locator(".body");
+    const body = message(thread(dan), text).locator(".rk-body");
     await body.tap({ position: { x: 10, y: 10 } });
-    const [box, actions] = [await body.boundingBox(), await message(thread(dan), text).getByLabel("Copy link").boundingBox()];
+    const [box, actions] = [await body.boundingBox(), await message(thread(dan), text).getByLabel("More actions").boundingBox()];
     expect(actions!.y, text).toBeGreaterThan(box!.y + box!.height - 2);
   }
 
@@ -101,7 +101,7 @@ test("the absent user is notified although the owner dies during the delay, and 
   await button(dan, "Close").tap();
   await dan.goBack();
   await link(dan, "general").tap();
-  await dan.getByPlaceholder("Message #general").waitFor();
+  await dan.getByPlaceholder("Message general").waitFor();
   await dan.goBack();
   await link(dan, "launch").waitFor();
   expect([service.received.length, errors]).toEqual([1, []]);

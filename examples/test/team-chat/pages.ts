@@ -11,12 +11,13 @@ export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, is
 const TARGET_PX = 44;
 
 export const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
-export const link = (page: Page, title: string) => page.locator("nav .room", { has: page.locator(".title", { hasText: title }) });
+export const link = (page: Page, title: string) =>
+  page.locator("nav button", { has: page.locator(".rk-title, .presence + bdi", { hasText: title }) });
 export const badge = async (page: Page, title: string) => Number((await link(page, title).locator("mark").allTextContents())[0] ?? 0);
 export const thread = (page: Page) => page.getByRole("region", { name: "Thread" });
 export const message = (within: Page | Locator, text: string) => within.getByRole("article").filter({ hasText: text });
 /** The texts of the rendered messages, which are those near the screen. */
-export const texts = async (within: Page | Locator) => (await within.locator(".body").allTextContents()).map((text) => text.trim());
+export const texts = async (within: Page | Locator) => (await within.locator(".rk-body").allTextContents()).map((text) => text.trim());
 
 export async function act(page: Page, text: string, action: string): Promise<void> {
   await message(page, text).waitFor();
@@ -24,9 +25,25 @@ export async function act(page: Page, text: string, action: string): Promise<voi
   await message(page, text).getByRole("button", { name: action }).press("Enter");
 }
 
+export async function react(page: Page, text: string, emoji: string): Promise<void> {
+  await act(page, text, "React");
+  await page.getByRole("menuitem", { name: emoji }).press("Enter");
+  await message(page, text).getByRole("button", { name: emoji, pressed: true }).waitFor();
+}
+
+export async function choose(page: Page, text: string, item: string): Promise<void> {
+  await act(page, text, "More actions");
+  await page.getByRole("menuitem", { name: item }).press("Enter");
+}
+
+export async function remove(page: Page, text: string): Promise<void> {
+  await choose(page, text, "Delete");
+  await button(page, "Delete").click();
+}
+
 /** Holds the list at its top, as a dragged scrollbar does, until all older pages are loaded. */
 export async function scrollToStart(page: Page): Promise<void> {
-  const timer = await page.locator(".log").evaluate((log) => window.setInterval(() => log.scrollTo(0, 0)));
+  const timer = await page.locator(".rk-log").evaluate((log) => window.setInterval(() => log.scrollTo(0, 0)));
   await page.getByText("This is the start").waitFor();
   await page.evaluate((timer) => clearInterval(timer), timer);
 }
@@ -48,7 +65,7 @@ export async function inspect(page: Page, step: string): Promise<void> {
 
 /** Inspects a step, and expects that a thumb can hit every control. Links within a text are exempt. */
 export async function inspectPhone(page: Page, step: string): Promise<void> {
-  const small = await page.locator("button, input, select, textarea, a:not(.body a)").evaluateAll(
+  const small = await page.locator("button, input, select, textarea, a:not(.rk-body a)").evaluateAll(
     (controls, sizeMin) =>
       controls
         .filter((control) => control.checkVisibility({ visibilityProperty: true }))

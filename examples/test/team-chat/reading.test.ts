@@ -2,7 +2,21 @@
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { act, badge, button, holdRequests, inspect, link, message, openBrowser, say, scrollToStart, texts, thread } from "./pages.js";
+import {
+  act,
+  badge,
+  button,
+  choose,
+  holdRequests,
+  inspect,
+  link,
+  message,
+  openBrowser,
+  say,
+  scrollToStart,
+  texts,
+  thread,
+} from "./pages.js";
 import { notes, startChat } from "./start.js";
 
 const SLOW = { timeout: 600_000 };
@@ -14,11 +28,11 @@ beforeAll(async () => {
 afterAll(() => chat.stop());
 
 const focused = (page: Page) => page.evaluate(() => document.activeElement?.ariaLabel ?? document.activeElement?.textContent);
-const titles = (page: Page) => page.locator("nav .summary .title").allTextContents();
+const titles = (page: Page) => page.locator("nav .rk-summary .rk-title").allTextContents();
 
 function isOnScreen(row: Locator): Promise<boolean> {
   return row.evaluate((element) => {
-    const [inner, outer] = [element.getBoundingClientRect(), element.closest(".log")?.getBoundingClientRect()];
+    const [inner, outer] = [element.getBoundingClientRect(), element.closest(".rk-log")?.getBoundingClientRect()];
     return outer !== undefined && inner.top >= outer.top - 1 && inner.bottom <= outer.bottom + 1;
   });
 }
@@ -42,8 +56,8 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   await act(ann, "Note 120.", "Edit");
   await ann.getByLabel("Edit message").fill("We meet on Friday.");
   await press(ann, "Enter");
-  await act(ann, "Friday", "Copy link");
-  await button(ann, "Copied").waitFor();
+  await choose(ann, "Friday", "Copy link");
+  await ann.getByText("The link was copied.").waitFor();
   const address = await ann.evaluate(() => navigator.clipboard.readText());
 
   await chat.post("ann", "team:public.general", `See ${address} (and http://127.0.0.1/a_(b)), not setup.py or javascript:alert(1)`);
@@ -81,7 +95,7 @@ test("a conversation opens at its first unread message, and only what was seen i
   const phone = await open("carol", "team:public.general");
   await expect.poll(() => badge(phone, "news")).toBe(300);
   const laptop = await open("carol", room);
-  const belowLine = laptop.locator(".line.new + article");
+  const belowLine = laptop.locator(".rk-line.rk-new + article");
   await expect.poll(() => badge(phone, "news")).toBeLessThan(300);
   expect([await belowLine.textContent(), await isOnScreen(belowLine)]).toEqual([expect.stringContaining("Note 0."), true]);
   await inspect(laptop, "team-unread");
@@ -103,7 +117,7 @@ test("a conversation opens at its first unread message, and only what was seen i
   await expect.poll(top).toBeCloseTo(before, -1);
   await expect.poll(() => phone.title()).toBe("(1) Team chat");
   await button(laptop, "1 new message").click();
-  await expect.poll(() => belowLine.and(laptop.locator(".mentioned")).locator("mark").allTextContents()).toEqual(["@carol"]);
+  await expect.poll(() => belowLine.and(laptop.locator(".rk-mentioned")).locator("mark").allTextContents()).toEqual(["@carol"]);
   await expect.poll(() => badge(phone, "news")).toBe(0);
 });
 
@@ -116,7 +130,7 @@ test("replies stay in their thread, whose question stays in sight, and a search 
   expect([await texts(ann), await badge(ann, "kernel")]).toEqual([["Why does it not boot?"], 0]);
 
   await ann.getByRole("searchbox").fill("cafe bootloader");
-  const hit = ann.getByRole("region", { name: "Found messages" }).getByRole("link", { name: "bob in #kernel" });
+  const hit = ann.getByRole("region", { name: "Found messages" }).getByRole("link", { name: "bob in kernel" });
   await expect.poll(() => hit.locator("mark").allTextContents()).toEqual(["café", "bootloader"]);
   await hit.click();
   await expect.poll(() => focused(ann)).toContain("bootloader");
@@ -157,7 +171,7 @@ test("the inbox, mentions, edits and threads work by keyboard, and a long paste 
   await chat.post("dan", apples, ...notes(200));
   const dan = await (await openPages())("dan", "team:public.general");
   const expectFocus = (text: string) => expect.poll(() => focused(dan)).toContain(text);
-  await expectFocus("Message #general");
+  await expectFocus("Message general");
   await press(dan, "Control+k");
   await dan.keyboard.type("fruit");
   await expect.poll(() => titles(dan)).toEqual(["fruit-apples", "fruit-pears"]);
@@ -167,7 +181,7 @@ test("the inbox, mentions, edits and threads work by keyboard, and a long paste 
   await press(dan, "Tab", "Space");
   expect(await titles(dan)).toEqual(["fruit-pears"]);
   await press(dan, "Space", "Tab", "ArrowDown", "Enter");
-  await expectFocus("Message #fruit-apples");
+  await expectFocus("Message fruit-apples");
 
   await message(dan, "Note 199.").waitFor();
   await dan.keyboard.type("Hello @");
@@ -183,14 +197,14 @@ test("the inbox, mentions, edits and threads work by keyboard, and a long paste 
   await press(dan, "Tab", "PageUp", "PageUp", "PageUp", "ArrowDown");
   await expectFocus("Note 171.");
   await expect.poll(() => isOnScreen(message(dan, "Note 171."))).toBe(true);
-  await press(dan, ...Array(8).fill("Tab"), "Enter");
+  await press(dan, "Tab", "Enter");
   await expectFocus("Edit message");
   await press(dan, "!", "Enter");
   await expectFocus("! (edited)");
   await press(dan, "Enter");
   await expect.poll(() => focused(dan)).toBe("Reply");
   await press(dan, "Escape");
-  await expectFocus("Message #fruit-apples");
+  await expectFocus("Message fruit-apples");
 
   await say(dan, "x".repeat(5000));
   await dan.getByText("remove 1000 of its 5000 characters").waitFor();

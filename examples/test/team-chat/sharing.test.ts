@@ -5,7 +5,21 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { isOnDisk } from "../../../console/test/chromium.js";
 import { MEMBER } from "../../team-chat/server/rooms.js";
-import { act, button, goOffline, goOnline, inspect, inspectPhone, link, message, openBrowser, PHONE, say, thread } from "./pages.js";
+import {
+  act,
+  button,
+  goOffline,
+  goOnline,
+  inspect,
+  inspectPhone,
+  link,
+  message,
+  openBrowser,
+  PHONE,
+  remove,
+  say,
+  thread,
+} from "./pages.js";
 import { cornersOf, METADATA, RECORDING, rareWord, readLog, type Sample, SCRIPTED_SVG, takePhoto } from "./samples.js";
 import { startChat } from "./start.js";
 
@@ -184,7 +198,7 @@ test("files are pasted, dropped, removed, refused and cancelled, and a thread pl
   await ann.getByRole("alert").getByText("Not sent: large.txt is larger than 25 MiB.").waitFor();
   await inspect(ann, "team-files-refused");
   await button(ann, "Remove large.txt").click();
-  expect([await chosen(ann), await ann.getByPlaceholder("Message #studio").inputValue()]).toEqual([["small.txt"], "Both of them"]);
+  expect([await chosen(ann), await ann.getByPlaceholder("Message studio").inputValue()]).toEqual([["small.txt"], "Both of them"]);
   await attach(ann, ...Array.from({ length: 10 }, (_, n) => note(`${n}.txt`)));
   await ann.getByText("A message has at most 10 files.").waitFor();
   expect(await chosen(ann)).toHaveLength(10);
@@ -207,12 +221,12 @@ test("files are pasted, dropped, removed, refused and cancelled, and a thread pl
   const dan = await signIn("dan", 1, "", PHONE);
   await link(dan, "studio").tap();
   await button(dan, /^\s*1 reply/).tap();
-  await download(thread(dan), marked.name).getByText("5 bytes").waitFor();
+  await download(thread(dan), marked.name).getByText("5 B").waitFor();
   const player = thread(dan).locator("audio");
   await expect.poll(() => player.evaluate(({ duration }: HTMLAudioElement) => duration)).toBeCloseTo(1);
   await inspectPhone(dan, "team-files-thread");
   expect(await (await chat.room("dan", "GET", `${room}/messages?from=1`)).text()).not.toContain("Both of them");
 
-  await act(ann, RECORDING.name, "Delete");
+  await remove(ann, RECORDING.name);
   await player.waitFor({ state: "detached" });
 });

@@ -7,11 +7,11 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 
 import { startNodes } from "../../../clients/typescript/test/support/cluster.js";
-import { mentionsIn } from "../../team-chat/web/content.js";
+import { mentionsIn } from "../../../clients/ui/src/message/mentions.js";
 import { Program, repository } from "../support/program.js";
 
 export const BINARY = process.env["ROOMKEEPER_BIN"]!;
-const USERS = ["ann", "bob", "carol", "dan"];
+const USERS = ["ann", "bob", "carol", "dan"].map((id) => ({ id, name: id }));
 
 /** Texts of different heights. */
 export const notes = (count: number) => Array.from({ length: count }, (_, n) => `Note ${n}.${" More about it.".repeat((n * 7) % 20)}`);

@@ -46,8 +46,9 @@ export class Firefox {
     return firefox;
   }
 
-  async newPage(): Promise<ScriptedPage> {
-    const { context } = await this.#send<{ context: string }>("browsingContext.create", { type: "tab", background: true });
+  /** A tab in the background runs scripts, but draws nothing. */
+  async newPage({ background = true } = {}): Promise<ScriptedPage> {
+    const { context } = await this.#send<{ context: string }>("browsingContext.create", { type: "tab", background });
     return {
       goto: (url) => this.#send("browsingContext.navigate", { context, url, wait: "complete" }),
       evaluate: async (expression) => {

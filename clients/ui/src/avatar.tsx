@@ -1,0 +1,23 @@
+import { type ReactNode, useState } from "react";
+
+import { usePeople } from "./people.js";
+import type { Person } from "./types.js";
+
+/** A picture, or else a first letter on a colour that follows from `seed`. */
+export function Portrait({ seed, name, avatar }: Person & { seed: string }) {
+  const [broken, setBroken] = useState<string>();
+  if (avatar && avatar !== broken) {
+    return <img className="rk-avatar" src={avatar} alt="" referrerPolicy="no-referrer" onError={() => setBroken(avatar)} />;
+  }
+  const hue = [...seed].reduce((sum, letter) => (sum * 41 + letter.charCodeAt(0)) % 360, 0);
+  return (
+    <span className="rk-avatar" style={{ background: `oklch(0.5 0.13 ${hue})` }} aria-hidden="true">
+      {/[\p{L}\p{N}\p{Extended_Pictographic}]/u.exec(name)?.[0]}
+    </span>
+  );
+}
+
+/** A user's picture from `people`. Its size follows the font's. Screen readers skip it, so put the name beside it. */
+export function Avatar({ user }: { user: string }): ReactNode {
+  return <Portrait seed={user} {...usePeople([user])(user)} />;
+}

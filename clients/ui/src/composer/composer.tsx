@@ -1,0 +1,193 @@
+/** The field for a new message, with the files that the user has chosen, pasted or dropped. */
+import { type RoomInfo, RoomkeeperError } from "@roomkeeper/client";
+import { useClient } from "@roomkeeper/react";
+import { type ClipboardEvent, type ReactNode, type RefObject, useEffect, useRef, useState } from "react";
+
+import { useChat } from "../context.js";
+import { explain } from "../errors.js";
+import { isTouchScreen } from "../input.js";
+import { messageData } from "../message/content.js";
+import { isPicture } from "../message/files.js";
+import { type Candidate, mentionsIn } from "../message/mentions.js";
+import { ConnectionNotice, Frame, Icon, IconButton, Problem } from "../parts.js";
+import { canWriteIn, useHeading, useRoomInfo } from "../rooms.js";
+import type { Styled } from "../types.js";
+import { useDrop } from "./drop.js";
+import { Editor } from "./editor.js";
+import { useCandidates } from "./members.js";
+import { useTypingSignal } from "./typing.js";
+import { UnsavedNotice } from "./unsaved.js";
+
+/** Roomkeeper's limit. */
+const FILES_MAX = 10;
+
+interface Chosen {
+  key: number;
+  file: File;
+}
+
+let nextKey = 0;
+
+function Preview({ file, onRemove }: { file: File; onRemove: () => void }) {
+  const { texts, formats } = useChat();
+  const client = useClient()!;
+  const [url, setUrl] = useState<string>();
+  const [mayKeepLocation, setMayKeepLocation] = useState(false);
+  useEffect(() => {
+    client.mayKeepLocation(file).then(setMayKeepLocation, console.warn);
+  }, [client, file]);
+  useEffect(() => {
+    // A `blob:` URL has the page's origin. That of an SVG would run its script when opened in a tab.
+    if (!isPicture(file.type)) return;
+    const created = URL.createObjectURL(file);
+    setUrl(created);
+    return () => URL.revokeObjectURL(created);
+  }, [file]);
+  return (
+    <li className="rk-file" title={file.name}>
+      {url ? <img src={url} alt="" onError={() => setUrl(undefined)} /> : <Icon name="attach" />}
+      <span>
+        <bdi>{file.name}</bdi> <small>{mayKeepLocation ? texts.mayKeepLocation : formats.size(file.size)}</small>
+      </span>
+      <IconButton icon="close" label={texts.removeFile(file.name)} onClick={onRemove} />
+    </li>
+  );
+}
+
+/** A field that writes to a room, or to the thread of the message with the id `thread`. */
+export function Composer({ room, thread, ...styled }: Styled & { room: string; thread?: string | undefined }): ReactNode {
+  const info = useRoomInfo(room);
+  const field = useRef<HTMLTextAreaElement>(null);
+  return (
+    <Frame kind="inline" {...styled}>
+      <RoomComposer key={`${room} ${thread}`} info={info} thread={thread} field={field} />
+    </Frame>
+  );
+}
+
+interface ComposerProps {
+  info: RoomInfo;
+  thread: string | undefined;
+  field: RefObject<HTMLTextAreaElement | null>;
+  onSent?: () => void;
+  onUp?: () => void;
+}
+
+export function RoomComposer(props: ComposerProps) {
+  const { texts, formats } = useChat();
+  const { restrictedUntil } = props.info;
+  return (
+    <>
+      <ConnectionNotice />
+      {canWriteIn(props.info) ? (
+        <Draft {...props} />
+      ) : (
+        <p className="rk-banner">{restrictedUntil ? texts.restricted(formats.exactly(restrictedUntil)) : texts.readOnly}</p>
+      )}
+    </>
+  );
+}
+
+function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
+  const chat = useChat();
+  const { texts, device } = chat;
+  const { send } = useClient()!.room(info.name);
+  const { title } = useHeading(info);
+  const candidates = useCandidates(info);
+  const signalTyping = useTypingSignal(info.name);
+  const draftKey = thread ? `${info.name} ${thread}` : info.name;
+  const [chosen, setChosen] = useState<Chosen[]>([]);
+  const [problem, setProblem] = useState("");
+  const picker = useRef<HTMLInputElement>(null);
+  const isDragging = useDrop(picker, (files, hasFolder) => {
+    attach(files);
+    if (hasFolder) setProblem(texts.noFolders);
+  });
+
+  function attach(files: File[]): void {
+    const all = [...chosen, ...files.map((file) => ({ key: nextKey++, file }))];
+    setChosen(all.slice(0, FILES_MAX));
+    setProblem(all.length > FILES_MAX ? texts.tooManyFiles(FILES_MAX) : "");
+    focusField();
+  }
+
+  function remove(removed: Chosen): void {
+    setChosen(chosen.filter((one) => one !== removed));
+    setProblem("");
+    focusField();
+  }
+
+  function focusField(): void {
+    if (!isTouchScreen()) field.current?.focus();
+  }
+
+  function onPaste(event: ClipboardEvent): void {
+    const { files, types } = event.clipboardData;
+    // Office programs add a picture of the text that they copy.
+    if (files.length === 0 || (types.includes("text/plain") && types.includes("text/html"))) return;
+    event.preventDefault();
+    attach([...files]);
+  }
+
+  function keepDraft(text: string): void {
+    device.write("drafts", [[draftKey, text || undefined]]);
+    signalTyping(text !== "");
+  }
+
+  function submit(text: string, picked: readonly Candidate[]): boolean {
+    const files = chosen.map(({ file }) => file);
+    try {
+      send(messageData(text), { files, mentions: mentionsIn(text, candidates, picked), ...(thread && { ref: thread, thread: true }) });
+    } catch (error) {
+      if (!(error instanceof RoomkeeperError)) throw error;
+      setProblem(texts.notSent(explain(error, chat, files)));
+      return false;
+    }
+    setChosen([]);
+    setProblem("");
+    keepDraft("");
+    onSent?.();
+    return true;
+  }
+
+  return (
+    <>
+      {isDragging && <p className="rk-drop">{texts.dropFiles}</p>}
+      <Problem>{problem}</Problem>
+      <UnsavedNotice />
+      <div aria-live="polite">
+        {chosen.length > 0 && (
+          <ul className="rk-chosen" aria-label={texts.filesToSend}>
+            {chosen.map((one) => (
+              <Preview key={one.key} file={one.file} onRemove={() => remove(one)} />
+            ))}
+          </ul>
+        )}
+      </div>
+      <Editor
+        field={field}
+        label={thread ? texts.reply : texts.writeTo(title)}
+        initial={() => device.read("drafts").get(draftKey) ?? ""}
+        candidates={candidates}
+        onInput={keepDraft}
+        onUp={onUp}
+        mayBeEmpty={chosen.length > 0}
+        onSubmit={submit}
+        onPaste={onPaste}
+      >
+        <IconButton icon="attach" label={texts.attach} onClick={() => picker.current!.click()} />
+      </Editor>
+      <input
+        ref={picker}
+        type="file"
+        multiple
+        hidden
+        onChange={({ target }) => {
+          attach([...target.files!]);
+          // Choosing the same file again must also be a change.
+          target.value = "";
+        }}
+      />
+    </>
+  );
+}

@@ -1,0 +1,150 @@
+/** The field that writes or edits a message. It completes mentions. */
+import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject, useId, useState } from "react";
+
+import { Avatar, Portrait } from "../avatar.js";
+import { useChat } from "../context.js";
+import { isComposing } from "../input.js";
+import { type Candidate, escapeName, suggest, typedName } from "../message/mentions.js";
+import { IconButton, Problem } from "../parts.js";
+
+const TEXT_MAX = 4000;
+
+interface EditorProps {
+  field: RefObject<HTMLTextAreaElement | null>;
+  label: string;
+  initial: string | (() => string);
+  candidates: readonly Candidate[];
+  mayBeEmpty?: boolean;
+  /** Returns whether the text was accepted, which clears the field. */
+  onSubmit: (text: string, picked: readonly Candidate[]) => boolean;
+  onPaste?: (event: ClipboardEvent) => void;
+  onInput?: (text: string) => void;
+  onCancel?: () => void;
+  /** Called for the up arrow in an empty field. */
+  onUp?: (() => void) | undefined;
+  /** Further buttons. */
+  children?: ReactNode;
+}
+
+export function Editor({
+  field,
+  label,
+  initial,
+  candidates,
+  mayBeEmpty,
+  onSubmit,
+  onPaste,
+  onInput,
+  onCancel,
+  onUp,
+  children,
+}: EditorProps) {
+  const { texts } = useChat();
+  const [text, setText] = useState(initial);
+  // The caret's position after the last input. It is 0 once the suggestions are dismissed.
+  const [caret, setCaret] = useState(0);
+  const [chosen, setChosen] = useState(0);
+  const listId = useId();
+  const [picked, setPicked] = useState<Candidate[]>([]);
+  const typed = typedName(text.slice(0, caret));
+  const suggestions = typed === undefined ? [] : suggest(typed, candidates);
+  const suggestion = suggestions[chosen];
+  const excess = text.trim().length - TEXT_MAX;
+
+  function readField({ value, selectionStart }: HTMLTextAreaElement): void {
+    setText(value);
+    setCaret(selectionStart);
+    setChosen(0);
+    onInput?.(value);
+  }
+
+  function complete(candidate: Candidate): void {
+    field.current!.setRangeText(`@${escapeName(candidate.name)} `, caret - typed!.length - 1, caret, "end");
+    setPicked([...picked, candidate]);
+    readField(field.current!);
+  }
+
+  function submit(): void {
+    if (!(text.trim() || mayBeEmpty) || excess > 0) return;
+    if (!onSubmit(text.trim(), picked)) return;
+    setText("");
+    setPicked([]);
+  }
+
+  function onKeyDown(event: KeyboardEvent): void {
+    if (event.shiftKey || isComposing(event)) return;
+    const actions: Record<string, (() => void) | undefined> = suggestion
+      ? {
+          Enter: () => complete(suggestion),
+          Tab: () => complete(suggestion),
+          Escape: () => setCaret(0),
+          ArrowDown: () => setChosen((chosen + 1) % suggestions.length),
+          ArrowUp: () => setChosen((chosen || suggestions.length) - 1),
+        }
+      : { Enter: submit, Escape: onCancel, ArrowUp: text ? undefined : onUp };
+    const action = actions[event.key];
+    if (!action) return;
+    event.preventDefault();
+    event.stopPropagation();
+    action();
+  }
+
+  return (
+    <>
+      <Problem>{excess > 0 && texts.tooLong(excess, excess + TEXT_MAX)}</Problem>
+      <div className="rk-editor">
+        {suggestion && (
+          <div
+            id={listId}
+            className="rk-suggestions"
+            role="listbox"
+            aria-label={texts.suggestions}
+            onMouseDown={(event) => event.preventDefault()}
+          >
+            {suggestions.map((candidate, index) => (
+              <button
+                key={candidate.id ?? ""}
+                id={listId + index}
+                type="button"
+                role="option"
+                tabIndex={-1}
+                aria-selected={index === chosen}
+                onClick={() => complete(candidate)}
+              >
+                {candidate.id ? <Avatar user={candidate.id} /> : <Portrait seed="" name={candidate.name} />} <bdi>{candidate.name}</bdi>{" "}
+                {!candidate.id && <small>{texts.everybody}</small>}
+              </button>
+            ))}
+          </div>
+        )}
+        <textarea
+          ref={field}
+          rows={1}
+          dir={text ? "auto" : undefined}
+          enterKeyHint="send"
+          aria-label={label}
+          aria-invalid={excess > 0}
+          aria-autocomplete="list"
+          aria-controls={suggestion && listId}
+          aria-activedescendant={suggestion && listId + chosen}
+          placeholder={label}
+          value={text}
+          onChange={({ target }) => readField(target)}
+          onSelect={({ currentTarget: { selectionStart } }) => setCaret((old) => (old === selectionStart ? old : 0))}
+          onBlur={() => setCaret(0)}
+          onKeyDown={onKeyDown}
+          onPaste={onPaste}
+        />
+        {children}
+        {onCancel && <IconButton icon="close" label={texts.cancel} onClick={onCancel} />}
+        {/* The field keeps the focus, and a phone its keyboard. */}
+        <IconButton
+          icon="send"
+          label={onCancel ? texts.save : texts.send}
+          onMouseDown={(event) => event.preventDefault()}
+          onClick={submit}
+        />
+      </div>
+    </>
+  );
+}

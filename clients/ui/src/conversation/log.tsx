@@ -1,0 +1,204 @@
+/** The messages of a window. It renders only those near the screen, loads pages as the user scrolls, and marks what was seen as read. */
+import { firstUnread, type Json, type WindowItem } from "@roomkeeper/client";
+import { useConnection, type WindowMessages } from "@roomkeeper/react";
+import { type FocusEvent, type KeyboardEvent, type Ref, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState } from "react";
+import { Virtualizer } from "virtua";
+
+import { useChat } from "../context.js";
+import { useAction } from "../errors.js";
+import { isMentioned } from "../message/mentions.js";
+import { Row, type Scope } from "../message/message.js";
+import { Icon } from "../parts.js";
+import { useScroll } from "./scroll.js";
+
+/** The next page is loaded when the screen is this close to an end of the list. */
+const PRELOAD_ROWS = 15;
+/** Space above the "new messages" line, for the end of what was read. */
+const CONTEXT_PX = 80;
+const ROWS_BY_KEY: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, PageUp: -10, PageDown: 10, Home: -Infinity, End: Infinity };
+
+export interface LogHandle {
+  scrollToEnd: () => void;
+  /** Focuses the lowest message on the screen. */
+  focus: () => void;
+}
+
+interface LogProps {
+  ref: Ref<LogHandle>;
+  scope: Scope;
+  view: WindowMessages<Json>;
+  /** Where the list opens; by default at its end. */
+  start: { around?: string | undefined; unread?: boolean };
+  onJumpToLatest: () => void;
+}
+
+/** 0 for an unsent message. */
+const offsetOf = (item: WindowItem) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
+
+/** Replies stay in their threads. One that mentions the user also gets a line here, because it counts in the inbox until that is seen. */
+const isInConversation = (user: string, item: WindowItem) => !item.ref || isMentioned(user, item);
+
+export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
+  const { user, texts } = useChat();
+  const { items, root, hasOlder, hasNewer, read } = view;
+  const rows = useMemo(() => (scope.thread ? items : items.filter((item) => isInConversation(user, item))), [scope.thread, items, user]);
+  const unread = scope.thread ? (root?.unreadReplies ?? 0) : view.unread;
+  const lastOwn = scope.hasReceipts && !hasNewer ? rows.findLast((row) => row.kind === "message" && row.own) : undefined;
+  const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
+  const [lineId, setLineId] = useState<string>();
+  const [activeId, setActiveId] = useState<string>();
+  const lastSeenId = useRef<string>(undefined);
+  const openedAs = useRef<typeof view.status>(undefined);
+  const lastRequest = useRef<string>(undefined);
+  const connection = useConnection();
+  const wasAllRead = useRef(true);
+  const paging = useAction();
+  const indexOf = (id: string | undefined) => {
+    const index = id ? rows.findLastIndex((row) => row.id === id) : -1;
+    return index < 0 ? rows.length - 1 : index;
+  };
+  const active = indexOf(activeId);
+
+  /** The id of the first unread row, if the list has it. */
+  function firstUnreadId(): string | undefined {
+    if (unread === 0) return undefined;
+    if (scope.thread) return hasNewer ? undefined : rows[Math.max(0, rows.length - unread)]?.id;
+    const first = firstUnread(
+      view.messages.filter((item) => isInConversation(user, item)),
+      read,
+    );
+    return hasOlder && first === items[0] ? undefined : first?.id;
+  }
+
+  function onSeen(first: number, last: number): void {
+    lastSeenId.current = rows[last]?.id;
+    if (!viewport.current?.querySelector(":focus, textarea, [aria-expanded=true]"))
+      setActiveId(isFollowing ? undefined : lastSeenId.current);
+    // The first page is about to replace the device's copy.
+    if (openedAs.current !== "live" && connection.status === "online") return;
+    markSeen(first, last);
+    if (hasOlder && first < PRELOAD_ROWS) loadBeyond(items[0], view.loadOlder);
+    else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(items.at(-1), view.loadNewer);
+  }
+
+  function loadBeyond(edge: WindowItem | undefined, load: () => Promise<void>): void {
+    // Offline, a second attempt would find nothing either.
+    if (paging.isBusy || paging.error || (view.status !== "live" && lastRequest.current === edge?.id)) return;
+    lastRequest.current = edge?.id;
+    paging.run(load);
+  }
+
+  function markSeen(first: number, last: number): void {
+    const seen = rows.slice(first, last + 1);
+    const isAtEnd = !hasNewer && last >= rows.length - 1;
+    if (scope.thread) {
+      if (isAtEnd) view.markRead();
+      return;
+    }
+    // A link into unread messages leaves them unread, until the user reaches their start or the end.
+    const above = rows[first - 1];
+    if (start.around && !isFollowing && (above ? offsetOf(above) > read : hasOlder)) return;
+    // The device's copy may begin after the first unread message.
+    if (openedAs.current !== "live" && !firstUnreadId()) return;
+    // This includes replies that count as unread without being shown here, as an app's answers do.
+    if (unread > 0 && isAtEnd) view.markRead();
+    else if (unread > 0 || seen.some((row) => isMentioned(user, row))) view.markReadUpTo(Math.max(0, ...seen.map(offsetOf)));
+  }
+
+  function focusRow(index: number): void {
+    const row = rows[Math.max(0, Math.min(index, rows.length - 1))];
+    if (!row) return;
+    setActiveId(row.id);
+    scrollTo({ id: row.id, align: "nearest", shouldFocus: true });
+  }
+
+  useImperativeHandle(ref, () => ({
+    scrollToEnd: () => scrollTo("end"),
+    focus: () => focusRow(indexOf(isFollowing ? undefined : lastSeenId.current)),
+  }));
+
+  // The line appears above messages that arrived unwatched, and stays there while the user reads them.
+  useLayoutEffect(() => {
+    if (unread === 0) wasAllRead.current = true;
+    const id = wasAllRead.current && view.status === "live" ? firstUnreadId() : undefined;
+    if (!id) return;
+    wasAllRead.current = false;
+    const isHidden = document.hidden || getComputedStyle(viewport.current!).visibility === "hidden";
+    if (openedAs.current !== "live" || !isFollowing || isHidden) setLineId(id);
+  });
+
+  // The device's copy may be outdated, so the list finds its start again in the first live snapshot.
+  useLayoutEffect(() => {
+    if (openedAs.current === "live" || openedAs.current === view.status) return;
+    openedAs.current = view.status;
+    const unreadId = start.unread && firstUnreadId();
+    if (start.around) scrollTo({ id: start.around, align: "center", shouldFocus: true });
+    else if (unreadId) scrollTo({ id: unreadId, align: "start", offset: -CONTEXT_PX });
+    else scrollTo("end");
+  });
+
+  function onKeyDown(event: KeyboardEvent): void {
+    if (event.defaultPrevented || (event.target as Element).matches("input, select, :read-write")) return;
+    const step = ROWS_BY_KEY[event.key];
+    if (event.key === "Escape") scope.focusComposer();
+    else if (step && !(event.target instanceof HTMLMediaElement)) focusRow(active + step);
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  }
+
+  function onFocus({ target }: FocusEvent): void {
+    // A row's menu is outside the list.
+    const row = target.closest<HTMLElement>(".rk-row > [data-id]");
+    if (row) setActiveId(row.dataset["id"]);
+  }
+
+  const isFirstReply = (index: number) => scope.thread !== undefined && index === 0;
+  const beginning = !hasOlder && !root && <p className="rk-start">{scope.thread ? texts.threadStartMissing : texts.start}</p>;
+  return (
+    <div className="rk-messages">
+      {/* Rows also appear during scrolling, when screen readers must not announce them. */}
+      <div
+        ref={viewport}
+        className="rk-log"
+        role="log"
+        aria-label={scope.thread ? texts.replies : texts.messages}
+        aria-live={isFollowing ? "polite" : "off"}
+        onKeyDown={onKeyDown}
+        onFocus={onFocus}
+      >
+        {rows.length === 0 && beginning}
+        <Virtualizer {...virtualizer} data={rows} keepMounted={active < 0 ? [] : [active]}>
+          {(item, index) => (
+            <div key={item.id} className={isFirstReply(index) ? "rk-row rk-first-reply" : "rk-row"}>
+              {index === 0 && beginning}
+              <Row
+                scope={scope}
+                item={item}
+                previous={rows[index - 1] ?? (hasOlder ? undefined : root)}
+                isActive={index === active}
+                isLinked={item.id === start.around}
+                isFirstUnread={item.id === lineId && !isFirstReply(index)}
+                hasReceipt={item === lastOwn}
+              />
+            </div>
+          )}
+        </Virtualizer>
+      </div>
+      {(view.loadingOlder || view.loadingNewer) && <small className="rk-paging rk-pending">{texts.loading}</small>}
+      {paging.error && (
+        <p className="rk-paging" role="alert">
+          {paging.error}{" "}
+          <button type="button" onClick={paging.clearError}>
+            {texts.retry}
+          </button>
+        </p>
+      )}
+      {!isFollowing && (
+        <button type="button" className="rk-jump" onClick={onJumpToLatest}>
+          <Icon name="down" /> {unread > 0 ? texts.newMessageCount(unread) : texts.jumpToLatest}
+        </button>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,91 @@
+/** A conversation's or a thread's messages, above the field to write in. */
+import type { RoomInfo } from "@roomkeeper/client";
+import { useWindow } from "@roomkeeper/react";
+import { useEffect, useMemo, useRef, useState } from "react";
+
+import { RoomComposer } from "../composer/composer.js";
+import { Typing } from "../composer/typing.js";
+import { useChat } from "../context.js";
+import { explain } from "../errors.js";
+import { focusAtEnd, isTouchScreen } from "../input.js";
+import { Question } from "../message/message.js";
+import { Loading } from "../parts.js";
+import { canWriteIn, isManagerOf } from "../rooms.js";
+import { Log, type LogHandle } from "./log.js";
+
+const PAGE = 100;
+
+export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
+  const chat = useChat();
+  const { texts, place, goTo } = chat;
+  const room = info.name;
+  const isCurrent = place.room === room && place.thread === thread;
+  const linked = isCurrent ? place.message : undefined;
+  // Each jump opens another window, in a new list.
+  const [start, setStart] = useState({ jumps: 0, place, around: linked, unread: !linked });
+  const jumpTo = (around: string | undefined) => setStart({ jumps: start.jumps + 1, place, around, unread: false });
+  if (linked && place !== start.place) jumpTo(linked);
+
+  // `unread` refers to the room's read position, which says nothing about a thread.
+  const view = useWindow(room, { around: start.around, unread: start.unread && !thread, ref: thread, page: PAGE });
+  const [dismissed, setDismissed] = useState<typeof view.restored>();
+  const log = useRef<LogHandle>(null);
+  const field = useRef<HTMLTextAreaElement>(null);
+  const canWrite = canWriteIn(info);
+  const isManager = isManagerOf(info);
+  const hasReceipts = info.receipts === true && !thread;
+  const isGroup = (info.memberCount ?? 0) > 2;
+  const scope = useMemo(
+    () => ({ room, thread, isManager, canWrite, hasReceipts, isGroup, focusComposer: () => field.current?.focus() }),
+    [room, thread, isManager, canWrite, hasReceipts, isGroup],
+  );
+  const isShown = view.status === "live" || view.status === "stale";
+  const isLinkBroken = start.around !== undefined && view.error?.code === "not_found";
+
+  useEffect(() => {
+    const isTypingElsewhere = document.activeElement?.matches(":read-write:not(.rk *)");
+    if (isCurrent && !place.message && !isTouchScreen() && !isTypingElsewhere) focusAtEnd(field.current);
+  }, [place, isCurrent]);
+
+  function showLatest(): void {
+    // A reload must not return to the linked message.
+    if (linked) goTo({ room, thread });
+    if (view.hasNewer || !isShown) jumpTo(undefined);
+    else log.current?.scrollToEnd();
+    if (!isTouchScreen()) scope.focusComposer();
+  }
+
+  return (
+    <>
+      {view.root && <Question scope={scope} root={view.root} />}
+      {isShown ? (
+        <Log key={start.jumps} ref={log} scope={scope} view={view} start={start} onJumpToLatest={showLatest} />
+      ) : view.status === "deleted" ? (
+        <p className="rk-empty">{texts.conversationDeleted}</p>
+      ) : view.error ? (
+        <div className="rk-empty">
+          <p role="alert">
+            {isLinkBroken ? texts.messageMissing : view.error.code === "forbidden" ? texts.notMember : explain(view.error, chat)}
+          </p>
+          <button type="button" onClick={isLinkBroken ? showLatest : view.rejoin}>
+            {isLinkBroken ? texts.jumpToLatest : texts.retry}
+          </button>
+        </div>
+      ) : (
+        <Loading />
+      )}
+      <footer>
+        {view.restored && view.restored !== dismissed && view.restored.lost.length > 0 && !thread && (
+          <p className="rk-banner" role="alert">
+            {texts.restored}
+            <button type="button" onClick={() => setDismissed(view.restored)}>
+              {texts.close}
+            </button>
+          </p>
+        )}
+        <RoomComposer info={info} thread={thread} field={field} onSent={showLatest} onUp={() => log.current?.focus()} />
+        <Typing room={room} />
+      </footer>
+    </>
+  );
+}

@@ -1,0 +1,70 @@
+/** What the chat keeps in `localStorage` for one user, so that it survives a reload without a connection. */
+import type { Person } from "./types.js";
+
+interface Tables {
+  /** By room. A thread's key adds a space and its id. */
+  drafts: string;
+  /** By room. */
+  members: readonly string[];
+  /** By user. */
+  people: Person;
+}
+
+type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
+
+/** A table keeps the rows that were written last. */
+const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, members: 50, people: 1000 };
+
+/** The chat also works if the browser denies storage, or it is full. */
+function withStorage<Result>(use: (storage: Storage) => Result): Result | undefined {
+  try {
+    return use(localStorage);
+  } catch (error) {
+    console.warn("The chat cannot keep drafts and names on this device:", error);
+    return undefined;
+  }
+}
+
+export class Device {
+  readonly #user: string;
+  #isWiped = false;
+
+  constructor(user: string) {
+    this.#user = user;
+  }
+
+  read<Name extends keyof Tables>(table: Name): Map<string, Tables[Name]> {
+    return withStorage((storage) => new Map<string, Tables[Name]>(JSON.parse(storage.getItem(this.#keyOf(table)) ?? "[]"))) ?? new Map();
+  }
+
+  /** `undefined` deletes a row. */
+  write<Name extends keyof Tables>(table: Name, changes: Changes<Name>): void {
+    if (this.#isWiped) return;
+    const rows = this.read(table);
+    for (const [key, value] of changes) {
+      rows.delete(key);
+      if (value !== undefined) rows.set(key, value);
+    }
+    withStorage((storage) => storage.setItem(this.#keyOf(table), JSON.stringify([...rows].slice(-ROWS_MAX[table]))));
+  }
+
+  /** Forgets the private channels that are not in `granted`. Only a private channel has a row of members. */
+  forgetLostRooms(granted: ReadonlySet<string>): void {
+    const lost = [...this.read("members").keys()].filter((room) => !granted.has(room));
+    if (lost.length === 0) return;
+    for (const table of ["drafts", "members"] as const) {
+      const keys = [...this.read(table).keys()].filter((key) => lost.includes(key.split(" ")[0]!));
+      this.write(table, new Map(keys.map((key) => [key, undefined])));
+    }
+  }
+
+  /** Deletes everything, and ignores the writes of requests that are still running. */
+  wipe(): void {
+    this.#isWiped = true;
+    for (const table of Object.keys(ROWS_MAX)) withStorage((storage) => storage.removeItem(this.#keyOf(table)));
+  }
+
+  #keyOf(table: string): string {
+    return `roomkeeper-ui 1 ${table} ${this.#user}`;
+  }
+}

@@ -1,0 +1,41 @@
+/** Times, sizes and lists as people read them. */
+
+/** Another client may have set a mute that ends later than a `Date` can. */
+const TIME_MAX = 8_640_000_000_000_000;
+const UNITS = ["B", "KiB", "MiB", "GiB"];
+
+const toDate = (time: number): Date => new Date(Math.min(time, TIME_MAX));
+
+export const isSameDay = (one: number, other: number): boolean => toDate(one).toDateString() === toDate(other).toDateString();
+
+export interface Formats {
+  day: (time: number) => string;
+  clock: (time: number) => string;
+  /** The time of day, or the date if that is not today. */
+  briefly: (time: number) => string;
+  /** The time of day, with the date if that is not today. */
+  exactly: (time: number) => string;
+  size: (bytes: number) => string;
+  /** Some names, and how many of `total` they leave out. */
+  names: (names: string[], total: number) => string;
+}
+
+export function formatsFor(locale: string | undefined): Formats {
+  const day = new Intl.DateTimeFormat(locale, { dateStyle: "full" });
+  const date = new Intl.DateTimeFormat(locale, { month: "short", day: "numeric" });
+  const clock = new Intl.DateTimeFormat(locale, { timeStyle: "short" });
+  const moment = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short" });
+  const number = new Intl.NumberFormat(locale, { maximumFractionDigits: 1, useGrouping: false });
+  const list = new Intl.ListFormat(locale, { style: "narrow" });
+  return {
+    day: (time) => day.format(toDate(time)),
+    clock: (time) => clock.format(toDate(time)),
+    briefly: (time) => (isSameDay(time, Date.now()) ? clock : date).format(toDate(time)),
+    exactly: (time) => (isSameDay(time, Date.now()) ? clock : moment).format(toDate(time)),
+    size(bytes) {
+      const power = UNITS.findLastIndex((_, power) => power === 0 || bytes >= 1024 ** power);
+      return `${number.format(bytes / 1024 ** power)} ${UNITS[power]}`;
+    },
+    names: (names, total) => list.format(names) + (total > names.length ? ` +${total - names.length}` : ""),
+  };
+}

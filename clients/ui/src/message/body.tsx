@@ -1,0 +1,59 @@
+/** A message's text and files, or what the application renders instead. */
+import type { WindowMessage } from "@roomkeeper/client";
+import { Component, type ReactNode } from "react";
+
+import { useChat } from "../context.js";
+import { Attachments } from "./attachments.js";
+import { textOf } from "./content.js";
+import { Text } from "./text.js";
+
+interface BodyProps {
+  room: string;
+  message: WindowMessage;
+  tabIndex: number;
+}
+
+export function Notice({ text }: { text: "messageDeleted" | "messageUnreadable" }) {
+  return <div className="rk-body rk-notice">{useChat().texts[text]}</div>;
+}
+
+function Content({ room, message, tabIndex }: BodyProps) {
+  const { texts, options } = useChat();
+  const { files, mentions, edited, stream } = message;
+  const text = textOf(message);
+  const body =
+    text === undefined && !files && !stream ? (
+      <Notice text="messageUnreadable" />
+    ) : (
+      <>
+        <div className="rk-body" dir="auto">
+          <Text text={text ?? ""} mentions={mentions} tabIndex={tabIndex} />
+          {edited !== undefined && <small> {texts.edited}</small>}
+        </div>
+        {files && <Attachments room={room} files={files} tabIndex={tabIndex} />}
+      </>
+    );
+  return options.renderMessage ? <div>{options.renderMessage({ room, message, body })}</div> : body;
+}
+
+interface BodyState {
+  message?: WindowMessage;
+  hasFailed: boolean;
+}
+
+/** Data that `renderMessage` does not expect must not empty every member's page. React reports the error. */
+export class Body extends Component<BodyProps, BodyState> {
+  override state: BodyState = { hasFailed: false };
+
+  static getDerivedStateFromError(): BodyState {
+    return { hasFailed: true };
+  }
+
+  static getDerivedStateFromProps({ message }: BodyProps, state: BodyState): BodyState | null {
+    return message === state.message ? null : { message, hasFailed: false };
+  }
+
+  override render(): ReactNode {
+    return this.state.hasFailed ? <Notice text="messageUnreadable" /> : <Content {...this.props} />;
+  }
+}

@@ -1,0 +1,189 @@
+/** A row of a conversation or a thread. */
+import type { WindowItem, WindowMessage } from "@roomkeeper/client";
+import { useClient, useSeen } from "@roomkeeper/react";
+import { type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
+
+import { Portrait } from "../avatar.js";
+import { Editor } from "../composer/editor.js";
+import { useChat } from "../context.js";
+import { isSameDay } from "../formats.js";
+import { focusAtEnd } from "../input.js";
+import { Icon, PlaceLink } from "../parts.js";
+import { usePeople } from "../people.js";
+import { previewOf } from "../preview.js";
+import { Actions, Reactions } from "./actions.js";
+import { Body, Notice } from "./body.js";
+import { originOf, textOf, withText } from "./content.js";
+import { Delivery } from "./delivery.js";
+import { isMentioned } from "./mentions.js";
+
+/** One author's messages share a heading while they are less than this far apart. */
+const GROUP_MS = 5 * 60_000;
+
+/** What all rows of a list have in common. */
+export interface Scope {
+  room: string;
+  /** Set if the list shows the thread of this message. */
+  thread: string | undefined;
+  isManager: boolean;
+  canWrite: boolean;
+  /** Whether the list shows what the others have seen. */
+  hasReceipts: boolean;
+  isGroup: boolean;
+  focusComposer: () => void;
+}
+
+interface RowProps {
+  scope: Scope;
+  item: WindowItem;
+  previous?: WindowItem | undefined;
+  /** Only the active row and its controls are in the tab order. */
+  isActive: boolean;
+  isLinked?: boolean;
+  isFirstUnread?: boolean;
+  hasReceipt?: boolean;
+}
+
+function Receipt({ scope, offset }: { scope: Scope; offset: number }) {
+  const { user, texts } = useChat();
+  const readers = Object.entries(useSeen(scope.room)).filter(([member, read]) => member !== user && read >= offset).length;
+  const seen = scope.isGroup || readers > 1 ? texts.seenBy(readers) : texts.seen;
+  return <small className="rk-receipt">{readers > 0 ? seen : texts.sent}</small>;
+}
+
+/** A reply that mentions the user, as its conversation shows it. */
+function MentionLine({ scope, message, isActive }: RowProps & { message: WindowMessage }) {
+  const { texts } = useChat();
+  const { id, from, ref } = message;
+  const { name } = usePeople([from])(from);
+  return (
+    <PlaceLink
+      to={{ room: scope.room, thread: ref, message: id }}
+      className="rk-reply rk-mentioned"
+      data-id={id}
+      tabIndex={isActive ? 0 : -1}
+    >
+      <Icon name="thread" />
+      <span>
+        <b dir="auto">{texts.mentionedInThread(name)}</b> <bdi>{previewOf(message)}</bdi>
+      </span>
+    </PlaceLink>
+  );
+}
+
+function Heading({ from, time, isShown }: { from: string; time: number; isShown: boolean }) {
+  const { formats } = useChat();
+  const person = usePeople([from])(from);
+  return (
+    <header className={isShown ? "rk-heading" : "rk-unseen"}>
+      {isShown && <Portrait seed={from} {...person} />} <b dir="auto">{person.name}</b> <time dir="auto">{formats.clock(time)}</time>
+    </header>
+  );
+}
+
+function Correction({ room, message, onDone }: { room: string; message: WindowMessage; onDone: () => void }) {
+  const { texts } = useChat();
+  const client = useClient()!;
+  const field = useRef<HTMLTextAreaElement>(null);
+  const text = textOf(message) ?? "";
+  useEffect(() => focusAtEnd(field.current), []);
+
+  function save(edited: string): boolean {
+    if (edited !== text) {
+      client.room(room).edit(message.id, withText(message.data, edited));
+      if (message.state === "refused") client.outbox.retry(message.id);
+    }
+    onDone();
+    return true;
+  }
+  // An edit cannot change whom a message mentions, so it suggests nobody.
+  return <Editor field={field} label={texts.editMessage} initial={text} candidates={[]} onSubmit={save} onCancel={onDone} />;
+}
+
+function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps & { hasHeading: boolean }) {
+  const { user, texts, goTo } = useChat();
+  const article = useRef<HTMLElement>(null);
+  const [isEditing, setEditing] = useState(false);
+  // Most messages are only read, and never render their actions.
+  const [isVisited, setVisited] = useState(false);
+
+  const { id, replies, unreadReplies } = item;
+  const origin = originOf(item);
+  const message = item.kind === "message" ? item : undefined;
+  const tabIndex = isActive ? 0 : -1;
+  const openThread = scope.thread ? undefined : () => goTo({ room: scope.room, thread: id });
+  const keepFocus = () => article.current?.focus({ preventScroll: true });
+  const controls = message && { scope, message, tabIndex, keepFocus };
+
+  function finishEditing(): void {
+    setEditing(false);
+    keepFocus();
+  }
+
+  function onKeyDown(event: KeyboardEvent): void {
+    if (event.key !== "Enter" || event.target !== article.current || !openThread) return;
+    event.preventDefault();
+    openThread();
+  }
+
+  return (
+    // A tap focuses the message, which shows its actions where nothing can hover.
+    <article
+      ref={article}
+      className={isMentioned(user, item) ? "rk-message rk-mentioned" : "rk-message"}
+      data-id={id}
+      tabIndex={tabIndex}
+      aria-current={isLinked}
+      aria-busy={message?.progress === "streaming"}
+      onKeyDown={onKeyDown}
+      onFocus={() => setVisited(true)}
+      onPointerMove={() => setVisited(true)}
+    >
+      {origin && <Heading from={origin.from} time={origin.time} isShown={hasHeading} />}
+      {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
+      {message && isEditing && <Correction room={scope.room} message={message} onDone={finishEditing} />}
+      {message && !isEditing && <Body room={scope.room} message={message} tabIndex={tabIndex} />}
+      {controls && item.reactions > 0 && <Reactions {...controls} />}
+      {replies > 0 && openThread && (
+        <button type="button" className="rk-chip rk-replies" tabIndex={tabIndex} onClick={openThread}>
+          {texts.replyCount(replies)} {unreadReplies > 0 && <mark>{texts.newReplyCount(unreadReplies)}</mark>}
+        </button>
+      )}
+      {message && <Delivery message={message.state === "stored" ? (message.change ?? message) : message} onCancel={scope.focusComposer} />}
+      {controls && isVisited && !isEditing && <Actions {...controls} onEdit={() => setEditing(true)} onReply={openThread} />}
+    </article>
+  );
+}
+
+/** The SDK keeps the identity of unchanged messages, so their rows do not render again. */
+export const Row = memo(function Row(props: RowProps) {
+  const { scope, item, previous, isLinked = false, isFirstUnread = false, hasReceipt } = props;
+  const { texts, formats } = useChat();
+  const { from, time = 0 } = originOf(item) ?? {};
+  const { from: previousFrom, time: previousTime = 0 } = originOf(previous) ?? {};
+  const isNewDay = time > 0 && !isSameDay(time, previousTime);
+  const isContinued = from === previousFrom && time - previousTime < GROUP_MS && item.ref === previous?.ref;
+  const message = item.kind === "message" ? item : undefined;
+  return (
+    <>
+      {isNewDay && <h3 className="rk-line">{formats.day(time)}</h3>}
+      {isFirstUnread && <h3 className="rk-line rk-new">{texts.newMessages}</h3>}
+      {message?.ref && !scope.thread ? (
+        <MentionLine {...props} message={message} />
+      ) : (
+        <FullMessage {...props} hasHeading={!isContinued || isNewDay || isFirstUnread || isLinked} />
+      )}
+      {hasReceipt && message?.offset && !message.change && <Receipt scope={scope} offset={message.offset} />}
+    </>
+  );
+});
+
+/** A thread's first message. It stays in sight while the replies scroll. */
+export function Question({ scope, root }: { scope: Scope; root: WindowItem }) {
+  return (
+    <div className="rk-question">
+      <FullMessage scope={scope} item={root} isActive hasHeading />
+      <h3 className="rk-line">{useChat().texts.replyCount(root.replies)}</h3>
+    </div>
+  );
+}

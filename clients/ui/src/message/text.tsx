@@ -1,0 +1,50 @@
+/** A message's text, with its formatting, links and mentions. */
+import type { Mentions } from "@roomkeeper/client";
+import { createElement, memo, type ReactNode, useMemo } from "react";
+
+import { PlaceLink } from "../parts.js";
+import { usePeople } from "../people.js";
+import { addressOf, placeOf } from "../place.js";
+import { type Markup, parse } from "./markdown.js";
+import { EVERYBODY, splitAtMentions } from "./mentions.js";
+
+interface TextProps {
+  text: string;
+  mentions: Mentions | undefined;
+  tabIndex: number;
+}
+
+function Link({ href, tabIndex, children }: { href: string; tabIndex: number; children?: ReactNode }) {
+  const page = addressOf({});
+  const place = href.startsWith(`${page}#`) ? placeOf(href.slice(page.length)) : {};
+  if (place.room) {
+    return (
+      <PlaceLink to={place} tabIndex={tabIndex}>
+        {children}
+      </PlaceLink>
+    );
+  }
+  return (
+    <a href={href} title={href} target="_blank" rel="noreferrer" tabIndex={tabIndex}>
+      {children}
+    </a>
+  );
+}
+
+const markMention = (part: string, index: number): ReactNode => (index % 2 ? <mark key={index}>@{part}</mark> : part);
+
+export const Text = memo(function Text({ text, mentions, tabIndex }: TextProps) {
+  const { users = [], all = false } = mentions ?? {};
+  const personOf = usePeople(users);
+  const names = [...users, ...users.map((id) => personOf(id).name), ...(all ? [EVERYBODY.name] : [])];
+
+  function render(node: Markup | string, key: number): ReactNode {
+    if (typeof node === "string") return splitAtMentions(node, names).map(markMention);
+    const { tag, href, start, children } = node;
+    if (tag === "code" || tag === "pre") return createElement(tag, { key }, children.join(""));
+    return href
+      ? createElement(Link, { key, href, tabIndex }, children.map(render))
+      : createElement(tag, { key, start }, children.map(render));
+  }
+  return useMemo(() => parse(text), [text]).map(render);
+});

@@ -1,0 +1,90 @@
+/** Small components without state. */
+import { useClient, useConnection } from "@roomkeeper/react";
+import type { ComponentProps, MouseEvent, ReactNode } from "react";
+
+import { useChat } from "./context.js";
+import { hashOf } from "./place.js";
+import type { Place, Styled } from "./types.js";
+
+const ICONS = {
+  back: "m14 5-7 7 7 7",
+  close: "m6 6 12 12M18 6 6 18",
+  send: "M12 19V5M6 11l6-6 6 6",
+  edit: "m4 20 1-5L16 4l4 4L9 19zM14 6l4 4",
+  delete: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
+  down: "M12 5v14M6 13l6 6 6-6",
+  attach: "m20 11-8 8a5 5 0 0 1-7-7l8-8a3.3 3.3 0 0 1 4.7 4.7l-8 8a1.6 1.6 0 0 1-2.3-2.3L15 7",
+  download: "M12 4v11M7 10l5 5 5-5M5 20h14",
+  thread: "M4 5h16v11H10l-4 4v-4H4z",
+  link: "M10 7H7a5 5 0 0 0 0 10h3M14 7h3a5 5 0 0 1 0 10h-3M8 12h8",
+  muted: "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4M3 3l18 18",
+  more: "M5 11.5v1M12 11.5v1M19 11.5v1",
+  react: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18M9 9.5v1M15 9.5v1M8.5 14.5c2 2.5 5 2.5 7 0",
+};
+
+export function Icon({ name }: { name: keyof typeof ICONS }) {
+  return (
+    <svg className="rk-icon" viewBox="0 0 24 24" aria-hidden="true">
+      <path d={ICONS[name]} />
+    </svg>
+  );
+}
+
+export function IconButton({ icon, label, ...props }: { icon: keyof typeof ICONS; label: string } & ComponentProps<"button">) {
+  return (
+    <button type="button" className="rk-quiet" data-icon={icon} aria-label={label} title={label} {...props}>
+      <Icon name={icon} />
+    </button>
+  );
+}
+
+export function Problem({ children }: { children: ReactNode }) {
+  return children ? <p role="alert">{children}</p> : null;
+}
+
+export function Loading() {
+  return (
+    <div className="rk-empty">
+      <small className="rk-pending">{useChat().texts.loading}</small>
+    </div>
+  );
+}
+
+/** The outermost element of a public component. Its children can rely on a client and a browser. */
+export function Frame({ kind, className = "", style, children }: Styled & { kind: "panel" | "inline"; children: ReactNode }) {
+  const { theme } = useChat().options;
+  const client = useClient();
+  return (
+    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={theme}>
+      {client ? children : <Loading />}
+    </div>
+  );
+}
+
+export function PlaceLink({ to, ...props }: { to: Place } & ComponentProps<"a">) {
+  const { goTo, options } = useChat();
+  function onClick(event: MouseEvent): void {
+    if (!options.place && (event.ctrlKey || event.metaKey || event.shiftKey)) return;
+    event.preventDefault();
+    goTo(to);
+  }
+  return <a {...props} href={hashOf(to)} onClick={onClick} />;
+}
+
+export function ConnectionNotice() {
+  const { texts } = useChat();
+  const { status, connect } = useConnection();
+  if (status === "online") return null;
+  const needsUser = status === "signed-out" || status === "failed";
+  const isSignedOut = status === "signed-out" || status === "closed";
+  return (
+    <p className="rk-banner rk-offline" role="alert">
+      {isSignedOut ? texts.signedOut : needsUser ? texts.errorOther : texts.offline}
+      {needsUser && (
+        <button type="button" onClick={connect}>
+          {texts.retry}
+        </button>
+      )}
+    </p>
+  );
+}

@@ -1,0 +1,272 @@
+/** The chat in a host page, in StrictMode, on three nodes. The team chat's tests cover more of its use. SCREENSHOTS=FOLDER keeps pictures. */
+import { readFileSync } from "node:fs";
+import axe from "axe-core";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+
+import { isOnDisk, picture } from "../../../console/test/chromium.js";
+import { act, button, message, PHONE, react, say, thread } from "../../../examples/test/team-chat/pages.js";
+import { takePhoto } from "../../../examples/test/team-chat/samples.js";
+import { startNodes } from "../../typescript/test/support/cluster.js";
+import { launchChromium, launchFirefox } from "../../typescript/test/support/launch.js";
+import { serveSite } from "./site.js";
+
+const BOB = "auth|bob";
+let nodes: Awaited<ReturnType<typeof startNodes>>;
+let site: Awaited<ReturnType<typeof serveSite>>;
+let browser: Awaited<ReturnType<typeof launchChromium>>;
+
+beforeAll(async () => {
+  [nodes, site, browser] = await Promise.all([startNodes(3), serveSite(), launchChromium()]);
+});
+afterAll(() => Promise.all([browser.close(), site.close(), nodes.stop()]));
+
+const urlOf = (node) => `http://127.0.0.1:${nodes.port + 10 * (node - 1)}`;
+
+/** Repeats a request that the cluster cannot serve yet. */
+async function call(user, method, path, body?, node = 1) {
+  for (;;) {
+    const response = await fetch(`${urlOf(node)}/v1/rooms/${path}?user=${encodeURIComponent(user)}`, {
+      method,
+      body: JSON.stringify(body),
+    });
+    const reply = await response.json();
+    if (response.ok) return reply;
+    if (!reply.error.retry) throw new Error(reply.error.message);
+    await new Promise((resolve) => setTimeout(resolve, reply.error.retry_after_ms ?? 100));
+  }
+}
+
+function create(room, meta, others = [BOB]) {
+  return call("ann", "PUT", room, { members: others.map((user) => ({ user })), meta, receipts: true, if_missing: true });
+}
+
+async function post(user, room, data, fields = {}) {
+  const id = crypto.randomUUID();
+  await call(user, "POST", `${room}/messages`, { messages: [{ id, data, ...fields }] });
+  return id;
+}
+
+/** React reports a failed hydration, and every other misuse, as an error in the console. */
+async function open(user, room, { device = {}, expected = /net::ERR_/, ...options } = {}) {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, ...device });
+  page.setDefaultTimeout(60_000);
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(error.message));
+  page.on("console", (line) => line.type() === "error" && !expected.test(line.text()) && errors.push(line.text()));
+  onTestFinished(async () => {
+    await page.close();
+    expect(errors).toEqual([]);
+  });
+  await page.goto(site.addressOf({ user, url: urlOf(1), ...options }, room));
+  return page;
+}
+
+/** Expects no finding at all. The first heading is the host's task. */
+async function expectAccessible(page) {
+  await page.evaluate(`${axe.source}; undefined`);
+  const found = await page.evaluate(`axe.run({ rules: { "page-has-heading-one": { enabled: false } } })
+    .then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map((node) => id + node.html + node.failureSummary)).join())`);
+  expect.soft(found).toBe("");
+}
+
+async function inspect(page, step) {
+  for (const colorScheme of ["dark", "light"]) {
+    await page.emulateMedia({ colorScheme });
+    await expectAccessible(page);
+  }
+  const size = page.viewportSize();
+  await picture(page, `ui-${step}`);
+  await page.setViewportSize(size);
+}
+
+async function sendPhoto(page, text) {
+  await page.locator("input[type=file]").setInputFiles(await takePhoto(page, "meadow.jpg"));
+  await say(page, text);
+  await message(page, text).locator("img").waitFor();
+  await page.getByRole("progressbar").waitFor({ state: "detached" });
+}
+
+test("two people talk by name, with a photo that Back closes", async () => {
+  await create("dm:1", { direct: true });
+  await create("class:1", { title: "Watercolour class", topic: "Tuesdays at six" }, [BOB, "noor"]);
+  await post("noor", "class:1", "Which brushes should I bring?");
+  await post(BOB, "dm:1", "How did the **landscape** turn out?");
+  const ann = await open("ann", "");
+  const line = button(ann, /^Bob Ray/);
+  await line.focus();
+  await post("noor", "class:1", "And which paper?");
+  await ann.getByText("And which paper?").waitFor();
+  await inspect(ann, "inbox");
+  await ann.keyboard.press("Enter");
+  await ann.getByPlaceholder("Message Bob Ray").waitFor();
+  await sendPhoto(ann, "Here is my first try.");
+  await ann.keyboard.type("What do you think, @ra");
+  await ann.getByRole("option", { name: "Bob Ray" }).waitFor();
+  await inspect(ann, "suggestions");
+  await ann.keyboard.press("Enter");
+  await ann.keyboard.press("Enter");
+
+  const bob = await open(BOB, "", { device: PHONE });
+  await button(bob, /^Ann Lee/)
+    .getByText("@1")
+    .tap();
+  await ann.getByText("Seen", { exact: true }).waitFor();
+  await button(bob, "meadow.jpg").tap();
+  await bob.getByRole("dialog").waitFor();
+  await bob.goBack();
+  await bob.getByRole("dialog").waitFor({ state: "detached" });
+  await react(bob, "first try", "🎉");
+  await act(bob, "first try", "Reply in thread");
+  await thread(bob).getByPlaceholder("Reply").fill("A good start! Let the sky dry first.");
+  await thread(bob).getByLabel("Send").tap();
+  await bob.goBack();
+  await button(bob, "All conversations").tap();
+  await button(bob, /^Ann Lee/)
+    .and(bob.locator(":focus"))
+    .waitFor();
+
+  await message(ann, "What do you").hover();
+  await button(ann, "More actions").click();
+  await inspect(ann, "menu");
+  await ann.getByRole("menuitem", { name: "Delete" }).click();
+  await inspect(ann, "dialog");
+  await button(ann, "Cancel").click();
+  await button(ann, /^1 reply/).click();
+  await message(thread(ann), "good start").waitFor();
+  await inspect(ann, "thread");
+});
+
+test("offline, a reloaded conversation has its members; signing out deletes them", async () => {
+  await create("class:2", { title: "Offline" }, ["a1", "a2", "a3", "a4", "eve"]);
+  const eve = await open("eve", "class:2");
+  await sendPhoto(eve, "A meadow");
+  const ann = await open("ann", "class:2");
+  await expect.poll(() => ann.getByRole("img", { name: "meadow.jpg" }).evaluate((image) => image.naturalWidth)).toBeGreaterThan(0);
+  await expect.poll(() => ann.evaluate(() => JSON.stringify(localStorage))).toMatch(/a4\W+ann\W+eve/);
+  for (const text of ["A meadow", '"name":"class:2"']) await expect.poll(() => isOnDisk(ann, text)).toBe(true);
+
+  let isOffline = true;
+  await ann.routeWebSocket(/./, (socket) => (isOffline ? socket.close() : socket.connectToServer()));
+  await ann.route(/\/v1\//, (route) => route.abort());
+  await ann.evaluate(() => sessionStorage.setItem("isBackendDown", "1"));
+  await ann.reload();
+  await ann.getByPlaceholder("Message Offline").pressSequentially("Lovely, @<");
+  await ann.getByRole("option", { name: "<b>*Eve*</b>" }).click();
+  await ann.keyboard.press("Enter");
+  await inspect(ann, "offline");
+  isOffline = false;
+  await ann.evaluate(() => dispatchEvent(new Event("online")));
+  await eve.locator(".rk-mentioned mark", { hasText: "@<b>*Eve*</b>" }).waitFor();
+
+  await eve.evaluate("root.unmount()");
+  for (const [user, page] of Object.entries({ ann, eve })) {
+    await page.evaluate(`wipeChat("${user}")`);
+    expect(await isOnDisk(page, "A meadow")).toBe(false);
+    expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain("roomkeeper-ui");
+  }
+});
+
+test("right to left mirrors the layout, and an input method's Enter sends nothing", async () => {
+  await create("dm:2", { direct: true }, ["noor"]);
+  await post("noor", "dm:2", "مرحبا، متى يبدأ الدرس؟");
+  await post("ann", "dm:2", "At six (as always)!");
+  const ann = await open("ann", "dm:2", { locale: "ar", texts: { inbox: "الرسائل" } });
+  await ann.evaluate(() => document.documentElement.setAttribute("dir", "rtl"));
+  const left = async (locator) => (await locator.boundingBox()).x;
+  const row = message(ann, "At six");
+  expect(await left(ann.getByRole("navigation", { name: "الرسائل" }))).toBeGreaterThan(await left(row));
+  expect(await left(row.locator(".rk-avatar"))).toBeGreaterThan(await left(row.locator(".rk-body")));
+
+  const field = ann.getByRole("textbox");
+  const session = await ann.context().newCDPSession(ann);
+  await field.focus();
+  await session.send("Input.imeSetComposition", { text: "にほん", selectionStart: 3, selectionEnd: 3 });
+  await session.send("Input.dispatchKeyEvent", { type: "rawKeyDown", key: "Enter" });
+  await session.send("Input.insertText", { text: "日本" });
+  // Safari's order of events.
+  await session.send("Input.dispatchKeyEvent", { type: "rawKeyDown", key: "Enter", windowsVirtualKeyCode: 229 });
+  expect(await field.inputValue()).toBe("日本");
+  await field.press("Enter");
+  await act(ann, "日本", "React");
+  expect(await ann.getByRole("article").count()).toBe(3);
+  await inspect(ann, "rtl");
+});
+
+test("the parts work alone in an open room, whatever data it has, and no style reaches the host", async () => {
+  const root = await post("ann", "lobby", { type: "offer", price: 5 });
+  for (const data of [{ type: "offer" }, { text: 5 }, [1]]) await post("eve", "lobby", data);
+  const ann = await open("ann", "", { parts: { room: "lobby", thread: root }, theme: "dark", expected: /toFixed/ });
+  await message(thread(ann), "5.00 euros").waitFor();
+  await expect.poll(() => message(ann, "cannot be shown").count()).toBe(3);
+  await ann.locator(".composer textarea").fill("one two three four five six seven eight nine");
+  await ann.keyboard.press("Enter");
+  await message(ann, "nine").filter({ hasNotText: "Waiting" }).waitFor();
+  await ann.locator(".search input").fill("one two three four five six seven eight nine");
+  await ann.locator(".search a").click();
+  expect(await ann.evaluate("[place.room, location.hash]")).toEqual(["lobby", ""]);
+  await picture(ann, "ui-parts");
+
+  const styled = await ann.evaluate(() => {
+    const copy = document.body.appendChild(document.querySelector("main").cloneNode(true));
+    for (const element of copy.querySelectorAll("[class]")) element.removeAttribute("class");
+    const selectorsOf = (rule) => rule.selectorText ?? [...(rule.cssRules ?? [])].flatMap(selectorsOf);
+    const matched = selectorsOf(document.styleSheets[0]).flatMap((selector) => [...document.querySelectorAll(selector)]);
+    return [...new Set(matched.map((element) => (element.closest(".rk") ? "the chat" : element.tagName)))];
+  });
+  expect(styled).toEqual(["the chat"]);
+});
+
+test("a room of 100,000 messages needs few elements, wherever the reader is", async () => {
+  await create("class:3", { title: "Archive" });
+  const ids = Array.from({ length: 100_000 }, () => crypto.randomUUID());
+  for (let start = 0; start < ids.length; start += 1000) {
+    const messages = ids.slice(start, start + 1000).map((id, n) => ({ id, data: `Note ${start + n}.` }));
+    await call("ann", "POST", "class:3/messages", { messages });
+  }
+  const bob = await open(BOB, "class:3");
+  const counts = [];
+  async function countAt(note) {
+    await message(bob, `Note ${note}.`).waitFor();
+    counts.push(await bob.locator("*").count());
+  }
+  await countAt(0);
+  await bob.evaluate((id) => location.assign(`#class:3?message=${id}`), ids[50_000]);
+  await countAt(50_000);
+  await expect
+    .poll(async () => {
+      await bob.getByRole("log").evaluate((log) => log.scrollTo(0, 0));
+      counts.push(await bob.locator("*").count());
+      return Number(/\d+/.exec(await bob.locator(".rk-body").first().textContent()));
+    })
+    .toBeLessThan(49_000);
+  await button(bob, /new messages|Jump to latest/).click();
+  await countAt(99_999);
+  console.log(`At most ${Math.max(...counts)} elements`);
+  expect(Math.max(...counts)).toBeLessThan(1500);
+});
+
+test("Chromium and Firefox carry on when their node freezes", async () => {
+  await create("dm:3", { direct: true });
+  await post("ann", "dm:3", "Before");
+  const { owner } = await call("ann", "GET", "dm:3");
+  const url = [owner, ...[1, 2, 3].filter((node) => node !== owner)].map(urlOf);
+  const firefox = await launchFirefox();
+  onTestFinished(() => firefox.close());
+  const bob = await firefox.newPage({ background: false });
+  await bob.goto(site.addressOf({ user: BOB, url }, "dm:3"));
+  const ann = await open("ann", "dm:3", { url });
+  async function expectStored(...texts) {
+    const shown = `[...document.querySelectorAll(".rk-body, article .rk-pending")].map((one) => one.innerText).sort().join()`;
+    for (const page of [ann, bob]) await expect.poll(() => page.evaluate(shown), { interval: 250, timeout: 120_000 }).toBe(texts.join());
+  }
+  await expectStored("Before");
+
+  const pid = Number(new RegExp(`│ ${owner} +http.* (\\d+) +│`).exec(readFileSync(nodes.log, "utf8"))[1]);
+  process.kill(pid, "SIGSTOP");
+  onTestFinished(() => void process.kill(pid, "SIGCONT"));
+  await say(ann, "From Chromium");
+  await bob.evaluate(`document.querySelector("textarea").focus(); void document.execCommand("insertText", false, "From Firefox")`);
+  await bob.evaluate(`document.querySelector("[aria-label=Send]").click()`);
+  await expectStored("Before", "From Chromium", "From Firefox");
+  await expectAccessible(bob);
+});

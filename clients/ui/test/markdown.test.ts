@@ -1,0 +1,36 @@
+/** The Markdown of messages. */
+import { expect, test } from "vitest";
+
+import { type Markup, parse, plainSnippet, plainText } from "../src/message/markdown.js";
+
+/** Writes an element as `tag href[children]`. */
+const outline = (nodes: Markup["children"]): string =>
+  nodes
+    .map((node) => (typeof node === "string" ? node : `${node.tag}${node.href ? ` ${node.href}` : ""}[${outline(node.children)}]`))
+    .join("");
+
+test.each([
+  ["Try `ls *` and **then**\n_this_", "p[Try code[ls *] and strong[then]\nem[this]]"],
+  ["```\n<b>\n```\n- one\n- ~~two~~", "pre[<b>\n]ul[li[one]li[s[two]]]"],
+  ["# <img src=x onerror=alert(1)> &amp;", "p[# <img src=x onerror=alert(1)> &amp;]"],
+  ["![cat](http://127.0.0.1/cat.png)", "p[!a http://127.0.0.1/cat.png[cat]]"],
+  ["[run](javascript:alert(1)) setup.py", "p[[run](javascript:alert(1)) setup.py]"],
+  ["(see http://127.0.0.1/a_(b))", "p[(see a http://127.0.0.1/a_(b)[http://127.0.0.1/a_(b)])]"],
+])("formats %j", (text, expected) => {
+  expect(outline(parse(text))).toBe(expected);
+});
+
+test("deep nesting keeps its text, and loses its formatting", () => {
+  const stars = "*".repeat(1998);
+  expect(outline(parse(`${stars}deep${stars}`))).toBe(`p[${"strong[".repeat(19)}deep${"]".repeat(20)}`);
+});
+
+test("a preview has no formatting", () => {
+  expect(plainText("**Plan**\n\n1. `make`\n2. [ship](http://127.0.0.1/)")).toBe("Plan make ship");
+});
+
+test("a snippet loses its formatting, but no match", () => {
+  expect(plainSnippet(["The **", "plan", "** for `make`"])).toEqual(["The ", "plan", " for make"]);
+  const inAddress = ["[Read it](http://127.0.0.1/", "plan", ")"];
+  expect(plainSnippet(inAddress)).toEqual(inAddress);
+});

@@ -1,0 +1,38 @@
+/** The page of browser.test.ts. A server renders `Host` too. */
+import { StrictMode } from "react";
+import { hydrateRoot } from "react-dom/client";
+
+import { Chat, ChatProvider, Composer, Conversation, Inbox, Search, Thread, wipeChat } from "../dist/index.js";
+
+const PEOPLE = { ann: { name: "Ann Lee" }, "auth|bob": { name: "Bob Ray" }, eve: { name: "<b>*Eve*</b>" }, noor: { name: "نور حسن" } };
+
+function renderMessage({ message, body }) {
+  return message.data?.type === "offer" ? `${message.data.price.toFixed(2)} euros` : body;
+}
+
+export function Host({ parts, ...given }) {
+  const people = () => (sessionStorage.isBackendDown ? Promise.reject(new Error("the backend is down")) : PEOPLE);
+  const options = { ...given, people, renderMessage };
+  return (
+    <StrictMode>
+      {parts ? (
+        <ChatProvider {...options} place={{}} onNavigate={(place) => Object.assign(globalThis, { place })}>
+          <Search room={parts.room} className="search" />
+          <Composer room={parts.room} className="composer" />
+          <div style={{ display: "flex" }}>
+            <Inbox />
+            <Conversation room={parts.room} />
+            <Thread {...parts} />
+          </div>
+        </ChatProvider>
+      ) : (
+        <Chat {...options} style={{ height: "100dvh" }} />
+      )}
+    </StrictMode>
+  );
+}
+
+if (globalThis.document) {
+  const options = JSON.parse(new URLSearchParams(location.search).get("options"));
+  Object.assign(globalThis, { wipeChat, root: hydrateRoot(document.querySelector("main"), <Host {...options} />) });
+}
