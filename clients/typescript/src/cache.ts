@@ -1,6 +1,7 @@
 /** This device's copy of a room, for the current user. */
 import type { Account } from "./account.js";
 import type { Expiry } from "./expiry.js";
+import { ownersOf, retainThumbnails, type Thumbnail, thumbnailKey } from "./files/thumbnails.js";
 import type { Continuation } from "./lineage.js";
 import { lacksFiles, type Row, redactedIds, scrub } from "./rows.js";
 import type { Entry, Restore } from "./types.js";
@@ -53,6 +54,9 @@ export class RoomCache {
   #due: { readonly prefix: string; readonly ids: Set<string> } | undefined;
   /** The last deletion of rows. `load` waits for it. */
   #deleting: Promise<void> | undefined;
+  /** The thumbnails of one screen share a read, and those that arrive together share a write. */
+  #reading: Promise<readonly Entry[] | undefined> | undefined;
+  readonly #shown = new Map<string, Thumbnail>();
 
   constructor(
     private readonly name: string,
@@ -86,7 +90,7 @@ export class RoomCache {
     const ids = redactedIds(all);
     if (prefix === this.#prefix) {
       if (all[0] && all[0].offset <= oldest) void this.forget(oldest + 1);
-      if (all.some((row) => scrub(row, ids) !== row)) this.scrub();
+      if (all.some((row) => scrub(row, ids) !== row) || retainThumbnails(prefix, entries, all).length > 0) this.scrub();
     }
     const rows = all.filter((row) => row.offset > oldest).map((row) => scrub(row, ids));
     const delivered = rows.filter((row) => !row.acked);
@@ -125,7 +129,7 @@ export class RoomCache {
         const all = new Set([...redactedIds(rows), ...due.ids]);
         return rows.filter((row) => scrub(row, all) !== row).map((row): Entry => [keyOf(prefix, row.offset), scrub(row, all)]);
       };
-      void this.vault.rewrite(select, prefix, begin);
+      void this.#rewrite(select, begin);
       // The outbox may have held the content, even if no row does.
       this.vault.compact();
     }
@@ -134,8 +138,9 @@ export class RoomCache {
 
   /** Deletes the rows before an offset. */
   forget(before = Number.MAX_SAFE_INTEGER): Promise<void> {
+    const start = keyOf(this.#prefix, 0);
     const end = keyOf(this.#prefix, before);
-    this.#deleting = this.vault.rewrite((entries) => entries.filter(([key]) => key < end).map(([key]) => [key, undefined]), this.#prefix);
+    this.#deleting = this.#rewrite((entries) => entries.filter(([key]) => key >= start && key < end).map(([key]) => [key, undefined]));
     return this.#deleting;
   }
 
@@ -148,7 +153,7 @@ export class RoomCache {
       row.offset < from && belongsTo(row, former) ? { ...row, life } : undefined,
     ];
     const formerRows = (entries: readonly Entry[]) => rowsOf(entries).filter((row) => row.life !== life);
-    this.#deleting = this.vault.rewrite((entries) => formerRows(entries).map(move), prefix);
+    this.#deleting = this.#rewrite((entries) => formerRows(entries).map(move));
     return { ...former, life, current, isReplaced: true, read: Math.min(former.read, from - 1) };
   }
 
@@ -160,6 +165,40 @@ export class RoomCache {
   /** Deletes everything. */
   async erase(): Promise<void> {
     await Promise.all([this.vault.write([[this.metaKey, undefined]]), this.forget()]);
+  }
+
+  /** Returns `undefined` unless a saved message has this thumbnail. */
+  async thumbnail(id: string): Promise<{ readonly saved: Thumbnail | undefined } | undefined> {
+    if (this.account.user === undefined) return undefined;
+    this.#reading ??= this.vault.list(this.#prefix).finally(() => (this.#reading = undefined));
+    const entries = (await this.#reading) ?? [];
+    const key = thumbnailKey(this.#prefix, id);
+    if (!ownersOf(this.#prefix, rowsOf(entries)).has(key)) return undefined;
+    return { saved: entries.find(([other]) => other === key)?.[1] as Thumbnail | undefined };
+  }
+
+  /** Saves a thumbnail, if its message is still saved. */
+  keepThumbnail(id: string, thumbnail: Thumbnail): void {
+    const prefix = this.#prefix;
+    const isDue = this.#shown.size > 0;
+    this.#shown.set(thumbnailKey(prefix, id), thumbnail);
+    if (isDue) return;
+    void this.vault.rewrite((entries) => {
+      const changes = retainThumbnails(prefix, entries, rowsOf(entries), this.#shown);
+      this.#shown.clear();
+      return changes;
+    }, prefix);
+  }
+
+  /** Changes rows, and deletes the thumbnails that no row names afterwards. */
+  #rewrite(select: (entries: readonly Entry[]) => Entry[], begin?: () => void): Promise<void> {
+    const prefix = this.#prefix;
+    const withThumbnails = (entries: readonly Entry[]): Entry[] => {
+      const changes = select(entries);
+      const rows = rowsOf([...new Map([...entries, ...changes])]);
+      return [...changes, ...retainThumbnails(prefix, entries, rows)];
+    };
+    return this.vault.rewrite(withThumbnails, prefix, begin);
   }
 
   get #prefix(): string {

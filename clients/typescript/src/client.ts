@@ -175,7 +175,7 @@ class ClientState {
       hasRejoined: (room) => this.#rooms.get(room)?.subscription.hasRejoined === true,
     });
     this.#attachments = new Attachments(this.#queue, this.#delivery, this.#connection, this.#tabs, files);
-    this.#downloads = new Downloads(this.#connection, this.#queue, files);
+    this.#downloads = new Downloads(this.#connection, this.#queue, files, (name) => this.#cache(name));
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
       room: (name) => this.#rooms.open(name),
       loaded: () => this.#loaded().map((room) => room.name),

@@ -24,7 +24,7 @@ it("a player keeps its position, speed and pause across expired links and an out
     return route.fulfill({ status: 206, contentType: "audio/wav", headers, body });
   });
   await page.evaluate(`import("/files/show.js").then(({ showFile }) => {
-    showFile(document.body.appendChild(new Audio()), { url: link, forget() {} }, { state: client.connection });
+    showFile(document.body.appendChild(new Audio()), { find: link, forget() {} }, { state: client.connection });
   })`);
   const player = page.locator("audio[src]");
   const state = () =>

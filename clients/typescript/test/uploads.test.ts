@@ -9,7 +9,7 @@ import { BYTES, FILE_OUTBOX } from "../src/group.js";
 import { createClient, type Entry, memoryStorage, type Storage } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
 import { pause } from "../src/time.js";
-import { close, connect, page, pass, server, storage } from "./support/fake-device.js";
+import { close, connect, disk, page, pass, server, storage } from "./support/fake-device.js";
 import { refusal } from "./support/fake-files.js";
 import { Refusal } from "./support/fake-room.js";
 import { JPEG } from "./support/photos.js";
@@ -737,6 +737,16 @@ describe("pictures", () => {
       ["pixels", 1_200, "image/webp 360x480"],
       ["broken", undefined, undefined],
     ]);
+  });
+
+  it("the sender's device keeps the thumbnail that it has shown", async () => {
+    const { client, room } = await page({ storage: shared(), connect: false });
+    room.send({}, { files: [jpeg] });
+    await until(() => pending(client)[0]!.files![0]!.thumbnail);
+    await settled(room.fileUrl(pending(client)[0]!.files![0]!.thumbnail!));
+    client.connect();
+    await settled(client.outbox.drained());
+    await expect.poll(disk).toContain(btoa("image/jpeg 360x480"));
   });
 
   it("a canvas that gives noise draws no thumbnail", async () => {

@@ -80,10 +80,7 @@ export class UnsentBytes {
     if (value instanceof Blob) return value;
     if (typeof value !== "string") throw lost();
     try {
-      const text = atob(value);
-      const bytes = new Uint8Array(text.length);
-      for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
-      return new Blob([bytes]);
+      return fromBase64(value);
     } catch (cause) {
       throw lost(cause);
     }
@@ -116,7 +113,14 @@ export async function writeTo(storage: Storage, entries: readonly Entry[]): Prom
   return storage.write(encoded);
 }
 
-function toBase64(buffer: ArrayBuffer): string {
+export function fromBase64(base64: string): Blob {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return new Blob([bytes]);
+}
+
+export function toBase64(buffer: ArrayBuffer): string {
   const bytes = new Uint8Array(buffer);
   let text = "";
   for (let at = 0; at < bytes.length; at += STEP) text += btoa(Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + STEP)));

@@ -1,4 +1,5 @@
 /** Reads files: those of unsent messages from this device, and others from the server. */
+import type { RoomCache } from "../cache.js";
 import { type Connection, closed } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
 import type { Extras } from "../extras.js";
@@ -7,6 +8,7 @@ import { whenSettled } from "../online.js";
 import type { Queue } from "../queue.js";
 import { background } from "../time.js";
 import type { Target } from "../wire.js";
+import { fromBase64, toBase64 } from "./bytes.js";
 import type { Received } from "./http.js";
 import { OCTET_STREAM } from "./inputs.js";
 import { showFile } from "./show.js";
@@ -36,6 +38,7 @@ interface Link {
 interface Preview {
   readonly room: string;
   readonly message: string;
+  readonly blob: Promise<Blob>;
   readonly url: Promise<string>;
   isStored: boolean;
 }
@@ -59,6 +62,7 @@ export class Downloads {
     private readonly connection: Connection,
     private readonly queue: Queue,
     private readonly files: Extras["files"],
+    private readonly cache: (room: string) => RoomCache,
   ) {
     queue.store.subscribe(() => this.#revoke((preview, id) => !preview.isStored && !this.#unsent(preview.room, id)));
   }
@@ -75,8 +79,15 @@ export class Downloads {
 
   show(target: () => Target, id: string, element: FileElement, options: ShowOptions | undefined): () => void {
     if (typeof element?.src !== "string") throw new TypeError("element: expected an <img>, a <video> or an <audio>");
-    const source = { url: () => this.url(target(), id), forget: () => this.#links.delete(`${target().room}/${id}`) };
-    return showFile(element, source, this.connection, options);
+    // After a failure a link is used: the saved copy may be damaged, or the page may forbid `blob:` URLs.
+    let needsLink = "play" in element;
+    const find = async (signal: AbortSignal): Promise<string | Blob> =>
+      (needsLink ? undefined : await this.#thumbnail(target(), id, signal)) ?? this.url(target(), id);
+    const forget = (): void => {
+      needsLink = true;
+      this.#links.delete(`${target().room}/${id}`);
+    };
+    return showFile(element, { find, forget }, this.connection, options);
   }
 
   async download(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
@@ -107,11 +118,12 @@ export class Downloads {
   }
 
   /** The server has stored a group. */
-  stored({ bytes = {} }: Group): void {
-    for (const id of Object.keys(bytes)) {
+  stored(group: Group): void {
+    for (const id of Object.keys(group.bytes ?? {})) {
       const preview = this.#previews.get(id);
       if (!preview) continue;
       preview.isStored = true;
+      if (filesOf(group).some(({ thumbnail }) => thumbnail === id)) this.#keep(group.room, id, preview.blob);
       background(() => this.#revoke((other) => other === preview), LINGER_MS);
     }
   }
@@ -128,6 +140,28 @@ export class Downloads {
     this.#links.clear();
   }
 
+  /** Reads the thumbnail of a saved message from the device, or else downloads and saves it. `undefined` for any other file. */
+  async #thumbnail(target: Target, id: string, signal: AbortSignal): Promise<Blob | undefined> {
+    await this.queue.loaded;
+    if (this.connection.isClosed) throw closed();
+    const found = await this.cache(target.room).thumbnail(id);
+    if (!found) return undefined;
+    if (found.saved) return withSafeType(fromBase64(found.saved.base64), found.saved.type);
+    const blob = this.download(target, id, signal);
+    this.#keep(target.room, id, blob);
+    return blob;
+  }
+
+  #keep(room: string, id: string, blob: Promise<Blob>): void {
+    const encoded = blob.then(async (bytes) => ({ type: bytes.type, base64: toBase64(await bytes.arrayBuffer()) }));
+    encoded.then(
+      (thumbnail) => this.connection.isClosed || this.cache(room).keepThumbnail(id, thumbnail),
+      () => {
+        // The element that shows it has the error, and the server has the thumbnail.
+      },
+    );
+  }
+
   #unsent(room: string, id: string): Group | undefined {
     return this.queue.uploads().find((group) => group.room === room && group.bytes![id] !== undefined);
   }
@@ -140,8 +174,9 @@ export class Downloads {
   #preview(group: Group, id: string): Promise<string> {
     const known = this.#previews.get(id);
     if (known) return known.url;
-    const url = this.#read(group, id).then((blob) => URL.createObjectURL(blob));
-    this.#previews.set(id, { room: group.room, message: group.id, url, isStored: false });
+    const blob = this.#read(group, id);
+    const url = blob.then((bytes) => URL.createObjectURL(bytes));
+    this.#previews.set(id, { room: group.room, message: group.id, blob, url, isStored: false });
     url.catch(() => this.#previews.delete(id));
     return url;
   }

@@ -9,7 +9,8 @@ const RETRY_MS = [0, 2_000, 10_000, 60_000];
 const NEEDS_BYTES = ["waiting", "seeking", "stalled"];
 
 export interface Source {
-  readonly url: () => Promise<string>;
+  /** A link, or the bytes of a thumbnail. */
+  readonly find: (signal: AbortSignal) => Promise<string | Blob>;
   /** Drops the cached link, whose token may have been revoked. */
   readonly forget: () => void;
 }
@@ -21,6 +22,7 @@ export function showFile(target: FileElement, source: Source, connection: Connec
   const { signal } = listening;
   /** Missing until the first link, and after a failure. */
   let shown: string | undefined;
+  let objectUrl = "";
   let isAsking = false;
   /** What the user wants. Chromium pauses a player that fails. */
   let isPlaying = false;
@@ -48,10 +50,13 @@ export function showFile(target: FileElement, source: Source, connection: Connec
     if (isAsking) return;
     isAsking = true;
     clearTimeout(timer);
-    const url = await source.url().catch((error: RoomkeeperError) => error);
+    const found = await source.find(signal).catch((error: RoomkeeperError) => error);
     isAsking = false;
-    if (signal.aborted || url === shown) return;
-    if (typeof url !== "string") return fail(url);
+    if (signal.aborted || found === shown) return;
+    if (found instanceof Error) return fail(found);
+    URL.revokeObjectURL(objectUrl);
+    if (found instanceof Blob) objectUrl = URL.createObjectURL(found);
+    const url = found instanceof Blob ? objectUrl : found;
     shown = url;
     if (player?.src) continueAt(player, url, player.error ? !isPlaying : player.paused);
     else element.src = url;
@@ -78,6 +83,7 @@ export function showFile(target: FileElement, source: Source, connection: Connec
     unsubscribe();
     clearTimeout(timer);
     element.removeAttribute("src");
+    URL.revokeObjectURL(objectUrl);
     if (!player) return;
     player.load();
     player.currentTime = 0;
