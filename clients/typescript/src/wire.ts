@@ -1,5 +1,5 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
-import type { Badges, Mentions, NotifyLevel, RoomMeta, Seen, UnreadThread } from "./conversation/types.js";
+import type { Badges, Mentions, NotifyLevel, ShownMeta, Seen, UnreadThread } from "./conversation/types.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import { RoomkeeperError } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
@@ -100,7 +100,7 @@ export interface Summary {
   threads?: UnreadThread[];
   /** Set if an answer or the grant has marked more than `committed`. */
   read?: number;
-  meta?: RoomMeta;
+  meta?: ShownMeta;
   members?: string[];
   member_count?: number;
   receipts?: true;

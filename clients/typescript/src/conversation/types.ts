@@ -14,6 +14,12 @@ export interface RoomMeta {
   readonly [key: string]: Json | undefined;
 }
 
+/** A description as the inbox has it. The server does not check these two types: any manager of the room can store other JSON. */
+export interface ShownMeta extends RoomMeta {
+  readonly title?: string;
+  readonly picture?: string;
+}
+
 /** What `room.describe` replaces. A missing field stays as it is. */
 export interface Description {
   /** `{}` removes the description. */
@@ -73,7 +79,7 @@ export interface ConversationInfo {
   readonly threadMentions?: number;
   /** The 20 threads with the newest of those replies, the newest first. */
   readonly threads?: readonly UnreadThread[];
-  readonly meta?: RoomMeta;
+  readonly meta?: ShownMeta;
   /** The first five users with a grant, by name. Only in rooms with `meta` or at most 100 grants. */
   readonly firstMembers?: readonly string[];
   /** Number of grants, in the same rooms. `members` counts who is present. */
