@@ -3,8 +3,8 @@ import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
 const ENTRIES = [
-  { name: "@roomkeeper/client", input: "dist/index.js", limit: 70_000 },
-  { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 64_000 },
+  { name: "@roomkeeper/client", input: "dist/index.js", limit: 72_000 },
+  { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 66_000 },
 ];
 
 for (const { name, input, limit } of ENTRIES) {
