@@ -120,6 +120,8 @@ export interface Recipient {
   offset: number;
   unread: number;
   mentions?: number;
+  /** The offset of a deleted message that the user was notified of. Replace that push, but send no second mail. */
+  replaces?: number;
 }
 
 export interface RoomUnread<Data = Json> {

@@ -1,0 +1,136 @@
+/** Follows docs/quickstart.md and docs/marketplace.md as printed, on other ports. It needs the registries of npm and PyPI. */
+import { join } from "node:path";
+import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
+import { picture } from "../../console/test/chromium.js";
+import { Guide } from "./support/guide.js";
+import { PATIENCE_MS, repository } from "./support/program.js";
+
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await launchChromium();
+});
+afterAll(() => browser.close());
+
+async function open(address: string, options: BrowserContextOptions = {}): Promise<Page> {
+  const page = await browser.newPage(options);
+  page.setDefaultTimeout(PATIENCE_MS);
+  page.on("pageerror", (error) => expect.soft(error).toBeUndefined());
+  onTestFinished(() => page.close());
+  await page.goto(address);
+  return page;
+}
+
+const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name });
+const field = (page: Page) => page.getByPlaceholder(/^Message /);
+
+async function say(page: Page, text: string): Promise<void> {
+  await field(page).pressSequentially(text);
+  await field(page).press("Enter");
+}
+
+async function chooseAction(page: Page, text: string, action: string): Promise<void> {
+  const message = page.getByRole("article").filter({ hasText: text });
+  await message.hover();
+  await message.getByRole("button", { name: "More actions" }).click();
+  await page.getByRole("menuitem", { name: action }).click();
+}
+
+test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, async (framework) => {
+  const guide = await Guide.open("docs/quickstart.md");
+  const project = join(guide.checkout, "../tutoring");
+  await guide.install(guide.commands("Install").join(""), guide.checkout);
+  const startCluster = () => guide.start(guide.commands("Start the cluster").join(""), project);
+  const cluster = startCluster();
+  await cluster.says(/Ready: /);
+  const section = `Run it with ${framework}`;
+  for (const heading of ["Write the backend", "Write the page", section]) guide.saveFiles(heading, project);
+  const [build, serve] = guide.commands(section);
+  await guide.install(build!, project);
+  const site = guide.start(serve!, project);
+  const address = await site.says(/Local: +(http:[/\d.:]+\d)/);
+  for (const [route, status] of Object.entries({ session: 401, unread: 400 })) {
+    expect((await fetch(`${address}/api/${route}`, { method: "POST" })).status).toBe(status);
+  }
+  const signIn = (name: string, link: string) => open(link, { httpCredentials: { username: `${name}@example.com`, password: "secret" } });
+
+  const ann = await signIn("ann", address);
+  await button(ann, "Write to Bob").click();
+  await field(ann).pressSequentially("@");
+  await ann.getByRole("option", { name: "Bob" }).click();
+  await ann.locator("input[type=file]").setInputFiles(join(repository, "docs/console.png"));
+  await button(ann, "Remove console.png").waitFor();
+  await say(ann, "is my homework right?");
+  const link = await site.says(/to: 'bob@example.com'.*@Bob is my homework right\?.*Answer at ([^']+)'/s);
+
+  const bob = await signIn("bob", address);
+  await bob.getByTitle("Unread mentions").waitFor();
+  await bob.goto(link);
+  const photo = bob.getByRole("article").getByRole("img", { name: "console.png" });
+  await expect.poll(() => photo.evaluate((image: HTMLImageElement) => image.naturalWidth)).toBeGreaterThan(0);
+  await ann.getByText("Seen", { exact: true }).waitFor();
+  await bob.getByRole("searchbox").fill("homework");
+  await bob.locator("mark", { hasText: "homework" }).waitFor();
+  const cy = await signIn("cy", link);
+  await cy.getByText("You are not a member").waitFor();
+
+  // The cluster's second start keeps its key and its messages.
+  await cluster.stop();
+  await startCluster().says(/Ready: /);
+  await say(bob, "Yes, well done");
+  await ann.getByRole("article").getByText("well done").waitFor();
+  await picture(ann, `quickstart-${framework}`);
+});
+
+test("the marketplace", { timeout: 900_000 }, async () => {
+  const guide = await Guide.open("docs/marketplace.md");
+  const activate = "source venv/bin/activate\n";
+  await guide.install(`python3 -m venv venv\n${activate}${guide.commands("Install").join("")}`, guide.checkout);
+  const port = guide.sandbox.toReal("7790");
+  // The reader waits between the two blocks.
+  const commands = guide.commands("Run it").join("read -r\n").replaceAll(":8000", `:${port}`);
+  const terminal = guide.start(activate + commands, guide.checkout, { UVICORN_PORT: port });
+  await terminal.says(/Ready: /);
+  terminal.write("");
+  const address = await terminal.says(/Uvicorn running on (\S+)/);
+  async function signIn(name: string): Promise<Page> {
+    const page = await open(address);
+    await page.getByLabel("Name").fill(name);
+    await page.getByLabel("Password").fill(`${name}-secret`);
+    await button(page, "Sign in").click();
+    return page;
+  }
+  const ann = await signIn("ann");
+  const bob = await signIn("bob");
+  const mia = await signIn("mia");
+
+  await button(ann, "Ask").click();
+  await say(ann, "Is it for sale?");
+  await terminal.says(/mail to bob@example.com.*Is it for sale\?/);
+  await button(bob, "Red bicycle").click();
+  await ann.getByText("Seen", { exact: true }).waitFor();
+
+  await say(ann, "By gift card?");
+  await ann.getByText("Please keep payments on the marketplace.").waitFor();
+
+  bob.once("dialog", (dialog) => dialog.accept("Spam"));
+  await chooseAction(bob, "Is it for sale?", "Report");
+  await bob.getByText("The moderators have your report.").waitFor();
+  await chooseAction(ann, "Is it for sale?", "Delete");
+  await ann.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+  await bob.getByRole("article").getByText("Is it for sale?").waitFor({ state: "detached" });
+  expect(await bob.getByText("gift card").count()).toBe(0);
+  await button(mia, "Refresh").click();
+  await mia.getByText("Is it for sale?").waitFor();
+  await button(mia, "Mute for 10 min").click();
+  await ann.getByText("You cannot write here until").waitFor();
+
+  await button(bob, "Block").click();
+  await button(bob, "Unblock").waitFor();
+  await say(bob, "Goodbye");
+  await bob.getByText("You cannot write to this person.").waitFor();
+  await picture(ann, "market");
+});
