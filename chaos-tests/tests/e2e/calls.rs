@@ -233,7 +233,7 @@ async fn drill_posts_nothing_until_it_is_resumed() {
         assert!(begun.elapsed() < LIMIT, "the list does not name the pause");
         sleep(Duration::from_millis(100)).await;
     }
-    assert!(run(&drill, &["doctor"], 1).await.contains("outbound resume"));
+    assert_eq!(run(&drill, &["doctor"], 1).await.matches("outbound resume").count(), 1);
     for listener in [&service, &receiver] {
         assert!(timeout(Duration::ZERO, listener.accept()).await.is_err());
     }

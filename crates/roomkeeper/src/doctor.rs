@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use roomkeeper_cluster::pause;
 use roomkeeper_monitoring::doctor::{Examination, Finding, Latency, ROUTE, Topic, diagnose};
 use roomkeeper_text::duration_text;
 use serde_json::json;
@@ -37,6 +38,8 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     );
     let examination = examination?;
     let mut findings = diagnose(&examination);
+    // The pause has its own finding, and no receiver needs a repair.
+    findings.retain(|finding| !finding.text.contains(pause::NOTICE));
     for finding in &mut findings {
         blame_certificate(finding, &picture);
     }
