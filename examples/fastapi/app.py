@@ -11,7 +11,7 @@ from fastapi import FastAPI, HTTPException, Request
 from fastapi.responses import FileResponse, JSONResponse
 from fastapi.staticfiles import StaticFiles
 from market import ACCOUNTS, LISTINGS, NODES, Listing, User, key, name_room, rooms
-from roomkeeper import RefusedError, RoomkeeperError
+from roomkeeper import RefusedError, RoomkeeperError, WebhookError
 
 
 @asynccontextmanager
@@ -34,6 +34,11 @@ def explain_failure(request: Request, error: RoomkeeperError) -> JSONResponse:
     logging.error("%s %s failed", request.method, request.url.path, exc_info=error)
     # Every route of this backend is safe to repeat.
     return JSONResponse({"detail": "Messaging is unavailable. Please try again."}, 503)
+
+
+@app.exception_handler(WebhookError)
+def refuse_signature(_: Request, error: WebhookError) -> JSONResponse:
+    return JSONResponse({"detail": str(error)}, 400)
 
 
 @app.get("/")

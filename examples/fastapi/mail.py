@@ -8,9 +8,9 @@ from email.header import Header
 from email.mime.text import MIMEText
 from email.utils import formatdate
 
-from fastapi import APIRouter, HTTPException, Request
+from fastapi import APIRouter, Request
 from market import ACCOUNTS, read_text
-from roomkeeper import WebhookError, WebhookSecret
+from roomkeeper import WebhookSecret
 from roomkeeper.types import Recipient, RoomUnread
 
 SMTP_SERVER = os.environ.get("SMTP_SERVER")
@@ -21,10 +21,7 @@ router = APIRouter()
 
 @router.post("/hooks/unread", status_code=204)
 async def receive_event(request: Request) -> None:
-    try:
-        event = secret.verify(await request.body(), request.headers)
-    except WebhookError as error:
-        raise HTTPException(400, str(error)) from error
+    event = secret.verify(await request.body(), request.headers)
     # `room.cleared` is of no use here: a mail cannot be taken back.
     if event["type"] == "room.unread":
         for recipient in event["data"]["users"]:

@@ -2,25 +2,22 @@
 
 import os
 import re
-import secrets
 import sqlite3
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Annotated, Any
 from uuid import UUID
 
-from fastapi import APIRouter, Body, Depends, Header, HTTPException, Request
+from fastapi import APIRouter, Body, Depends, HTTPException, Request
 from fastapi.responses import JSONResponse
 from market import ACCOUNTS, User, parse_parties, read_text, require_moderator, rooms
-from roomkeeper import answer_check
-from roomkeeper.types import CheckedMessage, CheckRequest, Item
+from roomkeeper import WebhookSecret, answer_check
+from roomkeeper.types import CheckedMessage, Item
 
 BLOCKED = "You cannot write to this person."
 NOT_FOUND = "There is no such message."
 OUTSIDE_PAYMENT = re.compile(r"wire transfer|gift card", re.IGNORECASE)
-# The file of `service add --header-file`, with the one line `Authorization: Bearer KEY`.
-_, _, CHECK_KEY = Path(os.environ.get("CHECK_HEADERS", "check.headers")).read_text().split()
 
+secret = WebhookSecret.from_file(os.environ.get("CHECK_SECRET", "check.secret"))
 router = APIRouter()
 # The routes that use it are async, so they share one thread.
 database = sqlite3.connect(os.environ.get("DATABASE", "market.db"), isolation_level=None)
@@ -35,10 +32,8 @@ database.executescript("""
 
 
 @router.post("/hooks/check")
-async def check_messages(request: Request, authorization: Annotated[str, Header()] = "") -> JSONResponse:
-    if not secrets.compare_digest(authorization.encode(), f"Bearer {CHECK_KEY}".encode()):
-        raise HTTPException(401, "Only the cluster may ask this.")
-    check: CheckRequest = await request.json()
+async def check_messages(request: Request) -> JSONResponse:
+    check = secret.verify_check(await request.body(), request.headers)
     has_block = any(is_blocked(check["from"], party) for party in parse_parties(check["room"]))
     return JSONResponse(answer_check(check, [BLOCKED if has_block else find_objection(each) for each in check["messages"]]))
 

@@ -1,4 +1,4 @@
-"""The marketplace of examples/fastapi, set up as in docs/marketplace.md."""
+"""The marketplace of examples/fastapi. examples/test/guides.test.ts runs its guide and its page."""
 
 import base64
 import re
@@ -28,8 +28,7 @@ def mail() -> Iterator[FakeMail]:
 
 @pytest.fixture
 def market(node: Node, mail: FakeMail, tmp_path: Path) -> Iterator[httpx.Client]:
-    headers, secret = tmp_path / "check.headers", tmp_path / "webhook.secret"
-    headers.write_text(f"Authorization: Bearer {secrets.token_hex()}\n")
+    secret = tmp_path / "hooks.secret"
     secret.write_text(f"whsec_{base64.b64encode(secrets.token_bytes()).decode()}\n")
     command = [sys.executable, "-m", "uvicorn", "--port", "0", "--app-dir", REPOSITORY / "examples/fastapi", "app:app"]
     variables = {
@@ -37,7 +36,7 @@ def market(node: Node, mail: FakeMail, tmp_path: Path) -> Iterator[httpx.Client]
         "ROOMKEEPER_URL": node.url,
         "ROOMKEEPER_CA": str(node.ca),
         "TOKEN_KEY": str(node.key_file),
-        "CHECK_HEADERS": str(headers),
+        "CHECK_SECRET": str(secret),
         "WEBHOOK_SECRET": str(secret),
         "DATABASE": str(tmp_path / "market.db"),
         "SMTP_SERVER": mail.address,
@@ -45,8 +44,8 @@ def market(node: Node, mail: FakeMail, tmp_path: Path) -> Iterator[httpx.Client]
     with running(command, variables, "Uvicorn running") as output, ExitStack() as stack:
         url = re.findall(r"running on (\S+)", output)[0]
         for kind, flags in {
-            "service": ["--to", f"{url}/hooks/check", "--header-file", headers],
-            "check": ["--rooms", "dm:*", "--service", "market", "--timeout", "10s"],
+            "service": ["--to", f"{url}/hooks/check"],
+            "check": ["--rooms", "dm:*", "--service", "market", "--secret-file", secret, "--timeout", "10s"],
             "webhook": ["--rooms", "dm:*", "--url", f"{url}/hooks/unread", "--secret-file", secret, "--notify", "--delay", "1s"],
         }.items():
             node.run(kind, "add", "market", *flags)
@@ -79,7 +78,7 @@ def guards_refuse_strangers(market: httpx.Client) -> None:
     assert market.get("/").headers["content-type"].startswith("text/html")
     assert market.get("/people").status_code == 401
     assert market.post("/session", auth=("ann", "wrong")).status_code == 401
-    assert market.post("/hooks/check", json={}, headers={"authorization": "Bearer wrong"}).status_code == 401
+    assert market.post("/hooks/check", json={}).status_code == 400
     assert market.post("/hooks/unread", json={"type": "room.unread"}).status_code == 400
 
 
