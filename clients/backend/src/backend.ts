@@ -82,9 +82,9 @@ export class Backend {
   }
 
   /** Adds a member, or replaces their actions. */
-  async grant(room: string, user: string, { actions, since, ...unknown }: GrantOptions = {}): Promise<void> {
+  async grant(room: string, user: string, { actions, since, unread, ...unknown }: GrantOptions = {}): Promise<void> {
     refuseUnknown(unknown);
-    await this.request("POST", `${pathOfRoom(room)}/grant`, { user, actions, since });
+    await this.request("POST", `${pathOfRoom(room)}/grant`, { user, actions, since, unread });
   }
 
   /** Removes a member. */

@@ -45,6 +45,8 @@ export interface GrantOptions {
   actions?: readonly Action[];
   /** `now` hides the earlier messages from a new member. */
   since?: "beginning" | "now";
+  /** With `false`, a new member starts with nothing unread. */
+  unread?: boolean;
 }
 
 export interface Grant {

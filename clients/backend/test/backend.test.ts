@@ -1,23 +1,26 @@
 /** Against a real node with TLS and two token keys. */
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import names from "../../direct-names.json";
 import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
-import { Backend, SigningKey } from "../src/index.js";
+import { answerCheck, Backend, SigningKey, WebhookSecret } from "../src/index.js";
 
 const folder = mkdtempSync(join(tmpdir(), "roomkeeper-backend-"));
 const key = new SigningKey(SECRET, { secret: true });
 let url: string;
 let backend: Backend;
 
+const run = (program, args) =>
+  execFileSync(program, args.split(" "), { cwd: folder, env: { PATH: process.env["PATH"], HOME: folder }, stdio: "pipe" });
 const connect = (user, options = {}) => new Backend({ url, user, key, ca: readFileSync(join(folder, "node.crt")), ...options });
 
 beforeAll(async () => {
-  const run = (program, args) => execFileSync(program, args.split(" "), { cwd: folder, env: { PATH: process.env["PATH"] }, stdio: "pipe" });
   run(process.env["ROOMKEEPER_BIN"], "token key --out token-2.key");
   run(
     "openssl",
@@ -87,6 +90,20 @@ test("opening a conversation readmits only that user, keeps their actions, and w
   expect(await membersOf(room)).toEqual(["ann", "fay"]);
   await backend.delete(room);
   expect(await backend.direct("ann", "fay")).toBe(room);
+});
+
+test("a real check is verified, and its reason reaches the sender", async () => {
+  const server = createServer(async (request, response) => {
+    const check = await secret.verifyCheck(request);
+    response.end(JSON.stringify(answerCheck(check, [`No, ${check.from}`])));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  const operate = (args) =>
+    run(process.env["ROOMKEEPER_BIN"], `${args} --url ${url} --ca node.crt --token ${key.sign("olga", {}, { role: "admin" })}`);
+  operate(`service add strict --to http://127.0.0.1:${server.address().port}`);
+  const secret = new WebhookSecret(String(operate("check add strict --rooms checked --service strict --timeout 60s")));
+  await expect(backend.publish("checked", "hi")).rejects.toMatchObject({ code: "invalid", reason: "No, site" });
 });
 
 test("an untrusted certificate names the option that helps", async () => {

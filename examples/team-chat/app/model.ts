@@ -64,6 +64,8 @@ export interface Notice {
   tag: string;
   /** The address of the message. */
   url: string;
+  /** It only replaces the notification of a deleted message. */
+  isSilent?: boolean;
 }
 
 /** What the page needs before a user signs in. */

@@ -10,7 +10,7 @@ import type { WebPush } from "./push.ts";
 const HANDLED_MAX = 10_000;
 const VERBS = { mention: "mentioned you", reply: "replied", message: "wrote" };
 
-function noticeOf({ room, tag, meta, user, reason, message }: Notification<Entry>): Notice | undefined {
+function noticeOf({ room, tag, meta, user, reason, message, replaces }: Notification<Entry>): Notice | undefined {
   const conversation = conversationOf(room, user, meta);
   if (!conversation) return undefined;
   const { id, from, ref, data } = message;
@@ -21,6 +21,7 @@ function noticeOf({ room, tag, meta, user, reason, message }: Notification<Entry
     body: previewOf(message),
     tag,
     url: `/?user=${user}#${room}?${new URLSearchParams({ ...(ref && { thread: ref }), message: id })}`,
+    ...(replaces !== undefined && { isSilent: true }),
   };
 }
 
@@ -42,8 +43,8 @@ export class Notifier {
   }
 
   async #notify(notification: Notification<Entry>): Promise<void> {
-    const { user, room, life, offset } = notification;
-    const key = `${user} ${room} ${life} ${offset}`;
+    const { user, room, life, offset, replaces } = notification;
+    const key = `${user} ${room} ${life} ${offset} ${replaces}`;
     const notice = noticeOf(notification);
     if (!notice || user === BACKEND || this.#handled.has(key)) return;
     this.#handled.add(key);

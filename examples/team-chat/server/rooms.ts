@@ -31,10 +31,10 @@ export async function openRoom(backend: Backend, users: string[], user: string, 
   }
 }
 
-/** Creates the room with its description and members in one step. An existing room only gains the members. */
+/** Creates the room with its description and members in one step. An existing room only gains the members, with nothing unread. */
 export async function admit(backend: Backend, room: string, members: string[], description: NewRoom): Promise<string> {
   const { existed } = await backend.create(room, { ...description, members, ifMissing: true });
-  if (existed) for (const user of members) await backend.grant(room, user);
+  if (existed) for (const user of members) await backend.grant(room, user, { unread: false });
   return room;
 }
 

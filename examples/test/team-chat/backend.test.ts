@@ -47,6 +47,15 @@ test("a channel has its description from its creation, and the backend is no mem
   expect((await chat.api("ann", `open?kind=public&name=long&topic=${"x".repeat(201)}`)).status).toBe(400);
 });
 
+test("a new member has nothing unread, and opening the channel again marks nothing as read", async () => {
+  const room = await chat.joinChannel("past", "ann");
+  for (const unread of [0, 1]) {
+    await chat.post("ann", room, "News");
+    await chat.joinChannel("past", "bob");
+    expect(await (await chat.room("bob", "GET", `${room}/views/~cluster:summary`)).json()).toMatchObject({ value: { unread } });
+  }
+});
+
 test("unknown users and unsigned webhooks are refused", async () => {
   expect((await chat.api("team.backend", "token")).status).toBe(401);
   expect((await chat.api("ann", "open?kind=direct&name=nobody")).status).toBe(404);

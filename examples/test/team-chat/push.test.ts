@@ -71,6 +71,13 @@ test("a push is urgent, has no collapse key, and cuts no emoji", async () => {
   expect(headers[0]).not.toHaveProperty("topic");
 });
 
+test("an earlier message silently replaces the push of a deleted one", async () => {
+  const { post, received } = await start("bob/phone");
+  for (const replaces of [undefined, 2])
+    await post("room.unread", { messages: [said(1, "Hi")], users: [{ user: "bob", reason: "message", offset: 1, replaces }] });
+  expect(received.map(({ isSilent }) => isSilent)).toEqual([undefined, true]);
+});
+
 test("a notification names the message's files", async () => {
   const { post, received } = await start("bob/phone");
   const files = ["__init__.py", "b.txt"].map((name) => ({ id: name, name, type: "text/plain", size: 1 }));

@@ -2,9 +2,9 @@
 self.addEventListener("install", () => self.skipWaiting());
 
 self.addEventListener("push", (event) => {
-  const { title, body, tag, url } = event.data.json();
+  const { title, body, tag, url, isSilent } = event.data.json();
   // A room's notification replaces its earlier one.
-  event.waitUntil(self.registration.showNotification(title, { body, tag, renotify: true, data: url }));
+  event.waitUntil(self.registration.showNotification(title, { body, tag, renotify: !isSilent, silent: isSilent, data: url }));
 });
 
 self.addEventListener("notificationclick", (event) => {
