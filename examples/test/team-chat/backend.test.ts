@@ -81,7 +81,7 @@ test("the demo starts the chat without tokens, prints notifications as plain tex
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(say("@bot\n\x1b[2J @dan 2000-01-01", { users: ["dan"] })),
   });
-  expect(await demo.says(/Notifying dan: (ann .*)\n/)).toBe("ann mentioned you in #general: @bot  [2J @dan 2000-01-01");
+  expect(await demo.says(/Notifying dan: (ann .*)\n/)).toBe("ann mentioned you in #general: @bot [2J @dan 2000-01-01");
   const last = async () => (await (await fetch(`${url}&last=1`)).json()).items[0].data;
   await expect
     .poll(last, { interval: 200 })

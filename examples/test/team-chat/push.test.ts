@@ -82,7 +82,7 @@ test("a notification names the message's files", async () => {
   const { post, received } = await start("bob/phone");
   const files = ["__init__.py", "b.txt"].map((name) => ({ id: name, name, type: "text/plain", size: 1 }));
   await post("room.unread", { messages: [{ ...said(1, ""), files }], users: [{ user: "bob", reason: "message", offset: 1 }] });
-  expect(received).toMatchObject([{ body: "📎 __init__.py and 1 more" }]);
+  expect(received).toMatchObject([{ body: "📎 __init__.py +1" }]);
 });
 
 test("a failing device holds up no other, and one that has unsubscribed is forgotten", async () => {

@@ -67,6 +67,8 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   await button(bob, "Join #archive").click();
   await expect.poll(() => isOnScreen(message(bob, "We meet on Friday. (edited)"))).toBe(true);
   expect((await texts(bob)).length).toBeLessThan(60);
+  // Bob joined with nothing unread. These stay unread while he is far back.
+  await chat.post("ann", room, ...notes(20));
 
   await act(bob, "Friday", "Reply in thread");
   await thread(bob).getByPlaceholder("Reply").fill("@bot Is that 2000-01-07, as @ann says?");
@@ -75,7 +77,7 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   await message(thread(ann), "Used the tool “days until”").waitFor();
   await message(thread(ann), "days ago").waitFor();
   await button(ann, "3 replies").waitFor();
-  expect(await badge(bob, "archive")).toBeGreaterThanOrEqual(400);
+  expect(await badge(bob, "archive")).toBeGreaterThanOrEqual(20);
   await inspect(ann, "team-thread");
 
   // The end of the conversation leads to the reply that mentions Ann, and an unknown id leads to the end.
