@@ -11,6 +11,8 @@ import type { Person } from "./types.js";
 interface Heading {
   title: string;
   subtitle: string;
+  /** Tells apart conversations of two that share a title, such as those about one listing. */
+  partnerName: string;
   icon: ReactNode;
 }
 
@@ -30,9 +32,11 @@ export function headingOf(info: RoomInfo, { user, options, formats }: ChatState,
   const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || name);
   const partner = memberCount === 2 ? others[0] : undefined;
   const face = partner === undefined ? { name: title } : personOf(partner);
+  const partnerName = face.name === title || custom?.title !== undefined ? "" : face.name;
   return {
     title,
-    subtitle: custom?.subtitle ?? (textOf(meta["topic"]) || (face.name === title ? "" : face.name)),
+    partnerName,
+    subtitle: custom?.subtitle ?? (textOf(meta["topic"]) || partnerName),
     icon: custom?.icon ?? <Portrait seed={partner ?? name} name={face.name} avatar={textOf(meta["picture"]) || face.avatar} />,
   };
 }

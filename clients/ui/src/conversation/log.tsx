@@ -117,8 +117,10 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     focus: () => focusRow(indexOf(isFollowing ? undefined : lastSeenId.current)),
   }));
 
-  // The line appears above messages that arrived unwatched, and stays there while the user reads them.
+  // The line appears above messages that arrived unwatched, and stays there until the user answers.
   useLayoutEffect(() => {
+    const last = rows.at(-1);
+    if (unread === 0 && last?.kind === "message" && last.own) setLineId(undefined);
     if (unread === 0) wasAllRead.current = true;
     const id = wasAllRead.current && view.status === "live" ? firstUnreadId() : undefined;
     if (!id) return;

@@ -49,7 +49,7 @@ function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: 
 const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo; isTabStop: boolean }) {
   const { texts, formats, place, goTo } = useChat();
   const { name, unread, mentions = 0, notify, last, lastTime } = info;
-  const { title, subtitle, icon } = useHeading(info);
+  const { title, subtitle, partnerName, icon } = useHeading(info);
   const isMuted = notify?.level === "none" || notify?.mutedUntil !== undefined;
   return (
     <button
@@ -63,13 +63,16 @@ const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo;
       <span className="rk-room-icon">{icon}</span>
       <span className="rk-summary">
         <span>
-          <bdi className="rk-title">{title}</bdi>
+          <bdi className="rk-title">
+            {title}
+            {partnerName && <small> · {partnerName}</small>}
+          </bdi>
           {isMuted && <Icon name="muted" />}
           {isMuted && <span className="rk-unseen">{texts.muted}</span>}
           {lastTime !== undefined && <time dir="auto">{formats.briefly(lastTime)}</time>}
         </span>
         <span>
-          <small dir="auto">{last ? <Preview last={last} title={title} /> : subtitle}</small>
+          <small dir="auto">{last ? <Preview last={last} title={partnerName || title} /> : subtitle !== partnerName && subtitle}</small>
           {mentions > 0 && <b title={texts.unreadMentions}>@{mentions}</b>}
           {unread > 0 && <mark title={texts.unreadMessages}>{unread > 999 ? "999+" : unread}</mark>}
         </span>
@@ -94,8 +97,8 @@ export function InboxList() {
   // Only a search needs the names of lines that are not shown.
   const personOf = usePeople(wanted ? rooms.flatMap((info) => namedIn(info, user)) : []);
   function matches(info: RoomInfo): boolean {
-    const { title, subtitle } = headingOf(info, chat, personOf);
-    return fold(`${title} ${subtitle}`).includes(wanted);
+    const { title, partnerName } = headingOf(info, chat, personOf);
+    return fold(`${title} ${partnerName}`).includes(wanted);
   }
   const found = byRecency(rooms.filter((info) => (!wanted || matches(info)) && (hasNews(info) || !isUnreadOnly)));
 
