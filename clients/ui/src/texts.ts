@@ -17,7 +17,7 @@ export const ENGLISH = {
   unreadOnly: "Unread",
   unreadMessages: "Unread messages",
   unreadMentions: "Unread mentions",
-  unreadReplies: "Unread replies",
+  unreadReplies: (count: number) => counted(count, "unread reply", "unread replies"),
   muted: "Muted",
   you: "You",
   search: "Search",
@@ -51,7 +51,6 @@ export const ENGLISH = {
   replies: "Replies",
   replyCount: (count: number): string => (count > 0 ? counted(count, "reply", "replies") : "No replies yet"),
   newReplyCount: (count: number) => `${count > 99 ? "99+" : count} new`,
-  openUnreadReplies: (count: number) => `Show ${counted(count, "unread reply", "unread replies")}`,
   mentionedInThread: (name: string) => `${name} mentioned you in a thread:`,
 
   // A message

@@ -136,7 +136,7 @@ test("two people talk by name, with a photo that Back closes", async () => {
   await inspect(ann, "thread");
 });
 
-test("offline, a reloaded conversation has its members; signing out deletes them", async () => {
+test("offline, a reloaded conversation has its photo and its members; signing out deletes them", async () => {
   await create("class:2", { title: "Offline" }, ["a1", "a2", "a3", "a4", "eve"]);
   const eve = await open("eve", "class:2");
   await sendPhoto(eve, "A meadow");
@@ -153,7 +153,7 @@ test("offline, a reloaded conversation has its members; signing out deletes them
   await ann.getByPlaceholder("Message Offline").pressSequentially("Lovely, @<");
   await ann.getByRole("option", { name: "<b>*Eve*</b>" }).click();
   await ann.keyboard.press("Enter");
-  await inspect(ann, "offline");
+  await expect.poll(() => ann.getByRole("img", { name: "meadow.jpg" }).evaluate((image) => image.naturalWidth)).toBeGreaterThan(0);
   isOffline = false;
   await ann.evaluate(() => dispatchEvent(new Event("online")));
   await eve.locator(".rk-mentioned mark", { hasText: "@<b>*Eve*</b>" }).waitFor();
@@ -164,6 +164,23 @@ test("offline, a reloaded conversation has its members; signing out deletes them
     expect(await isOnDisk(page, "A meadow")).toBe(false);
     expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain("roomkeeper-ui");
   }
+});
+
+test("replies to old messages count in the inbox, until a button has led to each of their threads", async () => {
+  await create("class:4", { title: "Homework" });
+  const roots = [await post("ann", "class:4", "First question"), await post("ann", "class:4", "Second question")];
+  const messages = Array.from({ length: 200 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call("ann", "POST", "class:4/messages", { messages });
+  for (const ref of roots) await post(BOB, "class:4", "An answer", { ref, thread: true });
+  const ann = await open("ann", "");
+  await button(ann, /^Homework.*2 unread replies 2$/).click();
+  await button(ann, "2 unread replies").click();
+  await message(thread(ann), "Second question").waitFor();
+  await button(ann, /^Homework.*1 unread reply 1$/).waitFor();
+  await inspect(ann, "replies");
+  await button(ann, "1 unread reply").click();
+  await message(thread(ann), "First question").waitFor();
+  await button(ann, /^Homework.*Note 199\.$/).waitFor();
 });
 
 test("right to left mirrors the layout, and an input method's Enter sends nothing", async () => {

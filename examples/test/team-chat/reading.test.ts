@@ -129,7 +129,7 @@ test("replies stay in their thread, whose question stays in sight, and a search 
   await chat.reply("bob", room, question!, "Try the café's **bootloader**.", ...notes(59));
   const ann = await (await openPages())("ann", room);
   await button(ann, "60 replies 60 new").waitFor();
-  expect([await texts(ann), await badge(ann, "kernel")]).toEqual([["Why does it not boot?"], 0]);
+  await expect.poll(async () => [await texts(ann), await badge(ann, "kernel")]).toEqual([["Why does it not boot?"], 60]);
 
   await ann.getByRole("searchbox").fill("cafe bootloader");
   const hit = ann.getByRole("region", { name: "Found messages" }).getByRole("link", { name: "bob in kernel" });
@@ -141,6 +141,7 @@ test("replies stay in their thread, whose question stays in sight, and a search 
   await expect.poll(() => isOnScreen(message(thread(ann), "Note 58."))).toBe(true);
   expect((await message(thread(ann), "not boot?").boundingBox())!.y).toBeGreaterThan(0);
   await button(ann, "60 replies").waitFor();
+  await expect.poll(() => badge(ann, "kernel")).toBe(0);
 });
 
 test("a level and a mute decide what the title counts, on every device", SLOW, async () => {

@@ -5,7 +5,7 @@ import type { ReactNode } from "react";
 import { useChat } from "../context.js";
 import { useAction } from "../errors.js";
 import { isComposing } from "../input.js";
-import { Frame, IconButton, PlaceLink, Problem } from "../parts.js";
+import { Frame, Icon, IconButton, PlaceLink, Problem } from "../parts.js";
 import { useHeading, useRoomInfo } from "../rooms.js";
 import type { Styled } from "../types.js";
 import { Pane } from "./pane.js";
@@ -72,6 +72,19 @@ function Header({ info, hasBack }: PanesProps) {
   );
 }
 
+/** Only reading a thread clears its replies, and its first message may be far up. This leads to one such thread after another. */
+function UnreadReplies({ info: { name, threads = [], threadUnread = 0 }, open }: { info: RoomInfo; open: string | undefined }) {
+  const { texts, goTo } = useChat();
+  const next = threads.find(({ root }) => root !== open);
+  if (!next) return null;
+  const count = threadUnread - (threads.find(({ root }) => root === open)?.unread ?? 0);
+  return (
+    <button type="button" className="rk-unread-replies" onClick={() => goTo({ room: name, thread: next.root })}>
+      <Icon name="thread" /> {texts.unreadReplies(count)}
+    </button>
+  );
+}
+
 export function ConversationPanes({ info, hasBack }: PanesProps) {
   const { texts, place, goTo } = useChat();
   const room = info.name;
@@ -81,6 +94,7 @@ export function ConversationPanes({ info, hasBack }: PanesProps) {
     <div className="rk-conversation">
       <section className="rk-pane" aria-label={texts.conversation}>
         <Header info={info} hasBack={hasBack} />
+        <UnreadReplies info={info} open={thread} />
         <Pane info={info} />
       </section>
       {thread && (

@@ -26,7 +26,8 @@ export function Inbox(styled: Styled): ReactNode {
   );
 }
 
-const hasNews = ({ unread, mentions = 0 }: RoomInfo): boolean => unread + mentions > 0;
+const unreadIn = ({ unread, threadUnread = 0 }: RoomInfo): number => unread + threadUnread;
+const hasNews = (info: RoomInfo): boolean => unreadIn(info) > 0 || Boolean(info.mentions);
 
 function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: string }) {
   const { user, texts } = useChat();
@@ -48,8 +49,10 @@ function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: 
 
 const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo; isTabStop: boolean }) {
   const { texts, formats, place, goTo } = useChat();
-  const { name, unread, mentions = 0, notify, last, lastTime } = info;
+  const { name, mentions = 0, notify, last, lastTime } = info;
   const { title, subtitle, partnerName, icon } = useHeading(info);
+  const unread = unreadIn(info);
+  const preview = last ? <Preview last={last} title={partnerName || title} /> : subtitle !== partnerName && subtitle;
   const isMuted = notify?.level === "none" || notify?.mutedUntil !== undefined;
   return (
     <button
@@ -72,7 +75,8 @@ const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo;
           {lastTime !== undefined && <time dir="auto">{formats.briefly(lastTime)}</time>}
         </span>
         <span>
-          <small dir="auto">{last ? <Preview last={last} title={partnerName || title} /> : subtitle !== partnerName && subtitle}</small>
+          {/* `last` is never a reply in a thread, so it would not explain the count. */}
+          <small dir="auto">{info.threadUnread && info.unread === 0 ? texts.unreadReplies(unread) : preview}</small>
           {mentions > 0 && <b title={texts.unreadMentions}>@{mentions}</b>}
           {unread > 0 && <mark title={texts.unreadMessages}>{unread > 999 ? "999+" : unread}</mark>}
         </span>
