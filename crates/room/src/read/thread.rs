@@ -10,14 +10,13 @@ use super::{history, message};
 use crate::keys::Relation;
 use crate::message_log::MessageLog;
 use crate::scan::Order;
-use crate::work::UNIT_BYTES;
 use crate::{Item, Rows, RowsError};
 
 /// How many replies before a tail, and bytes of them, are read for their authors.
 const REPLIES_MAX: usize = 500;
 const REPLIES_BYTES_MAX: usize = 4 << 20;
 /// What getting a row costs, and finding a message by its id.
-const GET_BYTES: usize = UNIT_BYTES as usize;
+const GET_BYTES: usize = 4 << 10;
 const LOOKUP_BYTES: usize = 4 * GET_BYTES;
 /// SDKs of ef52f7c commit an own reply within this time: they pause for up to 30 s.
 const AUTOMATIC_MARK_MS_MAX: u64 = 35_000;

@@ -86,7 +86,7 @@ impl Jobs {
             // Another check or a newer notification may have come first.
             decision.recipients.retain(|recipient| {
                 cleared.iter().any(|it| it.user == recipient.user)
-                    && self.notified.lock().covered((&room, life), &recipient.user) == Offset(0)
+                    && !self.notified.lock().is_shown(&room, &recipient.user)
             });
             decision.messages.retain(|offset, _| decision.recipients.iter().any(|it| it.offset == *offset));
             if decision.recipients.is_empty() || !owned.is_current() {

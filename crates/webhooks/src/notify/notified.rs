@@ -19,6 +19,8 @@ type Key = (RoomName, UserId);
 #[derive(Debug, Default)]
 pub(crate) struct Notified {
     shown: BTreeMap<Key, Shown>,
+    /// The cleared ones, which still cover the rest of their bursts.
+    cleared: BTreeMap<Key, Shown>,
     /// Oldest first, including those that were replaced or cleared since.
     order: VecDeque<(Key, Offset)>,
     /// The keys of `shown` that need a check.
@@ -45,28 +47,39 @@ impl Notified {
         }
     }
 
-    /// The user's outstanding notification covers the items below this offset. 0 without one.
+    /// The user's last notification covers the items below this offset. 0 without one.
     pub(crate) fn covered(&self, (room, life): (&RoomName, LifeId), user: &UserId) -> Offset {
-        let shown = self.shown.get(&(room.clone(), user.clone())).filter(|shown| shown.life == life);
+        let key = (room.clone(), user.clone());
+        let shown =
+            self.shown.get(&key).or_else(|| self.cleared.get(&key)).filter(|shown| shown.life == life);
         shown.map_or(Offset(0), |shown| shown.covered)
+    }
+
+    /// Whether the user has a notification that was not cleared.
+    pub(crate) fn is_shown(&self, room: &RoomName, user: &UserId) -> bool {
+        self.shown.contains_key(&(room.clone(), user.clone()))
     }
 
     fn add(&mut self, key: Key, shown: Shown) {
         if self.order.len() >= NOTIFIED_MAX
             && let Some((oldest, offset)) = self.order.pop_front()
         {
-            self.forget(&oldest, offset);
+            self.withdraw(&oldest, offset);
+            if self.cleared.get(&oldest).is_some_and(|cleared| cleared.offset == offset) {
+                self.cleared.remove(&oldest);
+            }
         }
         self.order.push_back((key.clone(), shown.offset));
         self.due.insert(key.clone());
+        self.cleared.remove(&key);
         self.shown.insert(key, shown);
     }
 
     /// Returns whether the user's last notification was about this offset.
-    fn forget(&mut self, key: &Key, offset: Offset) -> bool {
+    fn withdraw(&mut self, key: &Key, offset: Offset) -> bool {
         let is_last = self.shown.get(key).is_some_and(|shown| shown.offset == offset);
         if is_last {
-            self.shown.remove(key);
+            self.cleared.extend(self.shown.remove_entry(key));
             self.due.remove(key);
         }
         is_last
@@ -109,9 +122,9 @@ impl Notified {
         Some(check)
     }
 
-    /// Forgets the cleared notifications, and keeps only those in the list that were neither replaced nor cleared meanwhile.
+    /// Withdraws the cleared notifications, and keeps only those in the list that were neither replaced nor cleared meanwhile.
     pub(crate) fn clear(&mut self, room: &RoomName, cleared: &mut Vec<Cleared>) {
-        cleared.retain(|it| self.forget(&(room.clone(), it.user.clone()), it.offset));
+        cleared.retain(|it| self.withdraw(&(room.clone(), it.user.clone()), it.offset));
     }
 }
 
@@ -141,6 +154,7 @@ mod tests {
         let mut notified = Notified::default();
         (0..=NOTIFIED_MAX).for_each(|number| notified.add(key(number), shown));
         assert_eq!([notified.shown.len(), notified.order.len(), notified.due.len()], [NOTIFIED_MAX; 3]);
+        assert!(notified.cleared.is_empty());
         let check = notified.next_check().unwrap();
         assert_eq!((check.users.len(), &check.users[0].0), (CHECK_USERS_MAX, &key(1).1));
     }

@@ -296,6 +296,20 @@ async fn burst_is_covered_only_for_those_who_were_notified() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reading_the_shown_message_does_not_repeat_its_burst() {
+    let chat = Chat::of(&["bob"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let first = chat.say_with("ann", "one", &mention(&["bob"]));
+    pass(8).await;
+    chat.say("ann", "two");
+    pass(4).await;
+    chat.mark_read("bob", None, first);
+    pass(30).await;
+    assert_eq!(named(&chat.node, UNREAD), [about("bob", first)]);
+    assert_eq!(named(&chat.node, CLEARED), [about("bob", first)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn direct_answer_clears_a_notification_and_a_queued_one_does_not() {
     let chat = Chat::of(&["bob", "cat"]).await;
     let _running = chat.node.run(&chat.webhook);
