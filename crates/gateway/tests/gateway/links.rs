@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Client, Cluster, Gate, Log, Served, Way, config, two_nodes, uuid};
+use crate::common::{Client, Cluster, Gate, Log, Served, Way, config, two_nodes};
 
 /// An owner behind a gate, and a node that relays.
 async fn relayed(gate: impl AsyncFnOnce(&str) -> Gate) -> (Cluster, Served, Gate, Served) {

@@ -115,7 +115,7 @@ async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
     const PAUSE: Duration = Duration::from_millis(500);
     // A room socket's watch is relayed like that of an app's view.
     for scope in [Scope::Multiplexed, Scope::Bound { room: "a".parse().unwrap(), here: None }] {
-        let (cluster, owner, other) = two_nodes().await;
+        let (_cluster, owner, other) = two_nodes().await;
         let mut publisher = owner.room("a").await;
         publisher.publish(None, json!("first")).await;
         let principal = Principal::unverified("ann".parse().unwrap());
