@@ -147,8 +147,8 @@ async fn reader_follows_another_device_a_failover_and_a_revocation() {
     room.create_with(NewRoom::granted()).await.unwrap();
     submit(&room, Draft::message(text("before"))).await;
     ann.grant(&team, NewGrant::to(user.clone()).since(Since::Now)).await.unwrap();
-    let oldest = submit(&room, Draft::message(text("oldest"))).await;
     submit(&phone, Draft::message(text("own"))).await;
+    let oldest = submit(&room, Draft::message(text("oldest"))).await;
     let more_than_a_page = (0..60).map(|_| (MessageId::generate(), Draft::message(text("a"))));
     room.submit(more_than_a_page.collect()).await.unwrap();
     let device = Scratch::new().unwrap();

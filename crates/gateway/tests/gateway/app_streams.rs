@@ -374,5 +374,5 @@ async fn timer_and_plain_result_are_neither_unread_nor_in_pages() {
     results(&owner, 2).await;
     // Two events, and the two messages that handlers have sent.
     assert_eq!((items(&owner, "").await.len(), items(&owner, "current=true").await.len()), (6, 4));
-    assert_eq!(owner.rest().get(&format!("/v1/rooms/{ROOM}/cursors/read")).await.body["unread"], 4);
+    assert_eq!(owner.rest().get(&format!("/v1/rooms/{ROOM}/cursors/read?user=zoe")).await.body["unread"], 4);
 }

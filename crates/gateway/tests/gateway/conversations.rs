@@ -112,8 +112,8 @@ async fn joined_client_hears_of_the_description_and_its_settings_until_it_is_rev
     for (command, fields, expected) in [
         ("describe", json!({ "meta": tea }), json!([tea, ["ann", "bob", "kim"], 3, true])),
         ("revoke", json!({ "user": "kim" }), json!([tea, ["ann", "bob"], 2, true])),
-        ("describe", json!({ "meta": {} }), json!([null, null, null, true])),
-        ("describe", json!({ "receipts": false }), json!([null, null, null, null])),
+        ("describe", json!({ "meta": {} }), json!([null, ["ann", "bob"], 2, true])),
+        ("describe", json!({ "receipts": false }), json!([null, ["ann", "bob"], 2, null])),
         ("describe", json!({ "meta": tea }), json!([tea, ["ann", "bob"], 2, null])),
     ] {
         ann.ok(command, in_team(fields)).await;
@@ -140,10 +140,10 @@ async fn summary_tells_the_default_level_while_a_room_without_meta_has_more_than
     ann.ok("create", in_team(json!({ "members": members }))).await;
     let mut member = socket(&second, "user1").await;
     assert_eq!(watch(&mut member, json!({ "joined": true })).await.get("default_level"), None);
-    for (command, expected) in [("grant", json!("mentions")), ("revoke", Value::Null)] {
+    for (command, expected) in [("grant", json!(["mentions", null])), ("revoke", json!([null, 100]))] {
         ann.ok(command, in_team(json!({ "user": "bob" }))).await;
         let value = settled(&mut member).await["value"].take();
-        assert_eq!(pick(&value, &["default_level", "member_count"]), json!([expected, null]), "{command}");
+        assert_eq!(pick(&value, &["default_level", "member_count"]), expected, "{command}");
     }
 }
 
@@ -168,7 +168,7 @@ async fn message_makes_the_owner_neither_read_nor_send_the_meta() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn inbox_counts_mentions_also_in_threads_and_a_joined_client_gets_no_push_for_them() {
+async fn inbox_counts_mentions_also_in_threads_and_a_joined_client_gets_a_push_only_for_those() {
     let (_cluster, first, second) = two_nodes().await;
     let mut ann = create_team(&first).await;
     let mut phone = socket(&second, "bob").await;
@@ -180,13 +180,13 @@ async fn inbox_counts_mentions_also_in_threads_and_a_joined_client_gets_no_push_
         (mention_of_bob(), json!([2, 1])),
         (json!({}), json!([3, 1])),
         (json!({ "mentions": { "all": true } }), json!([4, 2])),
-        (json!({ "mentions": { "users": ["bob"] }, "ref": uuid(), "thread": true }), json!([4, 3])),
     ] {
         ann.ok("publish", message("team", fields)).await;
         assert_eq!(pick(&settled(&mut phone).await["value"], &["unread", "mentions"]), expected);
     }
     assert!(desk.is_quiet_for(QUIET).await);
-    ann.ok("describe", in_team(json!({ "meta": { "title": "Tea" } }))).await;
+    let in_thread = json!({ "mentions": { "users": ["bob"] }, "ref": uuid(), "thread": true });
+    ann.ok("publish", message("team", in_thread)).await;
     assert_eq!(pick(&settled(&mut desk).await["value"], &["unread", "mentions"]), json!([4, 3]));
     mark_read(&mut desk, "read", 6).await;
     assert_eq!(pick(&settled(&mut phone).await["value"], &["unread", "mentions"]), json!([0, 1]));
