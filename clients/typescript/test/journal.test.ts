@@ -1,7 +1,7 @@
 /** What outlasts a page whose disk is full. `schedules.test.ts` has the races. */
 import { beforeEach, expect, it, vi } from "vitest";
-import { setUpdate } from "../src/atomic.js";
-import type { Storage } from "../src/index.js";
+import { setUpdate, updateOf } from "../src/atomic.js";
+import { createClient, type Storage } from "../src/index.js";
 import { close, disk, page, pass, server, shown, unsent } from "./support/fake-device.js";
 import { FakeLocalStorage } from "./support/local-storage.js";
 import { log, settled, shared } from "./support/with-files.js";
@@ -64,6 +64,31 @@ it("later pages know of an attempt and a redaction that the disk has refused", a
   const { client, room } = await page({ storage });
   await settled(client.outbox.drained());
   expect(shown(room)).toEqual(["(ann)"]);
+});
+
+it.each([
+  ["has another user", { user: "bob" }],
+  ["waits for its token", { token: () => new Promise<string>(() => {}) }],
+])("a discard at the unload holds if the next page %s", async (_, next) => {
+  const unloading = { ...storage, write: storage.write.bind(storage) };
+  let isUnloaded = false;
+  setUpdate(unloading, (...call) => (isUnloaded ? Promise.reject(new DOMException("", "AbortError")) : updateOf(storage)!(...call)));
+  const first = await page({ storage: unloading, connect: false });
+  const id = first.room.send("secret");
+  first.room.send("kept");
+  await pass();
+  isUnloaded = true;
+  void first.client.outbox.discard(id);
+  window.dispatchEvent(new Event("pagehide"));
+  await close(first.client);
+  expect(await disk()).toContain("secret");
+
+  const second = createClient({ url: "http://127.0.0.1:9", storage, connect: false, ...next });
+  await pass();
+  await close(second);
+  const { client } = await page({ storage });
+  await settled(client.outbox.drained());
+  expect(log()).toEqual(["kept"]);
 });
 
 it("a wipe deletes the journal of its user, and keeps that of another", async () => {

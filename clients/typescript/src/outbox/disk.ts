@@ -492,7 +492,7 @@ export class Disk {
     if (fresh.length + finished.size === 0) return false;
     for (const operation of fresh) {
       const run = (outbox: Transaction) => {
-        if ("discard" in operation) discard(outbox, operation.discard);
+        if ("discard" in operation) outbox.asAuthorOf(operation.discard, () => discard(outbox, operation.discard));
         else if (!outbox.table.get(operation.id)) {
           outbox.put(operation.group);
           if (operation.group.action) this.host.amend(outbox, operation.group.room);

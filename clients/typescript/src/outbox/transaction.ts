@@ -1,5 +1,5 @@
 /** The interface through which a change reads and writes the outbox. */
-import { type Group, isIdle, isPart } from "../group.js";
+import { type Group, isIdle, isPart, isSameAuthor } from "../group.js";
 import { follow, uuid } from "../uuid.js";
 import { placeOf, Table } from "./table.js";
 
@@ -28,12 +28,24 @@ export class Transaction {
   readonly takenBack = new Set<string>();
   /** For each discarded part, the id of its stream. */
   readonly gaps: string[] = [];
+  #access: Access;
 
-  constructor(
-    below: Table,
-    readonly access: Access,
-  ) {
+  constructor(below: Table, access: Access) {
     this.table = new Table(below);
+    this.#access = access;
+  }
+
+  get access(): Access {
+    return this.#access;
+  }
+
+  /** Runs a change for the author of a message, even if this tab has another user or does not know its user yet. */
+  asAuthorOf(id: string, change: Change<unknown>): void {
+    const own = this.#access;
+    const target = this.table.get(id) ?? this.table.all().find((group) => group.messages.some((message) => message.id === id));
+    if (target && !own.admit(target)) this.#access = { ...own, admit: (group) => (isSameAuthor(group, target) ? group : undefined) };
+    change(this);
+    this.#access = own;
   }
 
   get(id: string): Group | undefined {
