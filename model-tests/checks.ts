@@ -1,14 +1,19 @@
 /** Compares the system with the model. A message names the broken rule before its colon; shrinking keeps that part the same. */
+
 import assert from "node:assert/strict";
 import type { Client } from "@roomkeeper/client";
 import { assertSame, assertSubset } from "./assertions.js";
 import { checkConversation } from "./conversation.js";
 import { checkDescriptions, checkDisk, checkDownloads } from "./downloads.js";
 import { checkSearches } from "./hits.js";
-import { type Entry, type Model, texts, USERS, type User } from "./model.js";
-import { checkPushes, observeNotifications } from "./pushes.js";
+import { type Model, texts } from "./model.js";
+import type { Run } from "./operations/operation.js";
 import { checkFollowers, checkFreshReaders } from "./readers.js";
-import { checkInbox, checkPages, checkWindows, mentionedIn } from "./reading.js";
+import { checkPages, checkWindows, mentionedIn } from "./reading.js";
+import { keptMark, synchronise } from "./rules/devices.js";
+import { type Entry, USERS, type User } from "./state.js";
+import { checkInbox, checkSummary } from "./summaries.js";
+import { stampOf } from "./system/receiver.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
 
@@ -16,17 +21,32 @@ function appTexts({ room }: Model): Text[] {
   return textsIn([room?.timers, room?.pinned]);
 }
 
-/** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
-export async function check(model: Model, system: System): Promise<void> {
-  const online = USERS.filter((user) => model.devices[user].isOnline);
-  model.synchronise(() => {
-    allowVisibleTexts(model, system, online);
-    observeNotifications(model, system);
+function onlineUsers(model: Model): User[] {
+  return USERS.filter((user) => model.devices[user].isOnline);
+}
+
+/** Lets the model's clients follow a change, and notes what the real ones may receive on the way. */
+export function advance({ model, system, pushes }: Run): void {
+  synchronise(model, () => {
+    allowVisibleTexts(model, system, onlineUsers(model));
+    pushes.observe();
   });
+}
+
+/** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
+export async function check(run: Run): Promise<void> {
+  const { model, system, pushes } = run;
+  const online = onlineUsers(model);
+  advance(run);
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
+  // The stamps have shown which messages are direct answers.
+  pushes.observe();
+  for (const user of online) await returnKeptMark(run, user);
   await checkFreshReaders(model, system);
-  const reads = USERS.flatMap((user) => [checkReplies, checkPages, checkDownloads].map((checkPart) => checkPart(model, system, user)));
+  const reads = USERS.flatMap((user) =>
+    [checkReplies, checkPages, checkSummary, checkDownloads].map((checkPart) => checkPart(model, system, user)),
+  );
   await Promise.all([...reads, checkSearches(model, system)]);
   for (const user of online) {
     for (const checkPart of [checkDevice, checkWindows, checkInbox]) await system.until(() => checkPart(model, system, user));
@@ -37,8 +57,20 @@ export async function check(model: Model, system: System): Promise<void> {
   await system.until(() => checkWebhook(model, system));
   await system.until(() => checkConsumer(model, system));
   if (!system.isConversation) return;
-  await system.until(() => checkConversation(model, system));
-  await checkPushes(model, system);
+  await checkConversation(model, system);
+  await pushes.check();
+}
+
+/** A device commits a kept read mark at some later join. The test does so at once, so that the cursor stays predictable. */
+async function returnKeptMark({ model, system, pushes }: Run, user: User): Promise<void> {
+  const kept = keptMark(model, user);
+  const hasAccess = model.hasAccess(user);
+  if (hasAccess && kept > model.cursor(user, "room")) {
+    model.mark(user, "room", kept);
+    pushes.observe();
+    await system.markRead(user, "room", kept);
+  }
+  model.devices[user].position = hasAccess ? { offset: model.cursor(user, "room"), lineage: model.room!.lineage } : undefined;
 }
 
 function checkOnline(client: Client, name: string): void {
@@ -60,6 +92,10 @@ async function checkRoom(model: Model, system: System): Promise<void> {
   if (!model.room) return assertSame(status, 404, "a recovery created the room: its status is");
   const log = await system.history();
   assertSame(model.withoutLingering(textsIn(log)), texts(model.retained()), "the log is wrong: it has");
+  for (const entry of model.log) {
+    const item = entry.stamp ? undefined : log.find(({ id }) => id === system.ids.get(entry.text));
+    if (item) entry.stamp = stampOf(item);
+  }
   const found = log.flatMap((item) => (item.mentions ? [[textsIn(item)[0], mentionedIn(item)]] : []));
   const expected = model.retained().flatMap(({ text, mentions }) => (mentions ? [[text, mentions]] : []));
   assertSame(found, expected, "the log's mentions are wrong: it has");

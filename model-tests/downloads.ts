@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { assertSame } from "./assertions.js";
 import { type Body, bytesOf, describeFiles, type Mark } from "./attachments.js";
-import { type Model, USERS, type User } from "./model.js";
+import type { Model } from "./model.js";
+import { USERS, type User } from "./state.js";
 import type { Exchange } from "./system/files.js";
 import type { Item } from "./system/receiver.js";
 import type { System } from "./system/system.js";

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import type { Commands } from "../clients/typescript/src/wire.js";
 import { assertSame, assertSubset } from "./assertions.js";
 import { namesIn } from "./attachments.js";
-import { type Entry, type Model, texts, USERS, type User } from "./model.js";
+import { type Model, texts } from "./model.js";
+import { type Entry, USERS, type User } from "./state.js";
 import type { System } from "./system/system.js";
 import { type Text, textsIn } from "./text.js";
 

@@ -5,7 +5,7 @@ import { parseDuration } from "../clients/typescript/test/support/duration.js";
 import { drawConversation, drawFiles, drawSequence, type Sequence, shrink } from "./search.js";
 import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 
-const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s" } = process.env;
+const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s", MODEL_SHRINK = "5m" } = process.env;
 const SEEDS_MIN = 3;
 const port = await freePorts();
 /** `make model` names a duration, or a sequence. */
@@ -24,11 +24,11 @@ async function replay(sequence: string): Promise<void> {
 
 async function tryOut(seed: number, { world, steps }: Sequence): Promise<void> {
   const options = { ...world, isThorough, port, timeoutMs: parseDuration(MODEL_TIMEOUT) };
-  const wanted = steps.filter((step) => !MODEL_WITHOUT.split(",").includes(step.split(" ")[0]!));
+  const wanted = steps.filter((step) => !step.split(" ").some((word) => MODEL_WITHOUT.split(",").includes(word)));
   const outcome = await runSequence(wanted, options);
   if (outcome.error) {
     console.log(`seed ${seed} failed, and is being shrunk: ${report(outcome, options)}`);
-    throw new Error(report(await shrink(outcome, options), options));
+    throw new Error(report(await shrink(outcome, options, parseDuration(MODEL_SHRINK)), options));
   }
   if (MODEL_DURATION) console.log(`seed ${seed} passed ${outcome.executed.length} steps of ${formatReplay(world, [])}`);
 }

@@ -1,144 +1,33 @@
-/** Who may read what, and which text may still exist. The model has one room name, and knows no offsets, lives or ids. */
-import type { Attachment, Body, Mark, Upload } from "./attachments.js";
-import { Notifications } from "./notifications.js";
+/** Who may read what, and which text may still exist. The model has one room name, and knows no lives or ids. */
+import type { Body, Mark } from "./attachments.js";
+import {
+  type Access,
+  type Actor,
+  type Backup,
+  BEGINNING,
+  type Cluster,
+  type Content,
+  type Device,
+  type Entry,
+  type GrantChange,
+  type GrantOptions,
+  type Marks,
+  type Place,
+  type Removal,
+  type Room,
+  type Setting,
+  type Start,
+  type User,
+  type Vote,
+} from "./state.js";
 import type { Text } from "./text.js";
-
-export const USERS = ["ann", "bob", "eve"] as const;
-export type User = (typeof USERS)[number];
-export type Access = "granted" | "token";
-export const LEVELS = ["default", "all", "mentions", "none"] as const;
-
-/** An item with a text. */
-export interface Content {
-  kind: "message" | "reaction" | "edit" | "part";
-  text: Text;
-  /** The first text of the message or reaction that it creates, changes or continues. */
-  message: Text;
-  /** The message that it replies or reacts to. */
-  ref?: Text;
-  stream?: "open" | "part" | "end";
-  /** In a part: the item of the stream that its writer sent before it. */
-  previous?: Text;
-  mentions?: User | "all";
-  files?: Attachment[];
-  /** Whether it is a reply that stays in its thread. */
-  isInThread?: true;
-  /** Whether a check refuses it. */
-  isMarked?: true;
-}
-
-/** What a user writes. A redaction names a message, or one part. */
-export type Write = Content | { kind: "redaction"; message: Text };
-
-/** Stored content. It stays in the model when it is trimmed or removed. */
-export interface Entry extends Content {
-  author: User | "timer" | "operator" | "backend" | "visitor";
-  time: number;
-  isTrimmed: boolean;
-  /** A part whose message was trimmed while the part follows a retained item. It counts as trimmed, but the log may have it for a minute. */
-  isLingering: boolean;
-  /** Whether it was redacted or erased. */
-  isRemoved: boolean;
-}
-
-/** A reaction whose data others share. So it is no entry: its text only names it, and is not in that data. */
-export interface Vote {
-  text: Text;
-  author: User;
-  ref: Text;
-  choice: string;
-  time: number;
-  isRemoved: boolean;
-}
-
-/** A user's notification setting. */
-interface Setting {
-  level: (typeof LEVELS)[number];
-  isMuted: boolean;
-}
-
-/** What a grant shows. Both times are 0 if that is everything. */
-interface Start {
-  /** When `since: "now"` set it. No restore changes this. */
-  origin: number;
-  /** The time of the first message that it shows in the present log. */
-  since: number;
-}
-
-const BEGINNING: Start = { origin: 0, since: 0 };
-
-export interface Room {
-  /** Identifies the room: a restore or import keeps it, and a successor has another. */
-  created: number;
-  /** When it was created, or last restored or imported. */
-  began: number;
-  access: Access;
-  log: Entry[];
-  votes: Vote[];
-  /** Only the restore of a cluster brings these back. */
-  uploads: Upload[];
-  grants: Map<User, { time: number; start: Start }>;
-  /** Whether the operator has a grant, as the creator. */
-  hasOperator: boolean;
-  title: string | undefined;
-  hasReceipts: boolean;
-  /** The default setting is not stored. */
-  settings: Map<User, Setting & { time: number }>;
-  restrictions: Map<User, { time: number }>;
-  /** The times at which starts were placed in this log. */
-  starts: Set<number>;
-  /** The texts of the app's pending timers. */
-  timers: Text[];
-  /** The text in the app's view. */
-  pinned?: Text;
-  /** Whether `retain_ms` is set, and every entry is older. */
-  isExpired: boolean;
-}
-
-type Removal = { kind: "redaction"; message: Text } | { kind: "erasure"; user: User; time: number };
-
-interface GrantChange {
-  room: number;
-  user: User;
-  start: Start | undefined;
-}
-
-interface Cluster {
-  /** Identifies the cluster and those restored from it. In another cluster, a name may belong to another person. */
-  founded: number;
-  removals: Removal[];
-  /** Each revocation, and each later grant of that user. A revocation has no start. */
-  revocations: GrantChange[];
-  /** Whether the room that was deleted last had grants. */
-  wasGranted: boolean;
-  hasCheck: boolean;
-}
-
-export interface Backup {
-  room: Room | undefined;
-  cluster: Cluster;
-}
-
-export interface Device {
-  isOnline: boolean;
-  /** Whether its token has `manage`. */
-  isExempt: boolean;
-  /** The room that the application has opened, by its `created`. */
-  opened: number | undefined;
-  /** What it showed when it was last online. After reporting a deletion it is `detached`: it may follow a later room, but need not. */
-  status: "live" | "revoked" | "deleted" | "detached";
-  /** Whether the last room that it joined may have been open to every token. */
-  knowsOpenRoom: boolean;
-  outbox: Write[];
-  refused: Write[];
-}
 
 export function texts(entries: Entry[]): Text[] {
   return entries.map((entry) => entry.text);
 }
 
 function newCluster(founded: number): Cluster {
-  return { founded, removals: [], revocations: [], wasGranted: false, hasCheck: false };
+  return { founded, removals: [], revocations: [], formerCreator: undefined, hasCheck: false };
 }
 
 function newDevice(): Device {
@@ -161,7 +50,10 @@ export class Model {
   readonly bodies: Body[] = [];
   /** What each user's tickets were issued for: the room by its `began`, and the token. */
   readonly tickets = new Map<User, { began: number; isExempt: boolean; isRevoked: boolean }>();
-  readonly notifications = new Notifications();
+  /** Whether the room's customer has reached its limit of bytes. */
+  isFull = false;
+  /** When the wall clock jumped, and how many backups there were. */
+  jump: { time: number; backups: number } | undefined;
   #cluster = newCluster(0);
   /** A logical clock, which no restore turns back. */
   #time = 0;
@@ -170,8 +62,8 @@ export class Model {
     return this.#time;
   }
 
-  get wasGranted(): boolean {
-    return this.#cluster.wasGranted;
+  get formerCreator(): Actor | undefined {
+    return this.#cluster.formerCreator;
   }
 
   get hasCheck(): boolean {
@@ -184,6 +76,14 @@ export class Model {
 
   get log(): Entry[] {
     return this.room?.log ?? [];
+  }
+
+  /** A copy on which commands can be tried. */
+  fork(): Model {
+    const copy: Model = Object.assign(new Model(), structuredClone({ ...this }));
+    copy.#cluster = structuredClone(this.#cluster);
+    copy.#time = this.#time;
+    return copy;
   }
 
   entry(text: Text): Entry | undefined {
@@ -215,12 +115,13 @@ export class Model {
     return [...this.room!.grants.keys(), ...(this.room!.hasOperator ? ["operator"] : [])].sort();
   }
 
-  isRestricted(user: User, isExempt = this.devices[user].isExempt): boolean {
-    return !isExempt && this.room?.restrictions.has(user) === true;
+  managers(): string[] {
+    return this.members().filter((member) => member === "operator" || this.room!.grants.get(member as User)!.isManager);
   }
 
-  wasErased(user: User): boolean {
-    return this.#cluster.removals.some((removal) => removal.kind === "erasure" && removal.user === user);
+  /** The offset of a read mark, or 0. */
+  cursor(user: User, place: Place): number {
+    return this.room?.marks.get(user)?.cursors.get(place) ?? 0;
   }
 
   /** What the node must serve. */
@@ -240,8 +141,9 @@ export class Model {
     return this.log.findLast((entry) => entry.message === message && entry.kind !== "part")!.text;
   }
 
-  hasEnded(stream: Text): boolean {
-    return this.log.some((entry) => entry.message === stream && entry.stream === "end");
+  progress({ text, time }: Entry): "streaming" | "ended" | "abandoned" {
+    if (this.log.some(({ message, stream }) => message === text && stream === "end")) return "ended";
+    return time < (this.jump?.time ?? 0) ? "abandoned" : "streaming";
   }
 
   create(access: Access): void {
@@ -249,11 +151,14 @@ export class Model {
     this.room = {
       created,
       began: created,
+      lineage: new Map([[created, Infinity]]),
       access,
       log: [],
       votes: [],
       uploads: [],
       grants: new Map(),
+      marks: new Map(),
+      creator: { name: "operator", isSuspect: false, isImported: false },
       hasOperator: access === "granted",
       title: undefined,
       hasReceipts: false,
@@ -266,15 +171,16 @@ export class Model {
   }
 
   /** A backend that names the members gets no grant. */
-  createPair(title: string): void {
+  createConversation(name: Actor, members: User[], title: string): void {
     this.create("granted");
-    this.room = { ...this.room!, hasOperator: false, title, hasReceipts: true };
-    this.grant("ann", "beginning");
-    this.grant("bob", "beginning");
+    const creator = { name, isSuspect: name !== "operator", isImported: false };
+    this.room = { ...this.room!, creator, hasOperator: false, title, hasReceipts: true };
+    if (name !== "operator") this.grant(name, { isManager: true });
+    for (const member of members) this.grant(member, {});
   }
 
   delete(): void {
-    this.#cluster.wasGranted = this.room!.access === "granted";
+    this.#cluster.formerCreator = this.room!.access === "granted" ? this.room!.creator.name : undefined;
     this.room = undefined;
   }
 
@@ -295,13 +201,39 @@ export class Model {
     this.followers.set(user, { room: this.room!.created, checked: 0 });
   }
 
-  grant(user: User, since: "now" | "beginning"): void {
+  /** A grant shows no more than its giver sees. */
+  grant(user: User, { since, isManager = false, startsRead }: GrantOptions, giver: Actor = "operator"): void {
     const { grants, starts } = this.room!;
     const time = ++this.#time;
-    const start = since === "beginning" ? BEGINNING : (grants.get(user)?.start ?? { origin: time, since: time });
-    grants.set(user, { time, start });
+    const former = grants.get(user)?.start;
+    const widest = giver === "operator" || this.devices[giver].isExempt ? BEGINNING : grants.get(giver)!.start;
+    let start = former ?? (since === "now" ? { origin: time, since: time } : widest);
+    if (since === "beginning" && widest.since < start.since) start = widest;
+    if (startsRead && !former) this.#changeMarks(user).start = time;
+    const isDemoted = !isManager && grants.get(user)?.isManager;
+    grants.set(user, { time, start, isManager });
     starts.add(start.since);
-    if (this.#lastChange(user)) this.#recordGrant(user);
+    if (isDemoted || this.#lastChange(user)) this.#recordGrant(user);
+  }
+
+  mark(user: User, place: Place, offset: number): void {
+    if (offset > this.cursor(user, place)) this.#changeMarks(user).cursors.set(place, offset);
+  }
+
+  #changeMarks(user: User): Marks {
+    const marks = { cursors: new Map(), start: 0, ...this.room!.marks.get(user), time: ++this.#time };
+    this.room!.marks.set(user, marks);
+    return marks;
+  }
+
+  /** Months pass. Messages, grants and read marks stay. */
+  jumpTo(nowMs: number): void {
+    const room = this.room!;
+    this.jump = { time: ++this.#time, backups: this.backups.length };
+    room.uploads = [];
+    for (const [user, { until }] of room.restrictions) if (until < nowMs) room.restrictions.delete(user);
+    for (const setting of room.settings.values()) if ((setting.mutedUntil ?? 0) < nowMs) setting.mutedUntil = undefined;
+    for (const tickets of this.tickets.values()) tickets.isRevoked = true;
   }
 
   append(author: Entry["author"], text: Text, content: Content = { kind: "message", text, message: text }): void {
@@ -328,12 +260,12 @@ export class Model {
   }
 
   notify(user: User, setting: Setting): void {
-    if (setting.level === "default" && !setting.isMuted) this.room!.settings.delete(user);
-    else this.room!.settings.set(user, { ...setting, time: ++this.#time });
+    this.room!.settings.set(user, { ...setting, time: ++this.#time });
   }
 
-  restrict(user: User): void {
-    this.room!.restrictions.set(user, { time: ++this.#time });
+  restrict(user: User, until: number): void {
+    if (until === 0) this.room!.restrictions.delete(user);
+    else this.room!.restrictions.set(user, { time: ++this.#time, until });
   }
 
   redact(message: Text): void {
@@ -352,14 +284,17 @@ export class Model {
     this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
 
-  backUp(): void {
-    this.backups.push(structuredClone({ room: this.room, cluster: this.#cluster }));
+  backUp(lastOffset: number): void {
+    const backup = structuredClone({ room: this.room, cluster: this.#cluster });
+    backup.room?.lineage.set(backup.room.began, lastOffset);
+    this.backups.push(backup);
   }
 
   /** Everything after the backup is lost, except the erasures that newer backups record. */
   restoreCluster(backup: number): void {
     const saved = structuredClone(this.backups[backup]!);
     this.room = saved.room && { ...saved.room, began: ++this.#time };
+    this.room?.lineage.set(this.room.began, Infinity);
     this.#cluster = saved.cluster;
     for (const erasure of this.#erasuresInPlace(backup)) this.#remove(erasure);
   }
@@ -374,27 +309,31 @@ export class Model {
     const original = this.room?.created === room.created ? this.room : undefined;
     this.room = room;
     room.began = ++this.#time;
+    room.lineage.set(room.began, Infinity);
     room.uploads = [];
+    room.creator = original?.creator ?? { ...room.creator, isSuspect: room.creator.isSuspect || room.hasOperator, isImported: true };
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
     for (const { text, isRemoved } of [...(original?.log ?? []), ...(original?.votes ?? [])]) {
       if (isRemoved) this.#apply({ kind: "redaction", message: text });
     }
-    if (grants === "current") this.#keepRevocations(room, original);
-    for (const user of room.grants.keys()) {
+    if (grants === "current") this.#keepRights(room, original);
+    for (const [user, { isManager }] of room.grants) {
       const change = this.#lastChange(user);
-      if (change && !change.start) this.#recordGrant(user);
+      if (change && (!change.start || isManager !== change.isManager)) this.#recordGrant(user);
     }
   }
 
-  #keepRevocations(room: Room, original: Room | undefined): void {
+  #keepRights(room: Room, original: Room | undefined): void {
     if (original) {
       for (const [user, grant] of original.grants) grant.start = this.#carry(grant.start, room.grants.get(user)?.start);
-      room.grants = original.grants;
+      const { grants, restrictions, settings, title, hasReceipts } = original;
+      Object.assign(room, { grants, restrictions, settings, title, hasReceipts });
       return;
     }
     for (const [user, grant] of room.grants) {
       const change = this.#lastChange(user);
       if (!change) continue;
+      grant.isManager &&= change.isManager;
       const start = change.start && this.#carry(change.start, grant.start);
       if (!start) room.grants.delete(user);
       else if (start.since >= grant.start.since) grant.start = start;
@@ -414,58 +353,6 @@ export class Model {
   replaceCluster(): void {
     this.room = undefined;
     this.#cluster = newCluster(++this.#time);
-  }
-
-  /** Lets each online device learn what became of its room, and send its outbox. Calls `observe` in each state on the way. */
-  synchronise(observe: () => void): void {
-    for (const [user, { room }] of this.followers) {
-      if (room !== this.room?.created || !this.hasAccess(user, false)) this.followers.delete(user);
-    }
-    observe();
-    if (this.consumed !== this.room?.created) this.consumed = undefined;
-    for (const user of USERS) {
-      const device = this.devices[user];
-      if (!device.isOnline) continue;
-      if (this.room && this.room.created === device.opened) {
-        device.status = this.hasAccess(user) ? "live" : "revoked";
-      } else {
-        device.status = device.status === "live" ? "deleted" : "detached";
-        device.opened = undefined;
-      }
-      if (this.room?.access === "token") device.knowsOpenRoom = true;
-      else if (device.status === "live") device.knowsOpenRoom = false;
-      for (const write of device.outbox.splice(0)) {
-        if (device.status !== "live" || !this.#store(user, write)) device.refused.push(write);
-        observe();
-      }
-    }
-  }
-
-  /** Returns whether the room accepts the write. It stores a repeated message once. */
-  #store(user: User, write: Write): boolean {
-    const target = this.entry(write.message);
-    const isNewContent = write.kind !== "redaction" && !this.entry(write.text);
-    if (isNewContent && (this.isRestricted(user) || (write.isMarked && this.hasCheck))) return false;
-    switch (write.kind) {
-      case "message":
-      case "reaction":
-        if (!target) this.append(user, write.text, write);
-        return true;
-      case "part":
-        if (!target || !this.retained().includes(target)) return false;
-        // A restore has lost a part, and the stream must not continue after that hole.
-        if (!this.entry(write.previous!)) return false;
-        this.append(user, write.text, write);
-        return true;
-      case "edit":
-        if (!target || target.isTrimmed || !this.visible(user).includes(target)) return false;
-        this.append(user, write.text, write);
-        return true;
-      case "redaction":
-        if (!target) return false;
-        this.redact(write.message);
-        return true;
-    }
   }
 
   /** The time of the first message that the user's token and current grant show. */
@@ -489,7 +376,7 @@ export class Model {
   /** A removal spares what was written or granted after it. */
   #apply(removal: Removal): void {
     if (!this.room) return;
-    const { log, votes, grants, settings, restrictions } = this.room;
+    const { log, votes, grants, marks, settings, restrictions } = this.room;
     switch (removal.kind) {
       case "redaction":
         for (const entry of log) entry.isRemoved ||= entry.message === removal.message || entry.text === removal.message;
@@ -498,7 +385,7 @@ export class Model {
       case "erasure":
         for (const entry of [...log, ...votes]) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
         this.room.uploads = this.room.uploads.filter(({ user, time }) => user !== removal.user || time > removal.time);
-        for (const byUser of [grants, settings, restrictions]) {
+        for (const byUser of [grants, marks, settings, restrictions]) {
           if ((byUser.get(removal.user)?.time ?? Infinity) < removal.time) byUser.delete(removal.user);
         }
         break;
@@ -507,7 +394,8 @@ export class Model {
 
   #recordGrant(user: User): void {
     const { created, grants } = this.room!;
-    this.#cluster.revocations.push({ room: created, user, start: grants.get(user)?.start });
+    const { start, isManager = false } = grants.get(user) ?? {};
+    this.#cluster.revocations.push({ room: created, user, start, isManager });
   }
 
   #lastChange(user: User): GrantChange | undefined {

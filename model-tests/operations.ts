@@ -1,7 +1,9 @@
 /** The operations from which sequences are drawn. Each changes the model and the system alike. */
+
 import assert from "node:assert/strict";
 import { check, checkFiles } from "./checks.js";
-import { type Model, USERS, type User } from "./model.js";
+import type { Model } from "./model.js";
+import { Commands, execute } from "./operations/commands.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import { FILE_OPERATIONS } from "./operations/files.js";
 import { ITEM_OPERATIONS } from "./operations/items.js";
@@ -16,14 +18,19 @@ import {
   pickMessage,
   pickTarget,
   publish,
+  untilMarked,
 } from "./operations/operation.js";
 import { RIGHTS_OPERATIONS } from "./operations/rights.js";
+import { mayWrite } from "./rules/rights.js";
+import { USERS, type User } from "./state.js";
 import { reversed, textsIn } from "./text.js";
 
 const MONTH_MS = 30 * 86_400_000;
 
+/** Passes over the backups from before a jump, because a node that restores one doubts its clock for ten minutes. */
 function pickBackup(model: Model, age: Age): number {
-  return age === "oldest" ? 0 : model.backups.length - 1;
+  const oldest = model.jump?.backups ?? 0;
+  return age === "oldest" ? oldest : Math.max(oldest, model.backups.length - 1);
 }
 
 function canChange(context: Context, user: User, age: Age): boolean {
@@ -56,7 +63,7 @@ export const OPERATIONS: Record<string, Operation> = {
   loseAck: operation({
     weight: 2,
     args: [USERS],
-    when: (context, user) => canWrite(context, user) && context.model.devices[user].isOnline && !context.model.isRestricted(user),
+    when: (context, user) => canWrite(context, user) && context.model.devices[user].isOnline && mayWrite(context.model, user),
     async run(context, user) {
       context.system.devices[user].isLosingFrames = true;
       publish(context, user);
@@ -104,15 +111,17 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 5,
     args: [USERS, ["here", "elsewhere"]],
     when: ({ model }, user) => model.devices[user].isOnline && model.devices[user].status === "live",
-    async run({ system }, user, where) {
+    async run(context, user, where) {
+      const { model, system } = context;
       const { room, client } = system.devices[user];
-      if (where === "elsewhere") await system.markRead(user, (await system.history()).at(-1)?.offset ?? 0);
-      else {
-        room.markRead();
-        // This sends the mark without its pause.
-        await client.rooms();
-      }
-      await system.until(() => assert(room.getSnapshot().unread === 0, `a read mark has no effect: that of ${user}`));
+      const last = system.head - 1;
+      model.mark(user, "room", last);
+      if (where === "elsewhere") return system.markRead(user, "room", last);
+      await system.untilCaughtUp(user);
+      room.markRead();
+      // This sends the mark without its pause.
+      await client.rooms();
+      await untilMarked(context, user, "room");
     },
   }),
 
@@ -146,10 +155,8 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 2,
     args: [AGES],
     when: ({ model }, age) => pickMessage(model, age),
-    async run({ model, system }, age) {
-      const message = pickMessage(model, age)!;
-      model.redact(message);
-      await system.request("POST", "/redact", { messages: [{ id: crypto.randomUUID(), ref: system.ids.get(message) }] });
+    async run(context, age) {
+      await execute(context.model, new Commands(context, "operator").moderate(pickMessage(context.model, age)!));
     },
   }),
 
@@ -157,9 +164,8 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 6,
     args: [USERS, ["now", "beginning"]],
     when: ({ model }) => model.room?.access === "granted",
-    async run({ model, system }, user, since) {
-      model.grant(user, since);
-      await system.request("POST", "/grant", { user, since });
+    async run(context, user, since) {
+      await execute(context.model, new Commands(context, "operator").grant(user, { since }));
     },
   }),
 
@@ -167,9 +173,8 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 3,
     args: [USERS],
     when: ({ model }, user) => model.room?.grants.has(user),
-    async run({ model, system }, user) {
-      model.revoke(user);
-      await system.request("POST", "/revoke", { user });
+    async run(context, user) {
+      await execute(context.model, new Commands(context, "operator").revoke(user));
     },
   }),
 
@@ -188,9 +193,8 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 2,
     args: [],
     when: ({ model }) => model.room,
-    async run({ model, system }) {
-      model.delete();
-      await system.request("DELETE", "");
+    async run(context) {
+      await execute(context.model, new Commands(context, "operator").delete());
     },
   }),
 
@@ -210,7 +214,7 @@ export const OPERATIONS: Record<string, Operation> = {
     when: ({ model, system }) => model.room && system.hasApp,
     async run(context, state) {
       const { model, system, text } = context;
-      await system.publish({ type: "remind", reversed: reversed(text), ms: state === "due" ? 1 : MONTH_MS });
+      await system.sendEvent({ type: "remind", reversed: reversed(text), ms: state === "due" ? 1 : MONTH_MS });
       if (state === "due") {
         model.append("timer", text);
         await untilStored(context);
@@ -228,7 +232,7 @@ export const OPERATIONS: Record<string, Operation> = {
     when: ({ model, system }) => model.room && system.hasApp && !model.room.pinned,
     async run({ model, system, text }) {
       model.room!.pinned = text;
-      await system.publish({ type: "pin", reversed: reversed(text) });
+      await system.sendEvent({ type: "pin", reversed: reversed(text) });
     },
   }),
 
@@ -250,7 +254,7 @@ export const OPERATIONS: Record<string, Operation> = {
     args: [],
     async run({ model, system }) {
       if (model.room) await system.exportRoom(model.backups.length);
-      model.backUp();
+      model.backUp(system.head - 1);
       await system.backUp();
     },
   }),
@@ -258,7 +262,7 @@ export const OPERATIONS: Record<string, Operation> = {
   restoreCluster: operation({
     weight: 3,
     args: [AGES],
-    when: ({ model }) => model.backups.length > 0,
+    when: ({ model }, age) => model.backups[pickBackup(model, age)],
     async run({ model, system }, age) {
       model.restoreCluster(pickBackup(model, age));
       await system.restoreCluster(pickBackup(model, age));
@@ -347,10 +351,11 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 4,
     args: [USERS],
     when: ({ model }, user) => !model.devices[user].isOnline,
-    async run({ model, system }, user) {
+    async run(context, user) {
+      const { model, system } = context;
       model.devices[user].isOnline = true;
       system.devices[user] = await system.devices[user].reload();
-      await check(model, system);
+      await check(context);
       system.devices[user].openRoom();
     },
   }),

@@ -1,8 +1,11 @@
 /** Compares what each transport delivers with the model: to fresh readers, and to followers that stay subscribed. */
+
 import assert from "node:assert/strict";
 import { assertSame, assertSubset } from "./assertions.js";
 import { namesIn } from "./attachments.js";
-import { type Entry, type Model, texts, USERS, type User } from "./model.js";
+import { type Model, texts } from "./model.js";
+import { refusalOf } from "./rules/rights.js";
+import { type Entry, USERS, type User } from "./state.js";
 import type { Reader, Source } from "./system/reader.js";
 import type { System } from "./system/system.js";
 import { type Credential, READER_ACTIONS } from "./system/tokens.js";
@@ -19,13 +22,11 @@ export interface UserCredential extends Credential {
 }
 
 /** The error that a command gets which needs this action, if any. */
-export function refusalOf(model: Model, system: System, credential: UserCredential, action: string): string | undefined {
+export function tokenRefusalOf(model: Model, system: System, credential: UserCredential, action: string): string | undefined {
   const { user, rooms, actions, seconds = 1, isRevoked } = credential;
   if (isRevoked || seconds < 0) return "unauthorized";
   if (rooms !== system.room || !actions.includes(action)) return "forbidden";
-  if (!model.room) return "not_found";
-  if (action === "publish" && model.isRestricted(user, false)) return "forbidden";
-  return model.hasAccess(user, false) ? undefined : "forbidden";
+  return refusalOf(model, user, { kind: action === "publish" ? "write" : "read" }, false);
 }
 
 function readable(model: Model, user: User): Entry[] {
@@ -76,7 +77,7 @@ export async function checkReader(
   const { items, start, end } = await readOnce(system, name, { credential, from });
 
   const who = `${credential.user} on ${name} from ${from}`;
-  const refusal = refusalOf(model, system, credential, transport.action);
+  const refusal = tokenRefusalOf(model, system, credential, transport.action);
   const shown = transport.isPlain ? plainTexts(model, entries) : texts(entries);
   const expected = refusal ? [] : shown;
   const found = model.withoutLingering(textsIn(items), credential.user, false);

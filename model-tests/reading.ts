@@ -1,11 +1,11 @@
-/** Compares pages, threads, windows and the inbox with the model. docs/reading.md has the rules. */
+/** Compares pages, threads and windows with the model. docs/reading.md has the rules. */
 import assert from "node:assert/strict";
-import type { Mentions, RoomInfo, RoomWindow, WindowMessage } from "@roomkeeper/client";
-import type { Current, Item, Page, Summary } from "../clients/typescript/src/wire.js";
+import type { Mentions, RoomWindow, WindowMessage } from "@roomkeeper/client";
+import type { Current, Page } from "../clients/typescript/src/wire.js";
 import { assertSame } from "./assertions.js";
 import { describeFiles } from "./attachments.js";
-import type { Entry, Model, User } from "./model.js";
-import { badgeOf, countsAfter, type Description, descriptionIn, descriptionOf, messagesIn } from "./summaries.js";
+import type { Model } from "./model.js";
+import type { Entry, User } from "./state.js";
 import type { System } from "./system/system.js";
 import { type Text, textsIn } from "./text.js";
 
@@ -59,7 +59,7 @@ function expected(model: Model, system: System, user: User, entries: Entry[]): S
       latestReactions: reactions.map(({ choice }) => choice),
       totals: sorted(totals),
       parts: model.parts(text),
-      progress: stream && (model.hasEnded(text) ? "ended" : "streaming"),
+      progress: stream && model.progress(model.entry(text)!),
     };
   });
 }
@@ -147,45 +147,4 @@ export async function checkWindows(model: Model, system: System, user: User): Pr
   const readable = messages.filter(({ text }) => text === root);
   const shownRoots = found(shown?.kind === "message" ? [shown] : []);
   assertSame(shownRoots, expected(model, system, user, readable), `a thread's root is wrong: ${user} sees`);
-}
-
-function descriptionOfLine({ meta, firstMembers, memberCount, receipts, notify, restrictedUntil }: RoomInfo): Description {
-  const setting = notify && { level: notify.level, ...(notify.mutedUntil && { muted_until: notify.mutedUntil }) };
-  const members = firstMembers && [...firstMembers];
-  return descriptionIn({ meta, members, member_count: memberCount, receipts, notify: setting, restricted_until: restrictedUntil });
-}
-
-/** The node supplies the cursor. */
-export async function checkInbox(model: Model, system: System, user: User): Promise<void> {
-  const { client, room } = system.devices[user];
-  const names = client.grantedRooms.getSnapshot().rooms.map(({ name }) => name);
-  assertSame(names, model.room?.grants.has(user) ? [system.room] : [], `an inbox has the wrong rooms: ${user} has`);
-  if (!model.hasAccess(user)) return;
-
-  const log = await system.log<Item>(user);
-  const { body: summary } = await system.read<{ value: Summary }>(user, `/v1/rooms/${system.room}/views/~cluster:summary`);
-  const { committed, unread, mentions = 0 } = summary.value;
-  const messages = messagesIn(log.items, model.messages(user));
-  const newest = messages.findLast(({ isInThread }) => !isInThread)?.text;
-  const last = newest ? [model.latest(newest)] : [];
-  assertSame({ unread, mentions }, countsAfter(messages, user, committed), `a summary miscounts: ${user} has`);
-  assertSame(textsIn(summary.value.last?.data), last, `a summary's last message is wrong: ${user} has`);
-  // The docs leave open whether a token with `manage` is shown the restriction that it ignores.
-  const comparable = (description: Description) => (model.devices[user].isExempt ? { ...description, restricted_until: 0 } : description);
-  const description = comparable(descriptionOf(model, user));
-  assertSame(comparable(descriptionIn(summary.value)), description, `a summary is wrong: ${user} has`);
-
-  const snapshot = room.getSnapshot();
-  const isLive = snapshot.status === "live";
-  // An erasure removes the cursor, and the device keeps its own position.
-  const read = isLive ? Math.max(snapshot.read ?? 0, committed) : committed;
-  const counts = countsAfter(messages, user, read);
-  if (isLive) assertSame([snapshot.read, snapshot.unread], [read, counts.unread], `a room miscounts: ${user} has`);
-  const { rooms, badge } = client.grantedRooms.getSnapshot();
-  for (const line of rooms) {
-    const shown = textsIn(line.last?.kind === "message" && line.last.data);
-    assertSame([line.unread, line.mentions ?? 0, shown], [counts.unread, counts.mentions, last], `an inbox is wrong: ${user} sees`);
-    assertSame(comparable(descriptionOfLine(line)), description, `an inbox describes its room wrongly: ${user} sees`);
-  }
-  assertSame(badge, badgeOf(model, user, counts), `an inbox's badge is wrong: ${user} sees`);
 }

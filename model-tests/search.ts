@@ -1,10 +1,12 @@
 /** Draws a sequence from a seed, and shrinks it if it fails. */
+
 import fc from "fast-check";
-import { USERS } from "./model.js";
+import { ruleOf } from "./assertions.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import { FILE_OPERATIONS } from "./operations/files.js";
 import { OPERATIONS } from "./operations.js";
 import { LAST_STEPS, type Outcome, type RunOptions, runSequence, type Step, type World } from "./sequence.js";
+import { USERS } from "./state.js";
 
 const STEPS = 80;
 /** Without these, most other operations would be skipped. */
@@ -19,7 +21,7 @@ const FOCUSES = [
   ["offline", "online", "publish", "revoke", "grant", "retry"],
   ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete"],
 ];
-const CONVERSATION_ESSENTIAL = [...ESSENTIAL, "createPair", "mention", "addCheck", "stopOwner", "awaitPushes"];
+const CONVERSATION_ESSENTIAL = [...ESSENTIAL, "createPair", "say", "mention", "addCheck", "stopOwner", "awaitPushes"];
 const CONVERSATION_FOCUSES = [
   ["mention", "answer", "read", "readThread", "notify", "refusePushes"],
   ["vote", "unvote", "refer", "edit", "erase", "reload"],
@@ -27,6 +29,12 @@ const CONVERSATION_FOCUSES = [
   ["addCheck", "offend", "restrict", "offline", "online", "retry", "failCheck"],
   ["pad", "stream", "edit", "redact", "redactPart", "trim", "grant"],
   ["publish", "answer", "stopOwner", "move", "revoke", "refusePushes", "awaitPushes"],
+  ["claim", "manage", "admit", "restrict", "rejoin"],
+  ["holdCheck", "race", "raceToClaim", "addCheck", "admit", "rejoin"],
+  ["say", "burst", "retract", "readUpTo", "awaitPushes"],
+  ["say", "readUpTo", "read", "vote", "notify", "jumpClock"],
+  ["whileFull", "throttle", "publish", "loseAck", "retry"],
+  ["say", "answer", "revoke", "admit", "readUpTo", "backUp", "restoreRoom"],
   [],
 ];
 const FILE_ESSENTIAL = [...ESSENTIAL, "sendFiles", "takeTickets", "stopOwner"];
@@ -44,7 +52,6 @@ const FOCUS_FACTOR = 8;
 const ACTORS = [...USERS, "ann", "ann"];
 /** Most failing attempts wait for the whole timeout, so shrinking has a shorter one. */
 const SHRINK_TIMEOUT_MS = 4_000;
-const SHRINK_MS_MAX = 300_000;
 
 export interface Sequence {
   world: World;
@@ -84,7 +91,7 @@ export function drawSequence(seed: number, isThorough: boolean): Sequence {
 export function drawConversation(seed: number): Sequence {
   const available = Object.keys(OPERATIONS).filter((name) => !OPERATIONS[name]!.isCostly);
   return {
-    world: { ...drawWorld(seed, true, ["open", "pair", "private", "pair", "empty"]), isConversation: true },
+    world: { ...drawWorld(seed, true, ["open", "pair", "group", "private", "pair", "group", "empty"]), isConversation: true },
     steps: [...drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES), "awaitPushes"],
   };
 }
@@ -99,13 +106,13 @@ export function drawFiles(seed: number): Sequence {
 }
 
 function brokenRule({ error }: Outcome): string | undefined {
-  return error?.message.split(":")[0];
+  return error && ruleOf(error.message);
 }
 
 /** Returns the shortest part of a failed sequence that fast-check finds to break the same rule. */
-export async function shrink(failure: Outcome, options: RunOptions): Promise<Outcome> {
+export async function shrink(failure: Outcome, options: RunOptions, durationMs: number): Promise<Outcome> {
   if (failure.executed.length === 0) return failure;
-  const deadline = Date.now() + SHRINK_MS_MAX;
+  const deadline = Date.now() + durationMs;
   const outcomes = new Map([[failure.executed.join(), failure]]);
   let shortest = failure;
   const property = fc.asyncProperty(fc.subarray(failure.executed), async (steps) => {

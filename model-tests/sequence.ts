@@ -1,10 +1,13 @@
 /** Runs one sequence against a new model and a new system. */
+
 import assert from "node:assert/strict";
 import { check } from "./checks.js";
-import { Model, USERS } from "./model.js";
+import { Model } from "./model.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
-import type { Operation } from "./operations/operation.js";
+import type { Context, Operation, Run } from "./operations/operation.js";
 import { OPERATIONS } from "./operations.js";
+import { Pushes } from "./pushes.js";
+import { USERS } from "./state.js";
 import { System, type SystemOptions } from "./system/system.js";
 import { type Text, textOf } from "./text.js";
 
@@ -17,6 +20,7 @@ export const STARTS = {
   empty: ["create granted", "backUp"],
   open: ["create token"],
   pair: ["createPair"],
+  group: ["claim ann both new"],
 } satisfies Record<string, Step[]>;
 
 /** What a sequence runs on. */
@@ -39,7 +43,7 @@ export const LAST_STEPS: Step[] = [...USERS.flatMap((user) => [`online ${user}`,
 export function parseReplay(replay: string): { world: World; steps: Step[] } {
   const [first = "", ...steps] = replay.trim().split(/\s*,\s*/);
   const [, room, start = "private", three, conversation] =
-    /^(plain|app)(?: (private|empty|open|pair))?( three-nodes)?( conversation)?$/.exec(first) ?? [];
+    /^(plain|app)(?: (private|empty|open|pair|group))?( three-nodes)?( conversation)?$/.exec(first) ?? [];
   assert(room, `REPLAY: "${first}" is not a start, for example "plain" or "app open three-nodes"`);
   const isConversation = conversation !== undefined;
   const misplaced = steps.find((step) => !isConversation && step.split(" ")[0]! in CONVERSATION_OPERATIONS);
@@ -60,35 +64,49 @@ function parse(step: Step): { operation: Operation; args: string[] } {
   return { operation, args };
 }
 
+function contextOf(run: Run, text: Text): Context {
+  const context: Context = {
+    ...run,
+    text,
+    applies(step) {
+      const { operation, args } = parse(step);
+      return !operation.when || Boolean(operation.when(context, ...args));
+    },
+    async perform(step) {
+      const { operation, args } = parse(step);
+      await operation.run(context, ...args);
+    },
+  };
+  return context;
+}
+
 /** Every user tries to open the room. */
-async function setUp(model: Model, system: System, steps: Step[]): Promise<void> {
+async function setUp(run: Run, steps: Step[]): Promise<void> {
+  const { model, system } = run;
   await system.startBackends();
   await system.startCluster();
-  for (const { operation, args } of steps.map(parse)) {
-    await operation.run({ model, system, text: textOf(0), written: [] }, ...args);
-  }
+  for (const step of steps) await contextOf(run, textOf(0)).perform(step);
   for (const user of USERS) {
     model.devices[user].opened = model.room?.created;
     system.devices[user].openRoom();
   }
-  await check(model, system);
+  await check(run);
 }
 
 export async function runSequence(steps: Step[], options: RunOptions): Promise<Outcome> {
   const model = new Model();
   const system = new System(options);
   const executed: Step[] = [];
-  const written: Text[] = [];
+  const run: Run = { model, system, pushes: new Pushes(model, system), written: [] };
   try {
-    await setUp(model, system, STARTS[options.start]);
+    await setUp(run, STARTS[options.start]);
     for (const step of steps) {
-      const { operation, args } = parse(step);
-      const context = { model, system, text: textOf(executed.length + 1), written };
-      if (operation.when && !operation.when(context, ...args)) continue;
+      const context = contextOf(run, textOf(executed.length + 1));
+      if (!context.applies(step)) continue;
       system.step = executed.push(step);
-      written.push(context.text);
-      await operation.run(context, ...args);
-      await check(model, system);
+      run.written.push(context.text);
+      await context.perform(step);
+      await check(run);
     }
     return { executed };
   } catch (error) {

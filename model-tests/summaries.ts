@@ -1,61 +1,93 @@
-/** What a user's summary and badge must say. docs/reading.md and docs/conversations.md have the rules. */
-import type { Badge } from "@roomkeeper/client";
-import type { Item, Summary } from "../clients/typescript/src/wire.js";
-import type { Entry, Model, User } from "./model.js";
-import { textsIn } from "./text.js";
+/** Compares a user's summary and inbox with the model. docs/reading.md and docs/sdk.md name the fields. */
+import type { RoomInfo } from "@roomkeeper/client";
+import type { Summary } from "../clients/typescript/src/wire.js";
+import { assertSame } from "./assertions.js";
+import type { Model } from "./model.js";
+import { badgeOf, type Counts, countsOf, type News, newsOf } from "./rules/unread.js";
+import type { User } from "./state.js";
+import type { System } from "./system/system.js";
+import { type Text, textsIn } from "./text.js";
 
-/** The end of every mute and restriction, in the year 2100. So no step depends on time. */
-export const FAR_FUTURE = 4_102_444_800_000;
+export const SUMMARY = "/views/~cluster:summary";
 
-export type Counted = Pick<Item, "offset" | "from"> & Partial<Pick<Entry, "text" | "mentions" | "isInThread">>;
+type Field = keyof Counts | "meta" | "members" | "member_count" | "receipts" | "notify" | "restricted_until";
+/** What a summary and a line of the inbox have in common. */
+type Line = { [Name in Field]?: Readonly<Summary[Name]> | undefined } & { last: Text[] };
 
-export interface Counts {
-  unread: number;
-  mentions: number;
-}
-
-const DESCRIPTION = ["meta", "members", "member_count", "receipts", "notify", "restricted_until"] as const;
-export type Description = { [Field in (typeof DESCRIPTION)[number]]?: Summary[Field] | undefined };
-
-/** The messages of a log. The model knows no offsets and not the app's own events, so the log supplies both. */
-export function messagesIn(log: Item[], messages: Entry[]): Counted[] {
-  return log.flatMap((item) => {
-    const [text] = textsIn(item);
-    const entry = messages.find((message) => message.text === text);
-    const isEvent = !text && item.data && item.via !== "timer" && item.unread !== false;
-    return entry || isEvent ? { ...entry, offset: item.offset, from: item.from } : [];
-  });
-}
-
-export function countsAfter(messages: Counted[], user: User, cursor: number): Counts {
-  const others = messages.filter(({ offset, from }) => offset > cursor && from !== user);
-  return {
-    unread: others.filter(({ isInThread }) => !isInThread).length,
-    mentions: others.filter(({ mentions }) => mentions === user || mentions === "all").length,
-  };
-}
-
-export function badgeOf({ room }: Model, user: User, { unread, mentions }: Counts): Badge {
-  const { level, isMuted } = room?.settings.get(user) ?? {};
-  if (!room?.grants.has(user) || isMuted || level === "none") return { rooms: 0, messages: 0, mentions: 0 };
-  const messages = level === "mentions" ? mentions : unread;
-  return { rooms: messages + mentions > 0 ? 1 : 0, messages, mentions };
-}
-
-export function descriptionOf(model: Model, user: User): Description {
+function expectedLine(model: Model, system: System, user: User, isExempt: boolean, news: News[]): Line {
   const { title, hasReceipts, settings, restrictions } = model.room!;
-  const members = title ? model.members() : [];
-  const setting = settings.get(user);
+  const { level, mutedUntil } = settings.get(user) ?? {};
+  const counts = countsOf(news);
+  const newest = model.messages(user, isExempt).findLast(({ isInThread }) => !isInThread);
   return {
-    ...(title && { meta: { title } }),
-    ...(members.length > 0 && { members, member_count: members.length }),
-    ...(hasReceipts && { receipts: true }),
-    ...(setting && { notify: { level: setting.level, ...(setting.isMuted && { muted_until: FAR_FUTURE }) } }),
-    ...(restrictions.has(user) && { restricted_until: FAR_FUTURE }),
+    ...counts,
+    threads: counts.threads.map((thread) => ({ ...thread, root: system.ids.get(thread.root)! })),
+    last: newest ? [model.latest(newest.text)] : [],
+    meta: title ? { title } : undefined,
+    members: model.members(),
+    member_count: model.members().length,
+    receipts: hasReceipts || undefined,
+    notify: { level, muted_until: mutedUntil },
+    restricted_until: restrictions.get(user)?.until,
   };
 }
 
-/** Leaves out the other fields, and the empty ones. */
-export function descriptionIn(summary: Description): Description {
-  return Object.fromEntries(DESCRIPTION.flatMap((field) => (summary[field] === undefined ? [] : [[field, summary[field]]])));
+function lineOf(info: RoomInfo): Line {
+  return {
+    ...info,
+    thread_unread: info.threadUnread,
+    thread_mentions: info.threadMentions,
+    last: textsIn(info.last?.kind === "message" && info.last.data),
+    members: info.firstMembers,
+    member_count: info.memberCount,
+    notify: { level: info.notify?.level, muted_until: info.notify?.mutedUntil },
+    restricted_until: info.restrictedUntil,
+  };
+}
+
+/** Gives the empty fields their defaults, and drops the times that have passed. */
+function aspectsOf(line: Line, isExempt: boolean): Record<string, unknown> {
+  const future = (time = 0) => (time > Date.now() ? time : 0);
+  const threads = (line.threads ?? []).map(({ root, unread, mentions = 0, last }) => ({ root, unread, mentions, last }));
+  return {
+    count: line.unread,
+    mentions: line.mentions ?? 0,
+    replies: line.replies ?? 0,
+    threads: [line.thread_unread ?? 0, line.thread_mentions ?? 0, threads],
+    preview: line.last,
+    description: [line.meta, line.receipts],
+    members: [line.members ?? [], line.member_count ?? 0],
+    setting: [line.notify?.level ?? "default", future(line.notify?.muted_until)],
+    // The docs leave open whether a token with `manage` is shown the restriction that it ignores.
+    restriction: isExempt ? 0 : future(line.restricted_until),
+  };
+}
+
+function compareLine(model: Model, system: System, user: User, isExempt: boolean, line: Line, name: string): void {
+  const found = aspectsOf(line, isExempt);
+  const expected = aspectsOf(expectedLine(model, system, user, isExempt, newsOf(model, user, isExempt)), isExempt);
+  for (const aspect of Object.keys(expected)) assertSame(found[aspect], expected[aspect], `${name} has the wrong ${aspect}: ${user} has`);
+}
+
+/** The operator reads it as the user's grant shows it, whatever token the user's device has. */
+export async function checkSummary(model: Model, system: System, user: User, reader: User | "operator" = user): Promise<void> {
+  const isExempt = reader === user && model.devices[user].isExempt;
+  const { body } = await system.send<{ value?: Summary }>(reader, "GET", reader === user ? SUMMARY : `${SUMMARY}?user=${user}`);
+  const { value } = body;
+  assertSame(value !== undefined, model.hasAccess(user, isExempt), `access to a summary is wrong: whether ${reader} gets ${user}'s is`);
+  if (!value) return;
+  assertSame(value.committed, model.cursor(user, "room"), `a cursor is wrong: that of ${user} is`);
+  compareLine(model, system, user, isExempt, { ...value, last: textsIn(value.last?.data) }, "a summary");
+}
+
+export function checkInbox(model: Model, system: System, user: User): void {
+  const { client, room } = system.devices[user];
+  const { rooms, badge } = client.grantedRooms.getSnapshot();
+  const names = rooms.map(({ name }) => name);
+  assertSame(names, model.room?.grants.has(user) ? [system.room] : [], `an inbox has the wrong rooms: ${user} has`);
+  const news = newsOf(model, user);
+  const { status, unread } = room.getSnapshot();
+  if (status === "live") assertSame(unread, countsOf(news).unread, `a room has the wrong count: ${user} sees`);
+  for (const info of rooms) compareLine(model, system, user, model.devices[user].isExempt, lineOf(info), "an inbox");
+  assertSame(badge, badgeOf(model, user, news), `an inbox has the wrong badge: ${user} sees`);
 }

@@ -8,6 +8,11 @@ export function textOf(step: number): Text {
   return `step${step}_${createHash("sha256").update(String(step)).digest("base64url").slice(0, 24)}`;
 }
 
+/** A further text of a step. `index` starts at 1. */
+export function extraTextOf(step: number, index: number): Text {
+  return textOf(1_000 * index + step);
+}
+
 /** The texts in a string or a JSON value, in order and with repeats. */
 export function textsIn(value: unknown): Text[] {
   return (JSON.stringify(value ?? null).match(/step\d+_[\w-]{24}/g) ?? []) as Text[];

@@ -1,35 +1,50 @@
 /** The operations of conversations. Only a sequence with the word `conversation` has them. */
-import assert from "node:assert/strict";
-import type { Mentions, Room } from "@roomkeeper/client";
+
+import type { Mentions } from "@roomkeeper/client";
 import { assertSame } from "../assertions.js";
-import { check } from "../checks.js";
-import { unreadReplies } from "../conversation.js";
-import { type Content, LEVELS, type Model, USERS, type User, type Vote } from "../model.js";
-import { awaitPushes } from "../pushes.js";
+import type { Model } from "../model.js";
 import { threadRoot } from "../reading.js";
-import { FAR_FUTURE } from "../summaries.js";
+import { mayWrite, refusalOf } from "../rules/rights.js";
+import { isMention, newsOf, placeOf, unreadReplies } from "../rules/unread.js";
+import { type Content, type Entry, LEVELS, USERS, type User, type Vote } from "../state.js";
+import { ENDS } from "../system/clock.js";
 import { REFUSAL } from "../system/moderator.js";
-import { textsIn } from "../text.js";
+import { type Text, textsIn } from "../text.js";
+import { CLOCK_OPERATIONS } from "./clock.js";
+import { Commands, execute } from "./commands.js";
 import { filler } from "./items.js";
-import { AGES, type Context, canWrite, type Operation, operation, pickMessage, pickTarget, publish } from "./operation.js";
+import { LIMIT_OPERATIONS } from "./limits.js";
+import { MANAGER_OPERATIONS } from "./managers.js";
+import {
+  AGES,
+  type Context,
+  canWrite,
+  isConnected,
+  type Operation,
+  operation,
+  pick,
+  pickMessage,
+  pickTarget,
+  publish,
+  untilMarked,
+} from "./operation.js";
+import { OVERLAP_OPERATIONS } from "./overlaps.js";
+import { PUSH_OPERATIONS } from "./pushes.js";
 
 const MENTIONED = [...USERS, "all"] as const;
 /** A search keeps one filter for this many items. */
 const SPAN_ITEMS = 64;
 /** A total names no more of a user's own reactions. */
 const OWN_VOTES_MAX = 10;
+const QUEUED_MS = 3_600_000;
 
 function mentionsOf(whom: Content["mentions"]): Mentions | undefined {
   return whom && (whom === "all" ? { all: true } : { users: [whom] });
 }
 
-function isConnected(context: Context, user: User): boolean {
-  return canWrite(context, user) && context.model.devices[user].isOnline;
-}
-
 /** Whether the check decides about the user's next message at once. */
 function reachesCheck(context: Context, user: User): boolean {
-  return isConnected(context, user) && context.model.hasCheck && !context.model.isRestricted(user);
+  return isConnected(context, user) && context.model.hasCheck && mayWrite(context.model, user);
 }
 
 function newestVote(model: Model, user: User): Vote | undefined {
@@ -37,35 +52,40 @@ function newestVote(model: Model, user: User): Vote | undefined {
   return model.room?.votes.findLast(({ author, ref, isRemoved }) => author === user && !isRemoved && readable.includes(ref));
 }
 
-/** Ann makes the change on her device if her token has `manage`. Otherwise the operator makes it. */
-async function manage(context: Context, command: string, body: object, onDevice: (room: Room) => Promise<void>): Promise<void> {
-  const { model, system } = context;
-  if (!model.devices.ann.isExempt) {
-    const { error } = await system.send("ann", "POST", `/${command}`, body);
-    assertSame(error, "forbidden", `a member manages the room: the reply to ${command} is`);
-  } else if (isConnected(context, "ann")) {
-    return system.until(() => onDevice(system.devices.ann.room));
-  }
-  await system.request("POST", `/${command}`, body);
+/** A thread's read mark moves the room's cursor up to the first message or mention that the thread does not show. */
+function firstOutside(model: Model, user: User, root: Text): Entry | undefined {
+  const later = model.messages(user).filter(({ author, stamp }) => author !== user && stamp!.offset > model.cursor(user, "room"));
+  return later.find((message) => message.text !== root && message.ref !== root && (!message.isInThread || isMention(message, user)));
 }
 
 export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
-  /** A backend creates a described room for Ann and Bob, unless the room exists. */
-  createPair: operation({
-    weight: 3,
-    args: [],
-    async run({ model, system }) {
-      const title = `Title ${system.step}`;
-      const exists = model.room !== undefined;
-      if (!exists) model.createPair(title);
-      const body = { meta: { title }, receipts: true, members: [{ user: "ann" }, { user: "bob" }], if_missing: true };
-      if (model.room?.access === "token") {
-        const { error } = await system.send("operator", "PUT", "", body);
-        assertSame(error, "already_exists", "an open room passes for a private one: the reply to create is");
-        return;
-      }
-      const { existed = false } = await system.request<{ existed?: true }>("PUT", "", body);
-      assertSame(existed, exists, "a create misreports its room: existed is");
+  ...MANAGER_OPERATIONS,
+  ...OVERLAP_OPERATIONS,
+  ...LIMIT_OPERATIONS,
+  ...CLOCK_OPERATIONS,
+  ...PUSH_OPERATIONS,
+
+  /** The user writes over HTTP, as from a notification. A queued message was written an hour ago. */
+  say: operation({
+    weight: 10,
+    args: [[...USERS], ["room", "thread"], ["direct", "queued"]],
+    when: ({ model }, user, place) => (place === "room" ? model.room : pickTarget(model, "oldest", user)),
+    async run(context, user, place, way) {
+      const { model, text } = context;
+      const content = place === "room" ? { text } : { text, ref: pickTarget(model, "oldest", user)!, isInThread: true as const };
+      await execute(model, new Commands(context, user).say(content, way === "queued" ? Date.now() - QUEUED_MS : undefined));
+    },
+  }),
+
+  /** Another device marks the room or a thread as read, up to one of the user's unread messages there. */
+  readUpTo: operation({
+    weight: 6,
+    args: [[...USERS], AGES],
+    when: ({ model }, user) => newsOf(model, user).length > 0,
+    async run({ model, system }, user, age) {
+      const { message } = pick(newsOf(model, user), age)!;
+      model.mark(user, placeOf(message), message.stamp!.offset);
+      await system.markRead(user, placeOf(message), message.stamp!.offset);
     },
   }),
 
@@ -90,46 +110,46 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
     },
   }),
 
-  /** A reply that stays in its thread. The SDK then moves its author's cursor in that thread. */
+  /** A reply that stays in its thread. */
   answer: operation({
     weight: 10,
     args: [USERS, AGES, ["nobody", ...MENTIONED]],
     when: (context, user, age) => canWrite(context, user) && pickTarget(context.model, age, user),
-    async run({ model, system, text }, user, age, whom) {
+    run({ model, system, text }, user, age, whom) {
       const ref = pickTarget(model, age, user)!;
       const mentions = whom === "nobody" ? undefined : whom;
       model.devices[user].outbox.push({ kind: "message", message: text, text, ref, isInThread: true, ...(mentions && { mentions }) });
       system.devices[user].room.send({ type: "say", text }, { ref: system.ids.get(ref)!, thread: true, mentions: mentionsOf(mentions) });
-      await check(model, system);
-      if (!model.entry(text)) return;
-      await system.until(async () => {
-        assert((await system.threadCursor(user, ref)) >= system.offsets.get(text)!, `an own reply stays unread: that of ${user}`);
-      });
     },
   }),
 
-  /** The user reads the thread of the newest reply. An erasure removes a user's cursors, but the device keeps its positions. */
+  /** The user reads the thread of the newest reply. */
   readThread: operation({
     weight: 5,
     args: [USERS],
     when(context, user) {
-      const { model } = context;
-      return (
-        isConnected(context, user) && !model.wasErased(user) && model.messages(user).some(({ ref }) => ref && ref === threadRoot(model))
-      );
+      const root = threadRoot(context.model);
+      return isConnected(context, user) && root && unreadReplies(context.model, user, root) > 0;
     },
-    async run({ model, system }, user) {
+    async run(context, user) {
+      const { model, system } = context;
       const root = threadRoot(model)!;
       const thread = system.devices[user].openThread(system.ids.get(root)!);
-      const countUnread = async (): Promise<number> => {
-        const unread = unreadReplies(model, system, root, await system.threadCursor(user, root));
+      await system.untilCaughtUp(user);
+      const checkCount = (): void => {
         const shown = thread.getSnapshot().root;
-        if (shown?.kind === "message") assertSame(shown.unreadReplies, unread, `a window miscounts a thread: ${user} sees`);
-        return unread;
+        if (shown?.kind !== "message") return;
+        assertSame(shown.unreadReplies, unreadReplies(model, user, root), `a window miscounts a thread: ${user} sees`);
       };
-      await system.until(countUnread);
+      // No push tells a window of another device's mark.
+      if (model.cursor(user, root) === 0) await system.until(checkCount);
+      const outside = firstOutside(model, user, root);
+      model.mark(user, root, model.messages(user).findLast(({ ref }) => ref === root)!.stamp!.offset);
+      model.mark(user, "room", (outside ? outside.stamp!.offset : system.head) - 1);
       thread.markRead();
-      await system.until(async () => assertSame(await countUnread(), 0, `a thread's read mark has no effect: ${user} has`));
+      await untilMarked(context, user, root);
+      await untilMarked(context, user, "room");
+      await system.until(checkCount);
     },
   }),
 
@@ -144,10 +164,11 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
       const ref = pickTarget(model, age, user)!;
       const id = crypto.randomUUID();
       const data = system.step % 2 === 0 ? { type: "say", choice } : { choice, type: "say" };
-      if (!model.isRestricted(user)) model.vote({ text, author: user, ref, choice });
+      const refusal = refusalOf(model, user, { kind: "write" });
+      if (!refusal) model.vote({ text, author: user, ref, choice });
       system.ids.set(text, id);
       const { error } = await system.send(user, "POST", "/messages", { messages: [{ id, ref: system.ids.get(ref), unread: false, data }] });
-      assertSame(error, model.isRestricted(user) ? "forbidden" : undefined, `a reaction's access is wrong: ${user} gets`);
+      assertSame(error, refusal, `a reaction's access is wrong: ${user} gets`);
     },
   }),
 
@@ -163,50 +184,22 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
     },
   }),
 
-  describe: operation({
-    weight: 4,
-    args: [
-      ["title", "receipts"],
-      ["on", "off"],
-    ],
-    when: ({ model }, field) => (field === "title" ? model.room : model.room?.access === "granted"),
-    async run(context, field, state) {
-      const room = context.model.room!;
-      if (field === "title") room.title = state === "on" ? `Title ${context.system.step}` : undefined;
-      else room.hasReceipts = state === "on";
-      const description = field === "title" ? { meta: room.title ? { title: room.title } : {} } : { receipts: room.hasReceipts };
-      await manage(context, "describe", description, (device) => device.describe(description));
-    },
-  }),
-
   /** A connected member changes the setting on their device. For the others, the operator tries that. */
   notify: operation({
     weight: 6,
-    args: [USERS, LEVELS, ["audible", "muted"]],
-    when: ({ model }) => model.room,
+    args: [USERS, LEVELS, ["audible", "audible", "muted", "mutedBriefly"]],
+    when: ({ model }, _user, _level, state) => model.room && !(state === "mutedBriefly" && model.jump),
     async run(context, user, level, state) {
       const { model, system } = context;
       const isMember = model.hasAccess(user, false);
-      const mutedUntil = state === "muted" ? FAR_FUTURE : undefined;
-      if (isMember) model.notify(user, { level, isMuted: state === "muted" });
+      const mutedUntil = { audible: undefined, muted: ENDS.lasting, mutedBriefly: ENDS.brief }[state];
+      if (isMember) model.notify(user, { level, mutedUntil });
       if (isMember && isConnected(context, user)) {
         await system.until(() => system.devices[user].room.notify({ level, mutedUntil }));
         return;
       }
       const { error } = await system.send("operator", "POST", "/notify", { user, level, muted_until: mutedUntil });
       assertSame(error, isMember ? undefined : "not_found", `a setting's access is wrong: the reply for ${user} is`);
-    },
-  }),
-
-  restrict: operation({
-    weight: 3,
-    args: [USERS, ["on", "off"]],
-    when: ({ model }) => model.room,
-    async run(context, user, state) {
-      const until = state === "on" ? FAR_FUTURE : 0;
-      if (state === "on") context.model.restrict(user);
-      else context.model.room!.restrictions.delete(user);
-      await manage(context, "restrict", { user, until }, (device) => device.restrict(user, until));
     },
   }),
 
@@ -270,19 +263,6 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
     when: ({ model, system }) => model.room && system.head - system.first < 5 * SPAN_ITEMS,
     async run({ system }) {
       await system.publishAll(Array.from({ length: SPAN_ITEMS }, filler));
-    },
-  }),
-
-  awaitPushes: operation({ weight: 3, args: [], run: ({ model, system }) => awaitPushes(model, system) }),
-
-  /** The notifying webhook's receiver is down during this many further steps. Afterwards, only their outcome justifies a notification. */
-  refusePushes: operation({
-    weight: 3,
-    args: [["2", "4"]],
-    async run({ model, system }, steps) {
-      // Consecutive outages would let the node's backoff outgrow the test's timeout.
-      await awaitPushes(model, system);
-      system.notifier.outageEnd = system.step + Number(steps);
     },
   }),
 };

@@ -1,24 +1,23 @@
 /** The operations of files. After each step, downloads.ts lets every user download. */
+
 import { assertSame } from "../assertions.js";
 import { type Attachment, type Body, bytesOf, MEDIA_TYPE, markOf, type Upload } from "../attachments.js";
-import { type Model, USERS, type User } from "../model.js";
+import type { Model } from "../model.js";
+import { mayWrite } from "../rules/rights.js";
+import { USERS, type User } from "../state.js";
 import { type Operation, operation } from "./operation.js";
 
 /** The sizes of a message's files. A large one takes two requests, and is stored in five pieces. */
 const SIZES = { small: [100], empty: [0], large: [300_000], several: [100, 0, 70_000] };
 const UPLOAD_BYTES = 100_000;
 
-function mayPublish(model: Model, user: User): boolean {
-  return model.hasAccess(user) && !model.isRestricted(user);
-}
-
 function newestUpload(model: Model, user: User): Upload | undefined {
-  return mayPublish(model, user) ? model.room!.uploads.findLast((upload) => upload.user === user) : undefined;
+  return mayWrite(model, user) ? model.room!.uploads.findLast((upload) => upload.user === user) : undefined;
 }
 
 /** Why the user cannot attach this content, if there is a reason. */
 function refusalOf(model: Model, user: User, { mark, size }: Body): string | undefined {
-  if (!mayPublish(model, user)) return "forbidden";
+  if (!mayWrite(model, user)) return "forbidden";
   const upload = model.room!.uploads.find((other) => other.user === user && other.body.mark === mark);
   if (upload) return upload.received < size ? "conflict" : undefined;
   const isAttached = model.retained().some(({ author, files }) => author === user && files?.some(({ body }) => body.mark === mark));
@@ -56,8 +55,8 @@ export const FILE_OPERATIONS: Record<string, Operation> = {
       const received = share === "whole" ? body.size : body.size / 2;
       model.bodies.push(body);
       const created = await system.files.create(user, body);
-      assertSame(created.status, mayPublish(model, user) ? 201 : 403, `an upload's access is wrong: ${user} gets`);
-      if (!mayPublish(model, user)) return;
+      assertSame(created.status, mayWrite(model, user) ? 201 : 403, `an upload's access is wrong: ${user} gets`);
+      if (!mayWrite(model, user)) return;
       model.upload(user, body, received);
       const appended = await system.files.append(user, body, 0, received);
       assertSame(appended.status, 204, `a piece is refused: ${user} gets`);

@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { assertSame } from "../assertions.js";
 import { check } from "../checks.js";
-import { type Entry, type Model, texts, USERS, type User } from "../model.js";
+import { type Model, texts } from "../model.js";
+import { type Entry, USERS, type User } from "../state.js";
 import { isPart } from "../system/receiver.js";
 import type { System } from "../system/system.js";
-import { textOf, textsIn } from "../text.js";
+import { extraTextOf, textsIn } from "../text.js";
 import { AGES, type Age, canWrite, type Operation, operation, pick } from "./operation.js";
 
 /** More than a page, a batch of an import or a round of retention holds. */
@@ -50,7 +51,7 @@ export const ITEM_OPERATIONS: Record<string, Operation> = {
     isCostly: true,
     when: ({ model, system }) => model.room && system.head - system.first < FILLER_BATCH,
     async run({ model, system, text, written }, kind) {
-      const last = textOf(1_000 + system.step);
+      const last = extraTextOf(system.step, 1);
       const id = crypto.randomUUID();
       const part = { ref: id, stream: "part", data: { type: "say" } };
       const isStream = kind === "parts";
@@ -122,12 +123,13 @@ export const ITEM_OPERATIONS: Record<string, Operation> = {
     weight: 1,
     args: [],
     when: ({ model }) => model.log.length > 0,
-    async run({ model, system }) {
+    async run(context) {
+      const { model, system } = context;
       await system.request("PATCH", "", { options: { retain_ms: 1 } });
       await system.until(async () => assert((await system.history()).length === 0, "retention does not trim"));
       model.trimBefore(undefined);
       model.room!.isExpired = true;
-      await check(model, system);
+      await check(context);
       await system.request("PATCH", "", { options: { retain_ms: null } });
       model.room!.isExpired = false;
     },

@@ -1,6 +1,6 @@
 /** Operations on the nodes. They change nothing in the model, except that a user's publish may be in flight. */
 import assert from "node:assert/strict";
-import { USERS, type User } from "../model.js";
+import { USERS, type User } from "../state.js";
 import type { Node } from "../system/node.js";
 import type { System } from "../system/system.js";
 import { type Context, canWrite, type Operation, operation, publish } from "./operation.js";

@@ -1,15 +1,27 @@
 /** What an operation is, and what several of them use. */
-import type { Model, User } from "../model.js";
+import assert from "node:assert/strict";
+import type { Model } from "../model.js";
+import type { Pushes } from "../pushes.js";
+import type { Place, User } from "../state.js";
 import type { System } from "../system/system.js";
 import type { Text } from "../text.js";
 
-export interface Context {
+/** What the steps of a sequence share. */
+export interface Run {
   model: Model;
   system: System;
-  /** This step's unique text. */
-  text: Text;
+  pushes: Pushes;
   /** The texts of all steps so far. */
   written: Text[];
+}
+
+export interface Context extends Run {
+  /** This step's unique text. */
+  text: Text;
+  /** Whether a step would not be skipped. */
+  applies(step: string): boolean;
+  /** Runs a step with this text, and without the checks. */
+  perform(step: string): Promise<void>;
 }
 
 /** The possible values of each argument. */
@@ -53,6 +65,18 @@ export function pickTarget(model: Model, age: Age, user: User): Text | undefined
 export function canWrite({ model }: Context, user: User): boolean {
   const { status, outbox } = model.devices[user];
   return status === "live" && !outbox.some((write) => "files" in write);
+}
+
+export function isConnected(context: Context, user: User): boolean {
+  return canWrite(context, user) && context.model.devices[user].isOnline;
+}
+
+/** Waits until the node has a read mark that a device has set. */
+export function untilMarked({ model, system }: Context, user: User, place: Place): Promise<void> {
+  return system.until(async () => {
+    const offset = await system.cursor(user, place);
+    assert(offset >= model.cursor(user, place), `a read mark has no effect: that of ${user} in ${place} is at ${offset}`);
+  });
 }
 
 export function publish({ model, system, text }: Context, user: User): void {

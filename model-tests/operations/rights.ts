@@ -1,8 +1,9 @@
 /** Operations of other clients than the devices: followers, holders of narrow or ended tokens, and Centrifuge's users and visitors. */
 import assert from "node:assert/strict";
 import { assertSame, assertSubset } from "../assertions.js";
-import { type Entry, type Model, texts, USERS, type User } from "../model.js";
-import { checkReader, refusalOf, type UserCredential } from "../readers.js";
+import { type Model, texts } from "../model.js";
+import { checkReader, tokenRefusalOf, type UserCredential } from "../readers.js";
+import { type Entry, USERS, type User } from "../state.js";
 import { type CentrifugeClient, withCentrifuge } from "../system/centrifuge.js";
 import type { System } from "../system/system.js";
 import { API_SENDER, channelToken, READER_ACTIONS, VISITOR } from "../system/tokens.js";
@@ -91,11 +92,11 @@ export const RIGHTS_OPERATIONS: Record<string, Operation> = {
 
       for (const [action, path] of Object.entries({ history: "/messages?current=true", subscribe: "/views/~cluster:summary" })) {
         const reply = await system.send(credential, "GET", path);
-        assertSame(reply.error, refusalOf(model, system, credential, action), `a token's access is wrong: ${path} gives`);
+        assertSame(reply.error, tokenRefusalOf(model, system, credential, action), `a token's access is wrong: ${path} gives`);
         assertSubset(reply.texts, texts(model.visible(user, false)), `a token reads too much: ${path} has`);
       }
 
-      const refusal = refusalOf(model, system, credential, "publish");
+      const refusal = tokenRefusalOf(model, system, credential, "publish");
       if (!refusal) model.append(user, text);
       const { error } = await system.send(credential, "POST", "/messages", { messages: [{ id, data: { type: "say", text } }] });
       assertSame(error, refusal, "a token's access is wrong: a publish gives");
@@ -137,7 +138,8 @@ export const RIGHTS_OPERATIONS: Record<string, Operation> = {
     async run({ model, system, text }, author, command) {
       const target = newestMessageOf(model, author)!;
       const messages = [{ id: crypto.randomUUID(), ref: system.ids.get(target.text), ...(command === "edit" && { data: text }) }];
-      const user = author === "backend" ? API_SENDER : USERS.find((other) => other !== target.author)!;
+      const strangers = USERS.filter((other) => other !== target.author && !model.managers().includes(other));
+      const user = author === "backend" ? API_SENDER : (strangers[0] ?? "kim");
       const error =
         author === "visitor"
           ? await asVisitor(system, "rpc", { method: command, data: { room: system.room, messages } })
@@ -157,7 +159,7 @@ export const RIGHTS_OPERATIONS: Record<string, Operation> = {
     async run({ model, system }, reader, option) {
       const user = reader === "user" ? "kim" : VISITOR;
       const options = option === "access" ? { access: "granted" } : { retain_messages: 1 };
-      if (!model.wasGranted) model.create("token");
+      if (!model.formerCreator) model.create("token");
       await withCentrifuge(system.cluster.next().url, user, async (client) => {
         const { error } = await client.call("rpc", { method: "create", data: { room: system.room, options } });
         assertSame(error, "forbidden", "a reader chooses a channel's options: the reply to create is");

@@ -13,8 +13,8 @@ export abstract class Backend<Body> {
   /** It keeps idle connections, because closing one could fail a request that a node has just begun. */
   readonly #server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     json(request).then(
-      (received) => {
-        const { status, body } = this.answer(received as Body);
+      async (received) => {
+        const { status, body } = await this.answer(received as Body);
         response.writeHead(status).end(body && JSON.stringify(body));
       },
       // A killed node cuts its request short, and repeats it later.
@@ -34,5 +34,5 @@ export abstract class Backend<Body> {
     this.#server.close().closeAllConnections();
   }
 
-  protected abstract answer(body: Body): Answer;
+  protected abstract answer(body: Body): Answer | Promise<Answer>;
 }

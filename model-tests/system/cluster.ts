@@ -1,4 +1,5 @@
 /** One node or three, with one shard. Of three nodes, one owns the room, and the others relay. */
+import { Clock } from "./clock.js";
 import { Node } from "./node.js";
 
 /** The shard changes its owner only when a step asks for that. A killed node is noticed at once, because its port refuses connections. */
@@ -8,15 +9,19 @@ const STEADY_OWNER = `
 
 export class Cluster {
   readonly nodes: Node[];
+  readonly clock: Clock;
+  /** How often all nodes were killed at once. */
+  restarts = 0;
   #turn = 0;
 
   /** The nodes' ports are ten apart. */
   constructor(folder: string, port: number, size: number) {
     const founder = `cluster = { bootstrap = true, bootstrap_wait = "0s", shards = 1, replicas = ${size}, initial_nodes = ${size} }`;
     const joiner = `cluster.join = ["127.0.0.1:${port + 1}"]`;
+    this.clock = new Clock(folder);
     this.nodes = Array.from({ length: size }, (_, index) => {
       const settings = (index === 0 ? founder : joiner) + (size > 1 ? STEADY_OWNER : "");
-      return new Node({ folder, name: `node${index}`, port: port + 10 * index, settings });
+      return new Node({ folder, name: `node${index}`, port: port + 10 * index, settings, clock: this.clock });
     });
   }
 
@@ -43,7 +48,15 @@ export class Cluster {
   }
 
   async kill(): Promise<void> {
+    this.restarts++;
     await Promise.all(this.nodes.map((node) => node.kill()));
+  }
+
+  async restartAhead(ms: number): Promise<void> {
+    await this.kill();
+    await this.clock.setAhead(ms);
+    for (const node of this.nodes) node.trustClock();
+    await this.start();
   }
 
   async wipe(): Promise<void> {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Client, Room, RoomWindow, Storage, StreamWriter } from "@roomkeeper/client";
 import { tracesIn } from "../attachments.js";
 import { type Text, textsIn } from "../text.js";
-import { createClient, fileStorage, filteredSocket } from "./sdk.js";
+import { filteredSocket, sdk } from "./sdk.js";
 
 interface DeviceOptions {
   folder: string;
@@ -29,6 +29,8 @@ export class Device {
   /** While set, the network drops the node's frames. */
   isLosingFrames = false;
   isRoomOpen = false;
+  /** The offset that its subscription to the room delivers next. */
+  next = 0;
   readonly #options: DeviceOptions;
   readonly #storage: Storage;
   #closeThread = () => {};
@@ -37,12 +39,15 @@ export class Device {
   constructor(options: DeviceOptions) {
     const WebSocket = filteredSocket((frame) => {
       for (const text of tracesIn(frame)) this.received.add(text);
+      const { ok, messages } = JSON.parse(frame);
+      if (ok?.room === options.room) this.next = ok.from ?? this.next;
+      if (messages?.room === options.room) this.next = messages.items.at(-1).offset + 1;
       return !this.isLosingFrames;
     });
     const { url, token } = options;
     this.#options = options;
-    this.#storage = fileStorage(options.folder);
-    this.client = createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
+    this.#storage = sdk.fileStorage(options.folder);
+    this.client = sdk.createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
     this.room = this.client.room(options.room, { page: 1000 });
     this.window = this.room.window({ only: "roots", page: 3 });
     this.client.grantedRooms.subscribe(() => {});

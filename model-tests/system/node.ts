@@ -1,4 +1,5 @@
 /** A real node, which keeps its address when it is restarted, restored or replaced. */
+
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -6,6 +7,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { SECRET } from "../../clients/typescript/test/support/tokens.js";
+import type { Clock } from "./clock.js";
 import { API_KEY } from "./tokens.js";
 
 const START_MS_MAX = 60_000;
@@ -25,6 +27,7 @@ interface NodeOptions {
   port: number;
   /** The settings that depend on the cluster's size, and on the node's place in it. */
   settings: string;
+  clock: Clock;
 }
 
 export class Node {
@@ -32,13 +35,15 @@ export class Node {
   readonly adminUrl: string;
   readonly #folder: string;
   readonly #name: string;
+  readonly #clock: Clock;
   #process: ChildProcess | undefined;
 
-  constructor({ folder, name, port, settings }: NodeOptions) {
+  constructor({ folder, name, port, settings, clock }: NodeOptions) {
     this.url = `http://127.0.0.1:${port}`;
     this.adminUrl = `http://127.0.0.1:${port + 2}`;
     this.#folder = folder;
     this.#name = name;
+    this.#clock = clock;
     writeFileSync(join(folder, "token.key"), SECRET, { mode: 0o600 });
     writeFileSync(
       join(folder, `${name}.toml`),
@@ -84,6 +89,11 @@ export class Node {
     await once(this.#process!, "exit");
   }
 
+  /** Spares a stopped node the ten minutes in which it would doubt its clock after a long downtime. */
+  trustClock(): void {
+    rmSync(join(this.#folder, this.#name, "last-run"), { force: true });
+  }
+
   /** Deletes the data of a stopped node. */
   wipe(): void {
     rmSync(join(this.#folder, this.#name), { recursive: true });
@@ -102,7 +112,7 @@ export class Node {
 
   /** Keeps the developer's settings and profiles out. */
   #options(env: NodeJS.ProcessEnv = {}): { cwd: string; env: NodeJS.ProcessEnv } {
-    return { cwd: this.#folder, env: { HOME: this.#folder, ...env } };
+    return { cwd: this.#folder, env: { HOME: this.#folder, ...this.#clock.env, ...env } };
   }
 
   #isReady(): Promise<boolean> {

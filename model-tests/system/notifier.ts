@@ -1,40 +1,45 @@
 /** A backend that receives a notifying webhook, and has outages. */
 import type { Current } from "../../clients/typescript/src/wire.js";
-import type { Reason } from "../notifications.js";
-import { type Text, textsIn } from "../text.js";
+import type { Notification } from "../rules/notifications.js";
+import { textsIn } from "../text.js";
 import { type Answer, Backend } from "./backend.js";
 
-interface Request {
-  type: string;
-  data: { life: string; meta?: { title: string }; messages: Current[]; users: { user: string; reason: Reason; offset: number }[] };
+export const DELAY_MS = 1_000;
+
+interface Named {
+  user: string;
+  offset: number;
 }
 
-/** What one user would be shown. */
-export interface Push {
+interface Unread {
   life: string;
-  user: string;
-  reason: Reason;
-  /** The message's id, unless the request lacks that message. */
+  meta?: { title: string };
+  messages: Current[];
+  users: (Named & Pick<Notification, "reason" | "unread" | "mentions"> & { replaces?: number })[];
+}
+
+type Request = { type: "room.unread"; data: Unread } | { type: "room.cleared"; data: { life: string; users: Named[] } };
+
+/** One user's part of a request. */
+export interface Push extends Named {
+  life: string;
+  /** The id of the message at the offset, unless no request had that message. */
   id: string | undefined;
-  texts: Text[];
-  title: string | undefined;
-  /** The step during which it arrived. */
-  step: number;
+  /** Missing in `room.cleared`. */
+  shown?: Omit<Notification, "message">;
 }
 
 export class Notifier extends Backend<Request> {
-  /** From the requests that it has accepted. */
+  /** From the accepted requests, until they are compared with the model. */
   readonly pushes: Push[] = [];
-  /** How many of them have been compared with the model. */
-  checked = 0;
-  /** While set, it refuses all requests. The checks of this step end the outage. */
+  /** While set, it refuses every `room.unread`. The checks of this step end the outage. */
   outageEnd: number | undefined;
+  /** How many requests with `replaces` it has refused. The node does not repeat those. */
+  lostReplacements = 0;
   /** The lives for which it has refused a request since the last outage. */
   #refusedLives: Set<string> | undefined;
-
-  constructor(private readonly currentStep: () => number) {
-    super();
-  }
+  /** By life and offset. */
+  readonly #ids = new Map<string, string>();
 
   /** Each life's next request is still refused, because the node may have prepared it during the outage. */
   endOutage(): void {
@@ -43,16 +48,24 @@ export class Notifier extends Backend<Request> {
   }
 
   protected answer({ type, data }: Request): Answer {
-    if (type !== "room.unread") return { status: 204 };
-    const { life, meta, messages, users } = data;
+    if (type === "room.unread") return this.#answerUnread(data);
+    const { life, users } = data;
+    for (const { user, offset } of users) this.pushes.push({ life, user, offset, id: this.#ids.get(`${life}/${offset}`) });
+    return { status: 204 };
+  }
+
+  #answerUnread({ life, meta, messages, users }: Unread): Answer {
+    for (const { offset, id } of messages) this.#ids.set(`${life}/${offset}`, id);
     if (this.outageEnd !== undefined || this.#refusedLives?.has(life) === false) {
       this.#refusedLives?.add(life);
+      if (users.some(({ replaces }) => replaces !== undefined)) this.lostReplacements++;
       return { status: 503 };
     }
-    for (const { user, reason, offset } of users) {
+    for (const { user, reason, offset, unread, mentions, replaces } of users) {
       const message = messages.find((candidate) => candidate.offset === offset);
       const texts = textsIn([message?.data, message?.parts]);
-      this.pushes.push({ life, user, reason, id: message?.id, texts, title: meta?.title, step: this.currentStep() });
+      const shown = { reason, texts, title: meta?.title, unread, mentions, isReplacement: replaces !== undefined };
+      this.pushes.push({ life, user, offset, id: message?.id, shown });
     }
     return { status: 204 };
   }

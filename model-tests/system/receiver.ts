@@ -1,4 +1,5 @@
 /** A backend that receives a webhook, and handles redactions and erasures as docs/webhooks.md asks. */
+import type { Stamp } from "../state.js";
 import { type Text, textsIn } from "../text.js";
 import { type Answer, Backend } from "./backend.js";
 
@@ -6,6 +7,8 @@ export interface Item {
   offset: number;
   id: string;
   from: string;
+  time: number;
+  sent?: number;
   kind?: string;
   ref?: string;
   stream?: string;
@@ -20,6 +23,12 @@ interface Request {
 
 export function isPart({ stream }: Item): boolean {
   return stream === "part" || stream === "end";
+}
+
+/** The time of writing is `sent`, or else the time in a UUIDv7. */
+export function stampOf({ offset, id, time, sent }: Item): Stamp {
+  const idMs = id[14] === "7" ? Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : undefined;
+  return { offset, storedMs: time, writtenMs: sent ?? idMs };
 }
 
 export class Receiver extends Backend<Request> {

@@ -5,16 +5,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tracesIn } from "../attachments.js";
-import { USERS, type User } from "../model.js";
+import { type Place, USERS, type User } from "../state.js";
 import { type Text, textsIn } from "../text.js";
 import { Cluster } from "./cluster.js";
 import { Device } from "./device.js";
 import { type Exchange, FileClient } from "./files.js";
 import { Follower } from "./follower.js";
 import { Moderator } from "./moderator.js";
-import { Notifier } from "./notifier.js";
+import { DELAY_MS, Notifier } from "./notifier.js";
 import { type Item, Receiver } from "./receiver.js";
-import { API_KEY, type Credential, READER_ACTIONS, tokenOf } from "./tokens.js";
+import { ALL_ACTIONS, API_KEY, type Credential, READER_ACTIONS, tokenOf, USER_ACTIONS } from "./tokens.js";
 import type { TransportName } from "./transports.js";
 import { Worker } from "./worker.js";
 
@@ -34,9 +34,7 @@ export default app({
   views: { pinned: () => rows.get("pinned") ?? null },
 });`;
 
-/** Users have `create`, so only the product keeps a recovery from creating a room. */
-const USER_ACTIONS = ["create", "publish", "subscribe", "history", "presence"];
-const OPERATOR: Credential = { user: "operator", rooms: "*", actions: [...USER_ACTIONS, "manage", "delete"], role: "admin" };
+const OPERATOR: Credential = { user: "operator", rooms: "*", actions: ALL_ACTIONS, role: "admin" };
 const PLACE = "place";
 const WEBHOOK_SECRET = `whsec_${"A".repeat(32)}`;
 const PAGE_MAX = 1_000;
@@ -63,7 +61,7 @@ interface RawRequest extends Pick<RequestInit, "method" | "body"> {
   headers?: Record<string, string>;
 }
 
-interface Reply<Body> {
+export interface Reply<Body> {
   status: number;
   /** The error's code. */
   error: string | undefined;
@@ -78,7 +76,7 @@ export class System {
   readonly room: string;
   readonly cluster: Cluster;
   readonly receiver = new Receiver();
-  readonly notifier: Notifier = new Notifier(() => this.step);
+  readonly notifier = new Notifier();
   readonly moderator = new Moderator();
   readonly files: FileClient = new FileClient(this);
   readonly devices: Record<User, Device>;
@@ -138,7 +136,7 @@ export class System {
     if (this.hasApp) await this.admin("PUT", "/v1/apps/pad", { entry: "pad.ts", files: { "pad.ts": APP } });
     await this.admin("PUT", "/v1/webhooks/model", { rooms: [this.room], url: this.receiver.url, secret: WEBHOOK_SECRET });
     if (!this.isConversation) return;
-    const notifying = { rooms: [this.room], url: this.notifier.url, secret: WEBHOOK_SECRET, notify: { delay_ms: 1_000 } };
+    const notifying = { rooms: [this.room], url: this.notifier.url, secret: WEBHOOK_SECRET, notify: { delay_ms: DELAY_MS } };
     await this.admin("PUT", "/v1/webhooks/push", notifying);
   }
 
@@ -163,14 +161,16 @@ export class System {
     await this.worker?.client.close();
     for (const device of Object.values(this.devices)) await device.client.close();
     for (const backend of [this.receiver, this.notifier, this.moderator]) backend.stop();
+    await this.cluster.clock.reset();
     rmSync(this.#folder, { recursive: true });
   }
 
-  /** Repeats `check` until it passes. After the timeout, throws its last error. */
-  async until<Result>(check: () => Result | Promise<Result>): Promise<Result> {
+  /** Repeats `check` until it passes. After the timeout, throws its last error. `prepare` precedes each attempt, and must not fail. */
+  async until<Result>(check: () => Result | Promise<Result>, prepare?: () => Promise<void>): Promise<Result> {
     const deadline = Date.now() + this.#timeoutMs;
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, 100)) {
       const isLastAttempt = Date.now() > deadline;
+      await prepare?.();
       try {
         return await check();
       } catch (error) {
@@ -190,6 +190,17 @@ export class System {
       const overdue = timers.filter(({ at }) => at <= Date.now());
       assert(overdue.length === 0, `an app misses an event: ${JSON.stringify(overdue)}`);
     });
+  }
+
+  /** Waits until the user's device has the whole log, including the items without a text. */
+  async untilCaughtUp(user: User): Promise<void> {
+    await this.until(() => assert(this.devices[user].next >= this.head, `a device lags: ${user} is at ${this.devices[user].next}`));
+  }
+
+  /** Changes whenever the shard's owner may have lost its memory. */
+  async reign(): Promise<string> {
+    const { shards } = await this.admin<{ shards: { epoch: number }[] }>("GET", "/v1/cluster");
+    return `${this.cluster.restarts}/${shards[0]!.epoch}`;
   }
 
   /** Reads a path of the client port. The reply may be an error. */
@@ -228,30 +239,37 @@ export class System {
   }
 
   /** Moves a user's read position, as another device would. */
-  async markRead(user: User, offset: number): Promise<void> {
-    await this.request("POST", "/cursors", { user, consumer: "read", offset });
+  async markRead(user: User, place: Place, offset: number): Promise<void> {
+    accepted(await this.send(user, "POST", "/cursors", { consumer: this.#consumer(place), offset }), `a read mark of ${user}`);
   }
 
   /** The user must have access. Returns 0 if there is no such cursor. */
-  async cursor(user: User, consumer: string): Promise<number> {
-    return accepted(await this.send<{ committed: number }>(user, "GET", `/cursors/${consumer}`), `reading a cursor of ${user}`).committed;
+  async cursor(user: User, place: Place): Promise<number> {
+    const reply = await this.send<{ committed: number }>(user, "GET", `/cursors/${this.#consumer(place)}`);
+    return accepted(reply, `reading a cursor of ${user}`).committed;
   }
 
-  threadCursor(user: User, root: Text): Promise<number> {
-    return this.cursor(user, `thread:${this.ids.get(root)}`);
+  #consumer(place: Place): string {
+    return place === "room" ? "read" : `thread:${this.ids.get(place)}`;
+  }
+
+  /** The operator's request to a path of the client port. */
+  async operate<Body>(method: string, path: string, body?: object): Promise<Body> {
+    return accepted(await this.#fetch<Body>("operator", method, this.cluster.next().url + path, body), `${method} ${path}`);
   }
 
   /** The operator's request to a path below the room. */
-  async request<Body>(method: string, path: string, body?: object): Promise<Body> {
-    return accepted(await this.send<Body>("operator", method, path, body), `${method} of the room's ${path}`);
+  request<Body>(method: string, path: string, body?: object): Promise<Body> {
+    return this.operate(method, `/v1/rooms/${this.room}${path}`, body);
   }
 
   async admin<Body>(method: string, path: string, body?: object): Promise<Body> {
     return accepted(await this.#fetch<Body>("operator", method, this.cluster.next().adminUrl + path, body), `${method} ${path}`);
   }
 
-  async publish(data: object): Promise<void> {
-    await this.publishAll([{ data }]);
+  /** Publishes an event for the app, which no count may include. */
+  async sendEvent(data: object): Promise<void> {
+    await this.publishAll([{ data, unread: false }]);
   }
 
   /** Returns the first offset. A message gets an id unless it has one. */
@@ -349,7 +367,7 @@ export class System {
   #token(sender: Sender): string {
     if (sender === "operator") return tokenOf(OPERATOR);
     if (typeof sender === "object") return tokenOf(sender);
-    const actions = this.exempt.has(sender) ? [...USER_ACTIONS, "manage"] : USER_ACTIONS;
+    const actions = this.exempt.has(sender) ? ALL_ACTIONS : USER_ACTIONS;
     return tokenOf({ user: sender, id: this.#tokenIds.get(sender)!, rooms: "*", actions });
   }
 }

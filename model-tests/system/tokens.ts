@@ -8,6 +8,9 @@ export const API_SENDER = "~centrifuge:api";
 export const VISITOR = "";
 /** Without `create`, so that reading a missing room does not create it. */
 export const READER_ACTIONS = ["subscribe", "history"];
+/** Users have `create`, so only the product keeps a recovery from creating a room. */
+export const USER_ACTIONS = ["create", "delete", "publish", "subscribe", "history", "presence"];
+export const ALL_ACTIONS = [...USER_ACTIONS, "manage"];
 
 const DAY_S = 86_400;
 

@@ -1,7 +1,7 @@
 /** A backend that reads the room through a consumer, and commits after each text, and now and then between texts. */
 import type { Client } from "@roomkeeper/client";
 import { type Text, textsIn } from "../text.js";
-import { createClient, filteredSocket } from "./sdk.js";
+import { filteredSocket, sdk } from "./sdk.js";
 
 const COMMIT_EVERY = 50;
 
@@ -17,7 +17,7 @@ export class Worker {
       this.hasJoined ||= JSON.parse(frame).ok?.room === room;
       return true;
     });
-    this.client = createClient({ url, token, WebSocket });
+    this.client = sdk.createClient({ url, token, WebSocket });
     this.#consume(room).catch((error: unknown) => {
       this.error = error;
     });
