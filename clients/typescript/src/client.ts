@@ -433,7 +433,7 @@ class ClientState {
     this.#summaries.offline();
     this.#inbox.offline();
     this.#closed.offline();
-    this.#delivery.interrupted();
+    this.#delivery.offline();
   }
 
   /** Uses what is on disk, which could not be read so far. */

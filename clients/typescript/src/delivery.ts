@@ -14,6 +14,7 @@ import { end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } f
 import type { Transaction } from "./outbox/transaction.js";
 import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
+import { asWaited } from "./roles.js";
 import type { Tabs } from "./tabs.js";
 import { within } from "./time.js";
 import type { Json, Outbox } from "./types.js";
@@ -54,6 +55,8 @@ export interface DeliveryHost {
 }
 
 export class Delivery {
+  /** What was written before this time has waited for a lost connection. */
+  #reconnectedAt = 0;
   readonly #busy = new Set<string>();
   /** The rooms that have stored a message of this client. It may know nothing else of them. */
   readonly reached = new Set<string>();
@@ -144,7 +147,9 @@ export class Delivery {
       return this.connection.request("publish", { room, life, messages: [message] });
     };
     try {
-      await this.#repeat(room, this.queue.user, () => (life ? publish(life) : this.rooms.ifExists(room, publish, this.rooms.privateLife(room))));
+      await this.#repeat(room, this.queue.user, () =>
+        life ? publish(life) : this.rooms.ifExists(room, publish, this.rooms.privateLife(room)),
+      );
       return true;
     } catch (error) {
       if (error instanceof ServerError && error.code === "conflict") return false;
@@ -200,12 +205,19 @@ export class Delivery {
 
   /** Sends the queues of all rooms. */
   resume(): void {
+    if (this.connection.isOnline) this.#reconnectedAt = Math.min(this.#reconnectedAt, Date.now());
     for (const room of this.queue.rooms()) this.pump(room);
     this.uploads.update();
   }
 
+  /** The connection is lost. */
+  offline(): void {
+    this.#reconnectedAt = Number.POSITIVE_INFINITY;
+    this.#interrupted(this.queue.rooms());
+  }
+
   /** Sending was interrupted. If a room disappears before it resumes, the waiting groups must not create it again. */
-  interrupted(rooms = this.queue.rooms()): void {
+  #interrupted(rooms: readonly string[]): void {
     const reached = rooms.filter((room) => this.reached.has(room));
     this.queue.changeIfNeeded((outbox) => {
       for (const group of reached.flatMap((room) => outbox.waiting(room))) {
@@ -234,13 +246,15 @@ export class Delivery {
       hasRejoined: host.hasRejoined(room),
       signature: queue.sign([group, ...failedParts(queue.view, [group])].map((failed) => successorOf(failed.id))),
     };
-    void queue.disk.change((outbox) => retry(outbox, id, target)).then(async (isDone) => {
-      if (isDone || this.#postponed.has(id)) return;
-      this.#postponed.add(id);
-      await waitForDisk();
-      this.#postponed.delete(id);
-      if (!this.connection.isClosed) this.#retry(id);
-    });
+    void queue.disk
+      .change((outbox) => retry(outbox, id, target))
+      .then(async (isDone) => {
+        if (isDone || this.#postponed.has(id)) return;
+        this.#postponed.add(id);
+        await waitForDisk();
+        this.#postponed.delete(id);
+        if (!this.connection.isClosed) this.#retry(id);
+      });
     if (this.connection.isOnline) this.tabs.compete();
   }
 
@@ -346,7 +360,10 @@ export class Delivery {
   /** Publishes groups, and repeats that until the result is known or the connection is lost. */
   async #publish(room: string, groups: readonly Group[], checked: number): Promise<void> {
     // A stream with a gap would pass for a whole one.
-    const [gap] = failedParts(this.queue.view, groups.filter((group) => !group.allowGaps));
+    const [gap] = failedParts(
+      this.queue.view,
+      groups.filter((group) => !group.allowGaps),
+    );
     if (gap) {
       const isBehindGap = (group: Group) => isPart(group) && refOf(group) === refOf(gap);
       await this.#end(groups.filter(isBehindGap), gap.ended!.state, errorOf(gap.ended!));
@@ -354,8 +371,10 @@ export class Delivery {
       return others.length > 0 ? this.#publish(room, others, checked) : undefined;
     }
     const user = known("user", groups);
-    const messages = groups.flatMap((group) => group.messages);
     const action = groups[0]!.action ?? "publish";
+    const messages = groups.flatMap(({ messages, written }) =>
+      action === "publish" && written < this.#reconnectedAt ? messages.map((message) => asWaited(message, written)) : messages,
+    );
     const retry = this.connection.retrying({ kind: "write", room });
     while (this.connection.isOnline) {
       if (this.tabs.isShared && Date.now() - checked > CHECKED_MS) await this.queue.disk.read();
@@ -382,7 +401,7 @@ export class Delivery {
         if (!this.connection.isOnline) return;
         if (await this.#continues(groups, error)) return;
         if (isUnknown(error) || error.code === "rate_limited") {
-          this.interrupted([room]);
+          this.#interrupted([room]);
           this.queue.mark(groups, true, error);
           await retry.wait(error);
           if (isUnknown(error)) await this.host.recover(room);

@@ -1,5 +1,5 @@
 /** What an item is to people. docs/reading.md has the table. */
-import type { Item } from "./wire.js";
+import type { Item, NewMessage } from "./wire.js";
 
 /** A message that is stored within this time of its writing has not waited in an outbox. */
 const DIRECT_MS_MAX = 2_000;
@@ -37,6 +37,13 @@ export function answeredUntil(item: Item): number | undefined {
   if (roleOf(item) !== "message" || via !== undefined || unread === false) return undefined;
   const written = item.sent ?? (id[14] === "7" ? Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : time);
   return Math.abs(time - written) <= DIRECT_MS_MAX ? written : undefined;
+}
+
+/** Keeps a message that has waited for a connection from counting as a direct answer. An older one's id already does that. */
+export function asWaited(message: NewMessage, written: number): NewMessage {
+  // Leaves room for a clock that is ahead.
+  const margin = 2 * DIRECT_MS_MAX;
+  return message.unread !== false && Date.now() - written < margin ? { ...message, sent: written - margin } : message;
 }
 
 /** The shortest end of `items` with `page` messages and whole streams, or else all of them. `cutStreams` are the ids that it lacks. */

@@ -119,6 +119,7 @@ export interface Setting {
 /** A message of a publish, an edit or a redaction. */
 export interface NewMessage {
   readonly id: string;
+  readonly sent?: number;
   readonly data: Json;
   readonly ref?: string;
   readonly unread?: false;

@@ -69,10 +69,16 @@ it("an open room, a second device and the server agree on a conversation and its
   theirs.markReadUpTo(channel.getSnapshot().messages.at(-3)!.offset!);
   const threads = { threadUnread: 1, threads: [{ root: own, unread: 1 }] };
   await agree({ unread: 1, replies: 1, ...threads }, { rooms: 1, messages: 2, mentions: 0 });
-  theirs.markRead();
+  channel.markRead();
   await agree({ unread: 0, ...threads }, { rooms: 1, messages: 1, mentions: 0 });
   (await open(theirs.window({ ref: own }))).markRead();
   expect(bob.grantedRooms.getSnapshot().badge.rooms).toBe(0);
+  await agree({ unread: 0 }, { rooms: 0, messages: 0, mentions: 0 });
+  room.send("one more", { ref: own, thread: true });
+  await ann.outbox.drained();
+  await agree(threads, { rooms: 1, messages: 1, mentions: 0 });
+  await expect.poll(() => channel.getSnapshot().messages.at(-1)?.data).toBe("one more");
+  theirs.markRead();
   await agree({ unread: 0 }, { rooms: 0, messages: 0, mentions: 0 });
 });
 

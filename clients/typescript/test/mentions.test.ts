@@ -157,14 +157,14 @@ describe("the inbox", () => {
     expect(line(client)).not.toHaveProperty("mentions");
   });
 
-  it("counts a direct answer as reading without a commit, but not a message that has waited", async () => {
+  it.each([300, 5_000])("counts a direct answer as reading without a commit, but not one that has waited %i ms", async (ms) => {
     server.add({ data: "question", mentions });
     summary = { unread: 1, mentions: 1 };
     const { client, room } = await page();
     await open(client);
     client.disconnect();
     room.send("queued");
-    await vi.advanceTimersByTimeAsync(5_000);
+    await vi.advanceTimersByTimeAsync(ms);
     client.connect();
     await pass();
     expect([server.items.length, line(client)?.unread]).toEqual([2, 1]);

@@ -123,13 +123,13 @@ it("unread messages are counted for all devices of a user", async () => {
   expect(phone.getSnapshot().unread).toBe(0);
   writer.room(name).send(5);
   await expect.poll(() => phone.getSnapshot().unread).toBe(1);
-  phone.send("mine");
+  phone.send("mine", { unread: false });
   await expect.poll(() => stored(phone).length).toBe(6);
   expect(phone.getSnapshot().unread).toBe(1);
   laptop.subscribe(() => {});
   await expect.poll(() => laptop.getSnapshot()).toMatchObject({ status: "live", unread: 1 });
   const list = async () => (await clients.at(-1)!.rooms({ prefix: name })).rooms;
-  await expect.poll(list).toMatchObject([{ name, messages: 6, unread: 2 }]);
+  await expect.poll(list).toMatchObject([{ name, messages: 6, unread: 1 }]);
 });
 
 it("who enters is seen by those who look, and looking is not entering", async () => {

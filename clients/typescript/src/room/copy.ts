@@ -1,5 +1,6 @@
 /** What the client has of one life of a room: in memory, and through the cache on the device. */
 import { ENDED, KEPT, type Meta } from "../cache.js";
+import type { UnreadThread } from "../conversation/types.js";
 import type { Group } from "../group.js";
 import { type Continuation, toRestore } from "../lineage.js";
 import { Log } from "../log.js";
@@ -26,6 +27,9 @@ export class RoomCopy<T> {
   isIncomplete = false;
   /** The offset of the next new item at the last join. */
   joinedAt = 0;
+  /** The threads that the last summary has named, and the offset up to which the user has marked all of them. */
+  threads: readonly UnreadThread[] = [];
+  allReadUpTo = 0;
   #replies = 0;
   #loading: Promise<void> | undefined;
 
@@ -76,12 +80,13 @@ export class RoomCopy<T> {
   }
 
   /** Takes what has changed since the join: the read position of the user's other devices, and what was trimmed. */
-  summary({ life, first, head, committed, unread, read, mentions = 0, thread_mentions = 0, replies = 0 }: Summary): void {
+  summary({ life, first, head, committed, unread, read, mentions = 0, thread_mentions = 0, replies = 0, threads = [] }: Summary): void {
     const { log, meta } = this;
     if (life !== meta.life) return;
     log.first = Math.max(first, (log.expired?.offset ?? 0) + 1);
     log.counted = { unread, mentions: mentions - thread_mentions, next: head, isExact: true };
     this.#replies = replies;
+    this.threads = threads;
     if (read !== meta.implied) this.save({ implied: read });
     if (committed > meta.read) this.save({ read: committed, isReadUnsent: undefined });
     this.changed();
@@ -123,6 +128,8 @@ export class RoomCopy<T> {
     const lost = [...this.log.truncate(from), ...acked];
     for (const { id } of acked) this.acked.delete(id);
     this.resets++;
+    this.threads = [];
+    this.allReadUpTo = 0;
     // Only the server knows whether a lost redaction still applies.
     this.isIncomplete ||= lost.some(isRemoval);
     this.restored = toRestore(continuation, lost);
@@ -244,6 +251,8 @@ export class RoomCopy<T> {
   #discard(before = Number.POSITIVE_INFINITY): void {
     this.resets++;
     this.log.clear();
+    this.threads = [];
+    this.allReadUpTo = 0;
     this.isIncomplete = false;
     for (const [id, { row }] of this.acked) if (row.offset < before) this.acked.delete(id);
     this.changed();

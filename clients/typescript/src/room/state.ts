@@ -111,7 +111,11 @@ export class RoomState<T> {
       consume: (consumer, options = {}) => host.consume(name, consumer, options, reader, host.connection, host.pool, host.known),
       loadOlder: () => this.#older.load(),
       follow: () => follow(this.#store, copy, subscription, host.connection),
-      markRead: () => this.markRead(copy.log.last ?? 0),
+      markRead: () => {
+        copy.allReadUpTo = copy.log.last ?? 0;
+        this.markRead(copy.allReadUpTo);
+        this.#markThreads();
+      },
       markReadUpTo: (offset) => {
         if (!Number.isSafeInteger(offset)) throw new TypeError(`offset: ${offset} is not an integer; pass the offset of a stored message`);
         // The server refuses a position beyond the end. A page may be ahead of the log.
@@ -171,7 +175,19 @@ export class RoomState<T> {
   summary(summary: Summary): void {
     const { isJoined, skipsItems, marks } = this.subscription;
     marks.readers = summary.readers ?? 0;
-    if (isJoined && !skipsItems) this.copy.summary(summary);
+    if (!isJoined || skipsItems) return;
+    this.copy.summary(summary);
+    this.#markThreads();
+  }
+
+  /** Extends `markRead` to the threads with unread replies. A summary may name them only afterwards. */
+  #markThreads(): void {
+    const { threads, allReadUpTo: offset, meta } = this.copy;
+    const read = threads.filter(({ last }) => last <= offset);
+    if (read.length === 0) return;
+    for (const { root } of read) this.host.threads.mark({ room: this.name, life: meta.life, root, offset });
+    this.changed();
+    this.host.summarize();
   }
 
   /** Removes the content of these messages, with their edits and parts, from memory. */
