@@ -22,6 +22,7 @@ import {
 } from "./operations/operation.js";
 import { RIGHTS_OPERATIONS } from "./operations/rights.js";
 import { mayWrite } from "./rules/rights.js";
+import { countsOf, newsOf } from "./rules/unread.js";
 import { USERS, type User } from "./state.js";
 import { reversed, textsIn } from "./text.js";
 
@@ -106,7 +107,7 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   }),
 
-  /** The user reads everything, on this device or on another one. */
+  /** The user reads everything on this device, or the room without its threads on another one. */
   read: operation({
     weight: 5,
     args: [USERS, ["here", "elsewhere"]],
@@ -118,10 +119,15 @@ export const OPERATIONS: Record<string, Operation> = {
       model.mark(user, "room", last);
       if (where === "elsewhere") return system.markRead(user, "room", last);
       await system.untilCaughtUp(user);
-      room.markRead();
+      // The docs leave open whether `markRead` reaches the threads that a wider grant shows later.
+      const seesAll = model.messages(user).length === model.messages(user, true).length;
+      const roots = seesAll ? countsOf(newsOf(model, user)).threads.map(({ root }) => root) : [];
+      for (const root of roots) model.mark(user, root, last);
+      if (seesAll) room.markRead();
+      else room.markReadUpTo(last);
       // This sends the mark without its pause.
       await client.rooms();
-      await untilMarked(context, user, "room");
+      for (const place of ["room" as const, ...roots]) await untilMarked(context, user, place);
     },
   }),
 

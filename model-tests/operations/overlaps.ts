@@ -85,7 +85,8 @@ export const OVERLAP_OPERATIONS: Record<string, Operation> = {
   /** The check answers about the user's message only after another step. */
   holdCheck: operation({
     weight: 5,
-    args: [USERS, Object.keys(INTERRUPTIONS) as (keyof typeof INTERRUPTIONS)[]],
+    // Erasures are drawn most, because no rule of the room itself stops that message.
+    args: [USERS, ["erase", "erase", ...Object.keys(INTERRUPTIONS)] as (keyof typeof INTERRUPTIONS)[]],
     when: (context, user, interruption) =>
       context.model.hasCheck && mayWrite(context.model, user) && context.applies(INTERRUPTIONS[interruption](user)),
     async run(context, user, interruption) {
