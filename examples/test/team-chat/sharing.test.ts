@@ -117,7 +117,7 @@ test("a photo from offline reaches a second device, a search jumps to its hit, a
   // Bob, on another node, gets the photo upright and without its metadata.
   const bob = await signIn("bob", 2, `#${room}`);
   await thumbnail(bob).click();
-  const address = (await bob.getByRole("dialog").getByRole("img").getAttribute("src"))!;
+  const address = (await bob.getByRole("dialog").locator("img[src]").getAttribute("src"))!;
   const photo = await bytesAt(address);
   expect([await cornersOf(bob, photo), photo.includes(METADATA)]).toEqual([["sky", "land"], false]);
   await bob.keyboard.press("Escape");

@@ -1,5 +1,5 @@
 /** The user's conversations, newest first. The server pushes their unread counts and last messages, so none is joined for this. */
-import { byRecency, type RoomInfo } from "@roomkeeper/client";
+import type { RoomInfo } from "@roomkeeper/client";
 import { useConnection, useGrantedRooms } from "@roomkeeper/react";
 import { type KeyboardEvent, memo, type ReactNode, useLayoutEffect, useRef, useState } from "react";
 
@@ -13,6 +13,7 @@ import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
 import { headingOf, isListed, namedIn, useHeading } from "../rooms.js";
 import type { Styled } from "../types.js";
+import { inInboxOrder, isSilenced } from "./order.js";
 import { Hits, SearchField } from "./search.js";
 
 const PAGE = 50;
@@ -49,11 +50,11 @@ function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: 
 
 const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo; isTabStop: boolean }) {
   const { texts, formats, place, goTo } = useChat();
-  const { name, mentions = 0, notify, last, lastTime } = info;
+  const { name, mentions = 0, last, lastTime } = info;
   const { title, subtitle, partnerName, icon } = useHeading(info);
   const unread = unreadIn(info);
   const preview = last ? <Preview last={last} title={partnerName || title} /> : subtitle !== partnerName && subtitle;
-  const isMuted = notify?.level === "none" || notify?.mutedUntil !== undefined;
+  const isMuted = isSilenced(info);
   return (
     <button
       type="button"
@@ -104,7 +105,7 @@ export function InboxList() {
     const { title, partnerName } = headingOf(info, chat, personOf);
     return fold(`${title} ${partnerName}`).includes(wanted);
   }
-  const found = byRecency(rooms.filter((info) => (!wanted || matches(info)) && (hasNews(info) || !isUnreadOnly)));
+  const found = inInboxOrder(rooms.filter((info) => (!wanted || matches(info)) && (hasNews(info) || !isUnreadOnly)));
 
   // Opening a conversation ends the search. Opening a hit does not, so that the user can try the next one.
   const [lastPlace, setLastPlace] = useState(place);
