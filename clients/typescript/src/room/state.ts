@@ -176,7 +176,10 @@ export class RoomState<T> {
     const { isJoined, skipsItems, marks } = this.subscription;
     marks.readers = summary.readers ?? 0;
     if (!isJoined || skipsItems) return;
+    // Another tab or device may have read these.
+    const left = this.copy.threads.filter(({ root }) => !summary.threads?.some((thread) => thread.root === root));
     this.copy.summary(summary);
+    for (const window of this.#windows.active) for (const { root } of left) window.recountUnreadReplies(root);
     this.#markThreads();
   }
 

@@ -165,6 +165,14 @@ export class MessageRange<T> {
     }
   }
 
+  /** Has a message read again if it shows unread replies. Returns whether it does. */
+  doubtUnreadReplies(root: string): boolean {
+    const slot = this.#byId.get(root);
+    if (!slot?.message.unread_replies) return false;
+    this.#doubt(slot);
+    return true;
+  }
+
   /** Removes the content of these messages and reactions. */
   redact(isRemoved: (row: Row) => boolean): void {
     for (const slot of this.#byId.values()) this.#set(slot, without(slot.message, isRemoved, this.reader.isOwn));

@@ -103,6 +103,10 @@ export class LiveWindow<T> {
     this.#range?.redact(({ id }) => ids.has(id));
   }
 
+  recountUnreadReplies(root: string): void {
+    if (this.#range?.doubtUnreadReplies(root)) this.changed();
+  }
+
   parseAgain(): void {
     this.#range?.parseAgain();
   }
