@@ -13,7 +13,7 @@ export function useChatClient({ user, url, token, client: given }: ChatOptions, 
   const [client, setClient] = useState<Client | null>(null);
   const latestToken = useLatest(token);
   const hasToken = token !== undefined;
-  const address = JSON.stringify({ url });
+  const address = JSON.stringify({ url: typeof url === "string" ? url.split(",") : url });
   useEffect(() => {
     if (given === null) return;
     const identity = hasToken ? { profile: user, token: () => latestToken.current!() } : { user };

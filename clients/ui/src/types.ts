@@ -54,7 +54,7 @@ export interface Slots {
 export interface ChatOptions {
   /** The signed-in user's id, as the cluster knows it: usually the token's `sub`. */
   user: string;
-  /** The address of one node, or of several. Default: the page's origin. */
+  /** The address of one node, or of several: in a list, or separated by commas. Default: the page's origin. */
   url?: ClientOptions["url"] | undefined;
   /** Fetches the user's token. A development cluster needs none. */
   token?: ClientOptions["token"] | undefined;

@@ -183,6 +183,20 @@ test("replies to old messages count in the inbox, until a button has led to each
   await button(ann, /^Homework.*Note 199\.$/).waitFor();
 });
 
+test("a thread that is read on another device loses its mark, and its numbers stay as typed", async () => {
+  await create("dm:4", { direct: true });
+  const ref = await post("ann", "dm:4", "Which ones?");
+  const desk = await open("ann", "dm:4", { url: [1, 2].map(urlOf).join() });
+  await message(desk, "Which ones?").waitFor();
+  await post(BOB, "dm:4", "3) x\n17) 2*3*4", { ref, thread: true });
+  await button(desk, "1 reply 1 new").waitFor();
+  await button(desk, "1 unread reply").waitFor();
+  const laptop = await open("ann", `dm:4?thread=${ref}`);
+  await expect.poll(() => laptop.getByRole("listitem").allTextContents()).toEqual(["3) x", "17) 2*3*4"]);
+  await picture(laptop, "ui-numbers");
+  await button(desk, "1 reply").waitFor();
+});
+
 test("right to left mirrors the layout, and an input method's Enter sends nothing", async () => {
   await create("dm:2", { direct: true }, ["noor"]);
   await post("noor", "dm:2", "مرحبا، متى يبدأ الدرس؟");

@@ -1,7 +1,7 @@
 /** The Markdown of messages. */
 import { expect, test } from "vitest";
 
-import { type Markup, parse, plainSnippet, plainText } from "../src/message/markdown.js";
+import { escapeMarkup, type Markup, parse, plainSnippet, plainText } from "../src/message/markdown.js";
 
 /** Writes an element as `tag href[children]`. */
 const outline = (nodes: Markup["children"]): string =>
@@ -26,7 +26,19 @@ test("deep nesting keeps its text, and loses its formatting", () => {
 });
 
 test("a preview has no formatting", () => {
-  expect(plainText("**Plan**\n\n1. `make`\n2. [ship](http://127.0.0.1/)")).toBe("Plan make ship");
+  expect(plainText("**Plan**\n\n1. `make`\n2. [ship](http://127.0.0.1/)")).toBe("Plan 1. make 2. ship");
+});
+
+test.each(["2*3*4 = (a)*(b)*c", "x_1 + x_2", "42.", "3) x\n7) y", "- 3", "> 5", "¯\\_(ツ)_/¯", "\\(x\\) \\\\host\\"])(
+  "%j loses no character",
+  (text) => {
+    expect(plainText(text)).toBe(text.replace("\n", " "));
+  },
+);
+
+test("escaped markup is text", () => {
+  const text = "*a* _b_ `c` [d](http://127.0.0.1/)";
+  expect(outline(parse(escapeMarkup(text)))).toBe(`p[${text}]`);
 });
 
 test("a snippet loses its formatting, but no match", () => {

@@ -9,11 +9,27 @@ const RULES = ["emphasis", "strikethrough", "backticks", "fence", "blockquote", 
 const parser = new MarkdownIt("zero", { linkify: true }).enable(RULES);
 parser.validateLink = (url) => /^https?:\/\//i.test(url);
 
+/** What a backslash escapes. Any other backslash is text, as in `\(x\)`, a path or a shrug. */
+const ESCAPABLE = /[*`~]|_(?!\()|\](?=\()|:(?=\/\/)/g;
+/** Such a backslash, or the stars of a product such as `2*3*4`. */
+const LITERAL = new RegExp(String.raw`\\(?!${ESCAPABLE.source})_?|(?<=[\w)])\*+(?=[a-z\d(])`, "iy");
+
+parser.inline.ruler.before("escape", "literal", (state, isSilent) => {
+  LITERAL.lastIndex = state.pos;
+  const [literal] = LITERAL.exec(state.src) ?? [];
+  if (!literal) return false;
+  if (!isSilent) state.pending += literal;
+  state.pos += literal.length;
+  return true;
+});
+
+export const escapeMarkup = (text: string): string => text.replace(ESCAPABLE, "\\$&");
+
 export interface Markup {
   tag: string;
-  /** The attributes `href` of a link, and `start` of a numbered list. */
   href?: string | undefined;
-  start?: number | undefined;
+  /** What the author typed before a list's item or a quote, such as `7)`. */
+  marker?: string | undefined;
   children: (Markup | string)[];
 }
 
@@ -32,8 +48,9 @@ export function parse(text: string): Markup["children"] {
     else if (token.nesting === 0) siblings.push(leafOf(token));
     else if (open.length > DEPTH_MAX) open.push(siblings);
     else {
-      const { href, start } = Object.fromEntries(token.attrs ?? []) as Pick<Markup, "href" | "start">;
-      const markup: Markup = { tag: token.tag, href, start, children: [] };
+      const { href } = Object.fromEntries(token.attrs ?? []) as Pick<Markup, "href">;
+      const marker = token.tag === "li" || token.tag === "blockquote" ? token.info + token.markup : undefined;
+      const markup: Markup = { tag: token.tag, href, marker, children: [] };
       siblings.push(markup);
       open.push(markup.children);
     }
@@ -43,7 +60,7 @@ export function parse(text: string): Markup["children"] {
 
 function textOf(node: Markup | string): string {
   if (typeof node === "string") return node;
-  return node.children.map(textOf).join("") + (["p", "li", "pre"].includes(node.tag) ? " " : "");
+  return (node.marker ? `${node.marker} ` : "") + node.children.map(textOf).join("") + (["p", "li", "pre"].includes(node.tag) ? " " : "");
 }
 
 /** A message without its formatting, for previews. */

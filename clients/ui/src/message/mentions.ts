@@ -1,7 +1,7 @@
 /** A mention is `@` and a name in the text, so mails and the search need no decoding. The message's `mentions` has the ids. */
 import type { Item, Mentions } from "@roomkeeper/client";
 
-import { proseOf } from "./markdown.js";
+import { escapeMarkup, proseOf } from "./markdown.js";
 
 /** Roomkeeper's limit. */
 const MENTIONS_MAX = 50;
@@ -31,8 +31,7 @@ export function splitAtMentions(text: string, names: readonly string[]): string[
 }
 
 /** A name as Markdown that shows it unchanged. */
-export const escapeName = (name: string): string =>
-  proseOf(`@${name}`).trim() === `@${name}` ? name : name.replace(/[\\`*_~[\]<>.:@]/g, "\\$&");
+export const escapeName = (name: string): string => (proseOf(`@${name}`).trim() === `@${name}` ? name : escapeMarkup(name));
 
 /**
  * Whom a text addresses outside code. The server does not read a message's data, so the sender names them.

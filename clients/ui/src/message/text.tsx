@@ -40,11 +40,18 @@ export const Text = memo(function Text({ text, mentions, tabIndex }: TextProps) 
 
   function render(node: Markup | string, key: number): ReactNode {
     if (typeof node === "string") return splitAtMentions(node, names).map(markMention);
-    const { tag, href, start, children } = node;
+    const { tag, href, marker, children } = node;
     if (tag === "code" || tag === "pre") return createElement(tag, { key }, children.join(""));
-    return href
-      ? createElement(Link, { key, href, tabIndex }, children.map(render))
-      : createElement(tag, { key, start }, children.map(render));
+    // A browser would number the items itself.
+    if (marker && /^\d/.test(marker)) {
+      return (
+        <li key={key}>
+          <span>{marker} </span>
+          <div>{children.map(render)}</div>
+        </li>
+      );
+    }
+    return href ? createElement(Link, { key, href, tabIndex }, children.map(render)) : createElement(tag, { key }, children.map(render));
   }
   return useMemo(() => parse(text), [text]).map(render);
 });
