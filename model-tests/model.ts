@@ -290,17 +290,27 @@ export class Model {
     this.backups.push(backup);
   }
 
-  /** Everything after the backup is lost, except the erasures that newer backups record. */
+  /** Everything after the backup is lost, except the removals and revocations that newer backups record. */
   restoreCluster(backup: number): void {
     const saved = structuredClone(this.backups[backup]!);
     this.room = saved.room && { ...saved.room, began: ++this.#time };
     this.room?.lineage.set(this.room.began, Infinity);
     this.#cluster = saved.cluster;
-    for (const erasure of this.#erasuresInPlace(backup)) this.#remove(erasure);
+    const newer = this.#newerClusters(backup);
+    for (const removal of newer.flatMap(({ removals }) => removals)) this.#remove(removal);
+    const { revocations } = this.#cluster;
+    const known = revocations.at(-1)?.time ?? 0;
+    const later = newer.flatMap((cluster) => cluster.revocations).filter(({ time }) => time > known);
+    revocations.push(...later.sort((one, other) => one.time - other.time));
+    for (const user of this.room?.grants.keys() ?? []) {
+      if ((this.#lastChange(user)?.time ?? 0) > known) this.#narrowGrant(user);
+      if (!this.room!.grants.has(user)) this.room!.settings.delete(user);
+    }
   }
 
   restoreRoom(backup: number, grants: "current" | "saved"): void {
-    this.importRoom(backup, grants, this.#erasuresInPlace(backup));
+    const erasures = this.#newerClusters(backup).flatMap(({ removals }) => removals.filter(({ kind }) => kind === "erasure"));
+    this.importRoom(backup, grants, erasures);
   }
 
   /** Takes back no removal that is known, except revocations if the saved grants are chosen. */
@@ -330,14 +340,19 @@ export class Model {
       Object.assign(room, { grants, restrictions, settings, title, hasReceipts });
       return;
     }
-    for (const [user, grant] of room.grants) {
-      const change = this.#lastChange(user);
-      if (!change) continue;
-      grant.isManager &&= change.isManager;
-      const start = change.start && this.#carry(change.start, grant.start);
-      if (!start) room.grants.delete(user);
-      else if (start.since >= grant.start.since) grant.start = start;
-    }
+    for (const user of room.grants.keys()) this.#narrowGrant(user);
+  }
+
+  /** Takes from a restored grant what its user has lost since. */
+  #narrowGrant(user: User): void {
+    const { grants } = this.room!;
+    const grant = grants.get(user)!;
+    const change = this.#lastChange(user);
+    if (!change) return;
+    grant.isManager &&= change.isManager;
+    const start = change.start && this.#carry(change.start, grant.start);
+    if (!start) grants.delete(user);
+    else if (start.since >= grant.start.since) grant.start = start;
   }
 
   /** Finds a start in the restored log, where `saved` is the same user's. A log that lacks the start is hidden as a whole. */
@@ -362,10 +377,10 @@ export class Model {
     return this.room.grants.get(user)?.start.since ?? Infinity;
   }
 
-  #erasuresInPlace(backup: number): Removal[] {
+  #newerClusters(backup: number): Cluster[] {
     const { founded } = this.backups[backup]!.cluster;
     const newer = this.backups.slice(backup + 1).filter(({ cluster }) => cluster.founded === founded);
-    return newer.flatMap(({ cluster }) => cluster.removals).filter(({ kind }) => kind === "erasure");
+    return newer.map(({ cluster }) => cluster);
   }
 
   #remove(removal: Removal): void {
@@ -395,7 +410,7 @@ export class Model {
   #recordGrant(user: User): void {
     const { created, grants } = this.room!;
     const { start, isManager = false } = grants.get(user) ?? {};
-    this.#cluster.revocations.push({ room: created, user, start, isManager });
+    this.#cluster.revocations.push({ time: ++this.#time, room: created, user, start, isManager });
   }
 
   #lastChange(user: User): GrantChange | undefined {

@@ -138,6 +138,7 @@ export interface Room {
 export type Removal = { kind: "redaction"; message: Text } | { kind: "erasure"; user: User; time: number };
 
 export interface GrantChange {
+  time: number;
   room: number;
   user: User;
   start: Start | undefined;
