@@ -16,6 +16,7 @@ export function useChatClient({ user, url, token, client: given }: ChatOptions, 
   const address = JSON.stringify({ url: typeof url === "string" ? url.split(",") : url });
   useEffect(() => {
     if (given === null) return;
+    device.migrate();
     const identity = hasToken ? { profile: user, token: () => latestToken.current!() } : { user };
     const session = { user, device, client: given ?? createClient({ ...JSON.parse(address), ...identity }) };
     mounted.add(session);

@@ -48,6 +48,18 @@ export class Device {
     withStorage((storage) => storage.setItem(this.#keyOf(table), JSON.stringify([...rows].slice(-ROWS_MAX[table]))));
   }
 
+  /** Takes over the drafts that the team chat of ef52f7c stored under one key each. */
+  migrate(): void {
+    const prefix = `team-chat draft ${this.#user} `;
+    withStorage((storage) => {
+      const keys = Object.keys(storage).filter((key) => key.startsWith(prefix));
+      if (keys.length === 0) return;
+      const released = keys.map((key) => [key.slice(prefix.length), storage.getItem(key)]);
+      storage.setItem(this.#keyOf("drafts"), JSON.stringify([...released, ...this.read("drafts")]));
+      for (const key of keys) storage.removeItem(key);
+    });
+  }
+
   /** Forgets the private channels that are not in `granted`. Only a private channel has a row of members. */
   forgetLostRooms(granted: ReadonlySet<string>): void {
     const lost = [...this.read("members").keys()].filter((room) => !granted.has(room));

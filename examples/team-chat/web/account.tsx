@@ -25,8 +25,6 @@ export function Account() {
   async function signOut(): Promise<void> {
     if (client.outbox.getSnapshot().messages.length > 0 && !confirm("Your unsent messages will be deleted. Sign out anyway?")) return;
     await turnPushOff();
-    // Earlier versions of this page kept drafts under these keys.
-    for (const key of Object.keys(localStorage)) if (key.startsWith(`team-chat draft ${me} `)) localStorage.removeItem(key);
     await wipeChat(me);
     location.assign("/");
   }

@@ -90,7 +90,7 @@ export interface ConversationInfo {
   readonly defaultLevel?: "mentions";
   /** The user's own setting. `mutedUntil` disappears when that time has come. */
   readonly notify?: NotifySetting;
-  /** The user cannot send or edit until then. It disappears when that time has come. */
+  /** The user cannot write or manage until then. It disappears when that time has come. */
   readonly restrictedUntil?: number;
 }
 

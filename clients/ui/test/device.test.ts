@@ -1,0 +1,16 @@
+// @vitest-environment happy-dom
+import { expect, test } from "vitest";
+
+import { Device } from "../src/device.js";
+
+test("the released team chat's drafts are taken over for their user, and signing out deletes them", () => {
+  localStorage.setItem("team-chat draft ann general", "Half a thought");
+  localStorage.setItem("team-chat draft ann general 7", "Older");
+  localStorage.setItem("team-chat draft bob general", "Not hers");
+  const device = new Device("ann");
+  device.write("drafts", [["general 7", "Newer"]]);
+  device.migrate();
+  expect(Object.fromEntries(device.read("drafts"))).toEqual({ general: "Half a thought", "general 7": "Newer" });
+  device.wipe();
+  expect(Object.keys(localStorage)).toEqual(["team-chat draft bob general"]);
+});
