@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use roomkeeper_apps::{Executor, Sessions};
+use roomkeeper_client_node::ClientNode;
 use roomkeeper_rooms::Rooms;
 
 use crate::centrifuge_table::CentrifugeTable;
@@ -14,6 +15,7 @@ use crate::origins::Origins;
 /// The state that all requests and sockets of a gateway share.
 pub(crate) struct Edge {
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) clients: Arc<ClientNode>,
     pub(crate) executor: Arc<Executor>,
     pub(crate) sessions: Sessions,
     pub(crate) fallbacks: FallbackTable,

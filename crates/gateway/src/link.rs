@@ -20,14 +20,15 @@ use hyper::service::{Service, service_fn};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use roomkeeper_client_node::{Deliveries, Delivery, Ended, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
+use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::host::{Owned, Route};
 use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup};
 use roomkeeper_types::ShardId;
 use tokio_util::sync::CancellationToken;
 
@@ -143,7 +144,7 @@ pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> 
     let (parts, body) = request.into_parts();
     let principal = vouched_for(&edge.rooms, &parts)?;
     let setup = Setup { principal, peer: parts.extensions.get().cloned(), scope: Scope::Relay };
-    let (connection, deliveries) = edge.rooms.connect(setup);
+    let (connection, deliveries) = edge.clients.connect(setup);
     let client = connection.client().clone();
     let received = edge.metrics.bytes_received.clone();
     let frames = frames::decode(body.into_data_stream().map_err(io::Error::other))

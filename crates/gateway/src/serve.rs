@@ -19,6 +19,7 @@ use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_apps::{Arrivals, Executor, Outbox, Services, Sessions};
+use roomkeeper_client_node::ClientNode;
 use roomkeeper_cluster::Reads;
 use roomkeeper_cluster::Relayed;
 use roomkeeper_identity::Access;
@@ -88,6 +89,7 @@ impl Gateway {
         metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
         let sessions = Sessions::new(rooms.clone(), executor.clone());
         let edge = Edge {
+            clients: ClientNode::new(rooms.clone()),
             rooms,
             executor,
             sessions,
@@ -118,7 +120,13 @@ impl Gateway {
         Self { centrifuge, ..self }
     }
 
-    /// The rooms behind this gateway, for other transports.
+    /// Where another transport connects its clients.
+    #[must_use]
+    pub fn clients(&self) -> Arc<ClientNode> {
+        self.edge.clients.clone()
+    }
+
+    /// The rooms behind this gateway.
     #[must_use]
     pub fn rooms(&self) -> Arc<Rooms> {
         self.edge.rooms.clone()
@@ -226,7 +234,7 @@ fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> Jo
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
         |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),
         |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
-        |edge| Box::pin(async move { edge.rooms.rebalance_clients().await }),
+        |edge| Box::pin(async move { edge.clients.rebalance_clients().await }),
     ];
     let outbox: BoxFuture<'_, ()> =
         Box::pin(Outbox::run(edge.rooms.clone(), edge.executor.clone(), services));
@@ -247,13 +255,13 @@ impl Drain {
     /// From now on `/readyz` and `/routez` say `draining`, and HTTP connections are closed after their next answer. Everything is
     /// still served. Room sockets are sent to the new owners as their rooms move.
     pub fn begin(&self) {
-        self.edge.rooms.draining.begun.cancel();
+        self.edge.clients.draining().begin();
     }
 
     /// Closes the remaining sockets with 4301 at a steady rate, or faster if that would take more than `longest`.
     /// Returns when all have been told.
     pub async fn dismiss(&self, longest: Duration) {
-        self.edge.rooms.draining.dismiss(longest).await;
+        self.edge.clients.draining().dismiss(longest).await;
     }
 }
 
@@ -314,7 +322,7 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
             // Otherwise the holder of a revoked token could keep its user's connections occupied with any requests.
             let is_unproven = peer.is_unproven_for(edge.rooms.config().keep_alive);
             // So that no client sends a request on a connection that is being closed.
-            let is_draining = edge.rooms.draining.has_begun();
+            let is_draining = edge.clients.draining().has_begun();
             if (is_unproven || is_draining) && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }

@@ -50,10 +50,11 @@ const MAY_USE: &[(&str, &str)] = &[
         "rooms",
         "types sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
     ),
+    ("client-node", "types sabotage telemetry protocol auth room net objects identity relay rooms"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms outbound"),
     (
         "gateway",
-        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps admin centrifuge",
+        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms client-node apps admin centrifuge",
     ),
     ("monitoring", "types text telemetry auth net cluster backup rooms admin platform"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),

@@ -76,14 +76,15 @@ pub struct ViewId {
 }
 
 impl ViewId {
-    pub(crate) fn new(room: &RoomName, watch: &Watch) -> Arc<Self> {
+    /// The view that a command names.
+    pub fn new(room: &RoomName, watch: &Watch) -> Arc<Self> {
         // Copied, because a slice would keep the client's whole request in memory.
         let args = watch.args.as_deref().map(Bytes::copy_from_slice);
         Arc::new(Self { room: room.clone(), view: watch.view.clone(), args })
     }
 
     /// Whether it is the room's summary, and no view of its app.
-    pub(crate) fn is_summary(&self) -> bool {
+    pub fn is_summary(&self) -> bool {
         self.view == SUMMARY_VIEW
     }
 

@@ -54,13 +54,13 @@ impl Deadline {
     }
 
     /// Whether there is time to look for another owner.
-    pub(crate) fn allows_retry(self) -> bool {
+    pub fn allows_retry(self) -> bool {
         Instant::now() < self.owner
     }
 
     /// Waits in a queue for up to two thirds of the time that is left; `None` after that. The wait is added to the time for reaching the
     /// owner, so that no admitted request is wasted.
-    pub(crate) async fn queue<T>(&mut self, entering: impl Future<Output = T>) -> Option<T> {
+    pub async fn queue<T>(&mut self, entering: impl Future<Output = T>) -> Option<T> {
         let queued = Instant::now();
         let entered = timeout_at(queued + (self.reply - queued) * 2 / 3, entering).await.ok()?;
         self.owner = self.reply.min(self.owner + queued.elapsed());
@@ -211,7 +211,7 @@ impl Rooms {
     }
 
     /// The owner for a call's next attempt, as [`Router::route`](crate::router::Router::route).
-    pub(crate) async fn route(&self, call: &Call<'_>) -> Route {
+    pub async fn route(&self, call: &Call<'_>) -> Route {
         let mut found = self.router.find(call.room).await;
         // After a failed attempt, the room may be in another shard.
         found.by_hash_only &= call.shard != Some(found.shard) || call.stale.is_some();
@@ -220,7 +220,7 @@ impl Rooms {
 
     /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request
     /// fails by itself.
-    pub(crate) async fn read_queue(&self, room: &RoomName, deadline: Deadline) -> Option<Arc<Queue>> {
+    pub async fn read_queue(&self, room: &RoomName, deadline: Deadline) -> Option<Arc<Queue>> {
         let shard = self.router.find(room).await.shard;
         let owner = match self.host.wait_route(shard, None, deadline.owner).await {
             Route::Owned(_) => self.host.identity().node,
@@ -249,7 +249,7 @@ impl Rooms {
         };
         let silent = async {
             sleep(PROBE_AFTER).await;
-            self.mirrors.lost(owner).await;
+            self.probes.watch(owner).ended().await;
         };
         let relayed = tokio::select! {
             biased;

@@ -82,7 +82,7 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
 }
 
 /// The error for an upload that cannot be created, continued, dropped or attached.
-pub(crate) fn upload(error: UploadError) -> Error {
+pub fn upload(error: UploadError) -> Error {
     let code = match error {
         UploadError::Unknown(_) => ErrorCode::NotFound,
         UploadError::IdInUse(_)
@@ -103,7 +103,7 @@ pub(crate) fn upload(error: UploadError) -> Error {
 }
 
 /// The file is unknown, unattached, removed or hidden. The client must not learn which.
-pub(crate) fn no_file(id: FileId) -> Error {
+pub fn no_file(id: FileId) -> Error {
     Error::new(ErrorCode::NotFound, format!("there is no file {id} that you may read"))
 }
 
@@ -113,7 +113,7 @@ pub fn unsubmitted(error: &SubmitError) -> Error {
 }
 
 /// A former owner may have carried out the command, so its result is unknown.
-pub(crate) fn revoked_meanwhile() -> Error {
+pub fn revoked_meanwhile() -> Error {
     Error::new(ErrorCode::Unavailable, "the token was revoked while the command waited: get a new one")
 }
 
@@ -131,7 +131,7 @@ pub fn is_disk_full(error: &Error) -> bool {
 
 /// Why an owner keeps its room, but takes no publishes for now. Sending them to it again at once would not help.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Outage {
+pub enum Outage {
     /// Its disk is full.
     Disk,
     /// A check of the room has failed.
@@ -140,7 +140,7 @@ pub(crate) enum Outage {
 
 impl Outage {
     /// The outage that an error reports. As for [`is_disk_full`], only the text says so.
-    pub(crate) fn of(error: &Error) -> Option<Self> {
+    pub fn of(error: &Error) -> Option<Self> {
         let is_reported = |outage: &Self| error.message.starts_with(&outage.error().message);
         [Self::Disk, Self::Check]
             .into_iter()
@@ -149,7 +149,7 @@ impl Outage {
     }
 
     /// Relaying nodes recognise these texts, so they must not change.
-    pub(crate) fn error(self) -> Error {
+    pub fn error(self) -> Error {
         match self {
             Self::Disk => disk_full(),
             Self::Check => Error::new(ErrorCode::Unavailable, "the room's check is unavailable"),
@@ -194,12 +194,13 @@ pub(crate) fn needs_format_5() -> Error {
 }
 
 /// The room was deleted since the client joined it; another one may have its name by now.
-pub(crate) fn deleted(room: &RoomName) -> Error {
+pub fn deleted(room: &RoomName) -> Error {
     let text = format!("room {room} was deleted after this socket joined it: leave it, or join it again");
     Error::new(ErrorCode::NotFound, text)
 }
 
-pub(crate) fn recreated(now: LifeId) -> Error {
+/// The room has another life than the command means.
+pub fn recreated(now: LifeId) -> Error {
     refused(&Refusal::Recreated { now })
 }
 
@@ -226,7 +227,7 @@ pub fn timed_out() -> Error {
 }
 
 /// The owner answered another question.
-pub(crate) fn mixed_up() -> Error {
+pub fn mixed_up() -> Error {
     Error::new(ErrorCode::Internal, "the room's owner mixed up two replies")
 }
 
@@ -246,12 +247,12 @@ pub fn not_owner(node: NodeId) -> Error {
 }
 
 /// An earlier publish to the room has an unknown outcome.
-pub(crate) fn fenced() -> Error {
+pub fn fenced() -> Error {
     fenced_by("an earlier publish to this room has no known outcome".to_owned())
 }
 
 /// The client's pipeline to the room is fenced, for this reason.
-pub(crate) fn fenced_by(mut cause: String) -> Error {
+pub fn fenced_by(mut cause: String) -> Error {
     const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
     // The owner behind a relay has added it already.
     if !cause.ends_with(ADVICE) {

@@ -1,4 +1,4 @@
-//! The owner's end of a [mirror](crate::mirrors)'s stream: answers the joins of that node's clients, and sends each of its rooms once.
+//! The owner's end of a mirror's stream: answers the joins of that node's clients, and sends each of its rooms once.
 //!
 //! A mirrored room is one subscription here, with the number of its subscribers and the members among them. All of that ends with the stream,
 //! but the members of another node stay for a moment, because that node may open a new stream.
@@ -23,8 +23,9 @@ use crate::errors;
 use crate::fanout::{Membership, Ready, SharedPush};
 use crate::host::Owned;
 use crate::local::LocalRoom;
-use crate::mirrors::wire::{self, Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
-use crate::mirrors::{LocalFeeder, PageAsk};
+use crate::mirror_wire::{
+    self, Change, End, FeedId, JoinAsk, JoinId, PageAsk, Refusal, Report, Request, Resume,
+};
 use crate::rooms::Rooms;
 use crate::subscription::{
     Opened, Position, PresenceRules, Recipient, Subscription, Subscriptions, Turn, page_for_mirror,
@@ -42,8 +43,12 @@ impl Rooms {
         owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxStream<'static, Bytes> {
-        let mut feeder =
-            Feeder::new(self.clone(), owned, wire::decode(requests, Request::decode), Whose::OtherNode);
+        let mut feeder = Feeder::new(
+            self.clone(),
+            owned,
+            mirror_wire::decode(requests, Request::decode),
+            Whose::OtherNode,
+        );
         let lost = feeder.owned.lost();
         let stop = self.stop.clone();
         let (sender, mut receiver) = mpsc::channel(FRAMES_MAX);
@@ -74,14 +79,15 @@ impl Rooms {
     }
 
     /// Serves this node's own mirror of a shard.
-    pub(crate) fn local_feeder(self: &Arc<Self>) -> LocalFeeder {
-        let rooms = self.clone();
-        Box::new(move |owned, requests| {
-            let lost = owned.lost();
-            let feeder = Box::new(Feeder::new(rooms.clone(), owned, requests, Whose::ThisNode));
-            let next = |mut feeder: Box<Feeder>| async move { Some((feeder.next().await?, feeder)) };
-            stream::unfold(feeder, next).take_until(lost).boxed()
-        })
+    pub fn feed_own_mirror(
+        self: &Arc<Self>,
+        owned: Owned,
+        requests: BoxStream<'static, Request>,
+    ) -> BoxStream<'static, Report> {
+        let lost = owned.lost();
+        let feeder = Box::new(Feeder::new(self.clone(), owned, requests, Whose::ThisNode));
+        let next = |mut feeder: Box<Feeder>| async move { Some((feeder.next().await?, feeder)) };
+        stream::unfold(feeder, next).take_until(lost).boxed()
     }
 }
 

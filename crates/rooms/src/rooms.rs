@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
@@ -25,20 +26,17 @@ use crate::audit::Audit;
 use crate::checks::Checks;
 use crate::config::GatewayConfig;
 use crate::customers::{Customers, Exchange, LocalNode, Nodes};
-use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
 use crate::files::{FilePlace, folder_prefix};
 use crate::host::{Host, Owned, Route, Tenure};
-use crate::isolation::Isolation;
-use crate::limits::{Admission, Limiter, PublishBudget};
+use crate::limits::{Admission, Limiter};
 use crate::metrics::Metrics;
-use crate::mirrors::{Mirrors, Node};
+use crate::probes::Probes;
 use crate::router::{Router, spread};
 use crate::search::Searches;
-use crate::summaries::Summaries;
+use crate::summaries::{Reporters, wire};
 use crate::tails::Tails;
-use crate::tenures::Tenures;
 
 /// Imports that a node runs at once. Each buffers its longest possible line.
 pub(crate) const IMPORTS_MAX: usize = 8;
@@ -60,8 +58,8 @@ pub struct Rooms {
     pub customers: Customers,
     /// The backends that may refuse a message.
     pub checks: Arc<Checks>,
-    pub(crate) admission: Arc<Admission>,
-    pub(crate) publishes: PublishBudget,
+    /// The queues in which reads wait for each owner.
+    pub admission: Arc<Admission>,
     /// Verifies clients.
     pub access: Arc<Access>,
     /// The client for other nodes.
@@ -72,23 +70,20 @@ pub struct Rooms {
     pub audit: Audit,
     /// Every task that serves a client. The node waits for them when it stops.
     pub tasks: TaskTracker,
-    /// The progress of a planned stop.
-    pub draining: Draining,
-    pub(crate) isolation: Isolation,
     /// Cancelled when the node stops.
     pub stop: CancellationToken,
     /// Reads rows on threads that may block.
     pub reads: Reads,
     /// Fan-out for the rooms that this node owns.
     pub hub: Arc<Hub>,
-    /// Fan-out for the subscriptions that outlast an owner.
-    pub(crate) mirrors: Mirrors,
-    pub(crate) summaries: Summaries,
+    /// Whether other nodes give signs of life.
+    pub probes: Arc<Probes>,
+    reporters: Arc<Reporters>,
     pub(crate) tails: Tails,
     /// The filters and the queue of searches.
     pub searches: Searches,
-    pub(crate) tenures: Tenures,
-    pub(crate) apps: Arc<dyn AppRuntime>,
+    /// Runs the apps of this node's rooms.
+    pub apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
     file_store: OnceLock<FileStore>,
@@ -119,34 +114,18 @@ impl Rooms {
             Some(PeerAddress { address: cluster.peer_address(node)?, answers_pings: cluster.hears(node) })
         });
         let peers = Arc::new(Peers::new(node, directory, access.clone(), connections.clone(), tasks.clone()));
-        let cluster = host.clone();
-        let isolation = Isolation::new(move || {
-            let cluster = cluster.clone();
-            Box::pin(async move { cluster.is_isolated().await })
-        });
+
         let admission = Arc::new(Admission::new(&config, metrics.limited.clone()));
-        let parts = Node {
-            admission: admission.clone(),
-            host: host.clone(),
-            router: router.clone(),
-            peers: peers.clone(),
-            hub: hub.clone(),
-            tasks: tasks.clone(),
-            stop: stop.clone(),
-        };
-        let mirrors =
-            Mirrors::new(parts.clone(), metrics.resumptions_failed.clone(), metrics.limited.clone());
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
-            summaries: Summaries::new(parts, mirrors.probes.clone(), reads.clone(), limiter.work.clone()),
+            probes: Probes::new(host.clone(), peers.clone(), tasks.clone()),
+            reporters: Reporters::new(&hub, reads.clone(), limiter.work.clone()),
             tails: Tails::default(),
             searches: Searches::new(&hub, metrics.limited.clone()),
             customers: Customers::new(&hub),
             checks: Checks::new(reads.clone()),
-            tenures: Tenures::new(host.clone()),
             host,
             admission,
-            publishes: PublishBudget::new(config.max_pipelined_publishes),
             config: ArcSwap::from_pointee(config),
             tracer: Tracer::default(),
             metrics,
@@ -157,12 +136,9 @@ impl Rooms {
             router,
             audit,
             tasks,
-            draining: Draining::default(),
-            isolation,
             stop,
             reads,
             hub,
-            mirrors,
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
             file_store: OnceLock::new(),
@@ -211,7 +187,17 @@ impl Rooms {
         owned: Owned,
         requests: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxStream<'static, Bytes> {
-        self.summaries.report(owned, requests)
+        let reports = self.report_own_summaries(owned, wire::decode(requests));
+        wire::encode(reports).take_until(self.stop.clone().cancelled_owned()).boxed()
+    }
+
+    /// The same for this node's own lines.
+    pub fn report_own_summaries(
+        &self,
+        owned: Owned,
+        requests: BoxStream<'static, wire::Request>,
+    ) -> BoxStream<'static, wire::Report> {
+        self.reporters.serve(owned, requests)
     }
 
     /// The current settings of the section `gateway`.

@@ -23,7 +23,7 @@ use crate::host::{Host, Route, Tenure};
 
 /// A command that the log refused may be the first to learn that the ownership is over; the owner itself learns it within this
 /// time.
-pub(crate) const OWNERSHIP_ENDS: Duration = Duration::from_millis(250);
+pub const OWNERSHIP_ENDS: Duration = Duration::from_millis(250);
 /// Pause before an owner that did not answer is asked again, if there is no newer one.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How long one wait for a newer owner lasts before it is renewed.
@@ -44,8 +44,9 @@ pub struct Router {
 
 /// The shard that holds a room, as far as this node knows by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Found {
-    pub(crate) shard: ShardId,
+pub struct Found {
+    /// The shard that holds it, or would.
+    pub shard: ShardId,
     /// Known only by the hash of the room's name.
     pub(crate) by_hash_only: bool,
 }
@@ -56,7 +57,7 @@ impl Router {
     }
 
     /// The shard that holds the room, as far as this node knows. At most one get.
-    pub(crate) async fn find(&self, room: &RoomName) -> Found {
+    pub async fn find(&self, room: &RoomName) -> Found {
         let known = |shard| Found { shard, by_hash_only: false };
         if let Some(shard) = self.forwards.lock().get(room) {
             return known(*shard);
@@ -120,7 +121,7 @@ impl Router {
     }
 
     /// Remembers a forward, which must come from rows or from another node.
-    pub(crate) fn learn_forward(&self, room: &RoomName, shard: ShardId) {
+    pub fn learn_forward(&self, room: &RoomName, shard: ShardId) {
         if shard != self.host.hash_shard(room) && shard.0 < self.host.shards().get() {
             self.forwards.lock().put(room.clone(), shard);
         }
@@ -141,7 +142,7 @@ impl Router {
     }
 
     /// Remembers what a hint says.
-    pub(crate) fn learn_hint(&self, hint: &OwnerHint) {
+    pub fn learn_hint(&self, hint: &OwnerHint) {
         self.learn_owner(&hint.room, hint.shard, (hint.node, hint.epoch));
     }
 
@@ -183,12 +184,7 @@ impl Router {
 
 /// The shard's owner, waited for until `deadline`. Prefers one newer than `stale`, but returns the same one after a
 /// pause, as it may only have been cut off for a moment.
-pub(crate) async fn next_route(
-    host: &dyn Host,
-    shard: ShardId,
-    stale: Option<Epoch>,
-    deadline: Instant,
-) -> Route {
+pub async fn next_route(host: &dyn Host, shard: ShardId, stale: Option<Epoch>, deadline: Instant) -> Route {
     if stale.is_some() {
         let pause = deadline.min(Instant::now() + RETRY_PAUSE);
         match host.wait_route(shard, stale, pause).await {
@@ -207,7 +203,7 @@ pub(crate) async fn next_route(
 }
 
 /// Resolves when the shard is known to have an owner whose epoch is above `epoch`.
-pub(crate) async fn route_after(host: &dyn Host, shard: ShardId, epoch: Epoch) {
+pub async fn route_after(host: &dyn Host, shard: ShardId, epoch: Epoch) {
     loop {
         let found = match host.wait_route(shard, Some(epoch), Instant::now() + WATCH_ROUND).await {
             Route::Owned(owned) => owned.epoch() > epoch,

@@ -21,7 +21,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(identity: &Identity, room: &RoomName) -> Self {
+    /// How this identity reads the room.
+    pub fn new(identity: &Identity, room: &RoomName) -> Self {
         Self {
             user: identity.user().clone(),
             token: identity.actions(room),
@@ -31,7 +32,7 @@ impl Reader {
 
     /// The reader for a client that looks at the room as this user sees it. For another user than its own, that needs `manage`
     /// in its token: otherwise the reader has no actions.
-    pub(crate) fn of_user(identity: &Identity, room: &RoomName, user: &UserId) -> Self {
+    pub fn of_user(identity: &Identity, room: &RoomName, user: &UserId) -> Self {
         if user == identity.user() {
             return Self::new(identity, room);
         }

@@ -13,10 +13,11 @@ use roomkeeper_centrifuge::api::{self, Message, Outcome};
 use roomkeeper_centrifuge::batch::Batch;
 use roomkeeper_centrifuge::wire::{self, Empty};
 use roomkeeper_centrifuge::{Encoding, channel, history, presence};
+use roomkeeper_client_node::{Delivery, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::limits::Charge;
-use roomkeeper_rooms::{Delivery, Rooms, Scope, Setup};
 use roomkeeper_types::{MessageId, Token};
 use subtle::ConstantTimeEq;
 
@@ -119,11 +120,11 @@ async fn respond(edge: &Edge, request: Result<api::Request, wire::Error>) -> api
 
 async fn run(edge: &Edge, request: api::Request) -> Result<Outcome, Error> {
     let rooms = &edge.rooms;
-    let reader = |name: &str| Ok::<_, Error>(connect(rooms, Identity::of_api_reader(&channel::room(name)?)));
+    let reader = |name: &str| Ok::<_, Error>(connect(edge, Identity::of_api_reader(&channel::room(name)?)));
     Ok(match request {
-        api::Request::Publish(name, message) => publish(rooms, name, &message).await?,
+        api::Request::Publish(name, message) => publish(edge, name, &message).await?,
         api::Request::Broadcast(names, message) => {
-            let publishes = stream::iter(names).map(|name| publish(rooms, name, &message));
+            let publishes = stream::iter(names).map(|name| publish(edge, name, &message));
             Outcome::Broadcast {
                 responses: publishes.buffered(CONCURRENT_PUBLISHES).map(Into::into).collect().await,
             }
@@ -155,9 +156,9 @@ async fn run(edge: &Edge, request: api::Request) -> Result<Outcome, Error> {
     })
 }
 
-async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<Outcome, Error> {
+async fn publish(edge: &Edge, name: String, message: &Message) -> Result<Outcome, Error> {
     let room = channel::room(&name)?;
-    let (commands, serving) = connect(rooms, Identity::of_api_publisher(&room));
+    let (commands, serving) = connect(edge, Identity::of_api_publisher(&room));
     let id = message.id_in(&room).unwrap_or_else(MessageId::generate);
     tokio::pin!(serving);
     let offset = unless_closed(&mut serving, message.publish(&*commands, &room, id)).await?;
@@ -171,12 +172,12 @@ async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<
 
 /// A connection for one request, and the future that serves it until the node closes it.
 pub(super) fn connect(
-    rooms: &Arc<Rooms>,
+    edge: &Edge,
     identity: Identity,
 ) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
     let setup = Setup { principal: Principal::proved(identity), peer: None, scope: Scope::Multiplexed };
-    let (connection, mut deliveries) = rooms.connect(setup);
-    let (commands, requests) = Commands::new(rooms.clone(), connection.client().limits());
+    let (connection, mut deliveries) = edge.clients.connect(setup);
+    let (commands, requests) = Commands::new(edge.rooms.clone(), connection.client().limits());
     let commands = Arc::new(commands);
     let waiting = commands.clone();
     let answering = async move {

@@ -8,8 +8,9 @@ use futures::future::try_join_all;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_centrifuge::Runner;
+use roomkeeper_client_node::{Received, Refusal};
 use roomkeeper_protocol::{Command, CommandId, DecodeError, Error, Limits, Reply, Request, validate};
-use roomkeeper_rooms::{Received, Refusal, Rooms, errors};
+use roomkeeper_rooms::{Rooms, errors};
 use roomkeeper_types::{Lineage, RoomName};
 
 use crate::follower::label;

@@ -1,4 +1,4 @@
-//! Centrifuge's client protocol and Centrifugo's HTTP API, as clients of a [`Connection`](roomkeeper_rooms::Connection). The crate
+//! Centrifuge's client protocol and Centrifugo's HTTP API, as clients of a [`Connection`](roomkeeper_client_node::Connection). The crate
 //! `centrifuge` has the messages and their translation.
 //!
 //! ```text

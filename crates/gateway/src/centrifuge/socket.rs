@@ -9,10 +9,10 @@ use futures::future::OptionFuture;
 use futures::stream::SplitStream;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use roomkeeper_centrifuge::Encoding;
+use roomkeeper_client_node::{Deliveries, Scope, Setup, with_own_waker};
 use roomkeeper_identity::{Access, Principal};
 use roomkeeper_net::Progress;
 use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Deliveries, Scope, Setup, with_own_waker};
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
@@ -72,7 +72,7 @@ fn serve(
     let edge = shared.edge.clone();
     let open = edge.metrics.open(ConnectionKind::Centrifuge);
     let (connection, deliveries) =
-        edge.rooms.connect(Setup { principal: Principal::unknown(), peer, scope: Scope::Multiplexed });
+        edge.clients.connect(Setup { principal: Principal::unknown(), peer, scope: Scope::Multiplexed });
     let client = connection.client().clone();
     let (commands, requests) = Commands::new(edge.rooms.clone(), client.limits());
     let session = Box::new(Session::new(shared, client.clone(), commands, encoding));

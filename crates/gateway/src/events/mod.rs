@@ -9,9 +9,9 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::ACCEPT;
 use roomkeeper_auth::{Action, Identity, Ticket};
+use roomkeeper_client_node::{Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, RoomRef, validate};
-use roomkeeper_rooms::{Scope, Setup};
 use roomkeeper_types::{ConsumerId, Lineage, Offset};
 use serde::Deserialize;
 

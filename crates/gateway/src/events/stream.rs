@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{Stream, StreamExt, stream};
+use roomkeeper_client_node::{Deliveries, Delivery, Received, Setup};
 use roomkeeper_protocol::{
     CloseCode, Command, Error, ErrorCode, JoinOk, Push, Reply, Request, encode_error_json, encode_item_json,
     encode_reply_json, encode_signal_json,
 };
-use roomkeeper_rooms::{Deliveries, Delivery, Received, Setup};
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::edge::Edge;
@@ -41,7 +41,7 @@ impl RoomEvents {
         setup: Setup,
         follower: Follower,
     ) -> Result<impl Stream<Item = Bytes>, Error> {
-        let (connection, deliveries) = edge.rooms.connect(setup);
+        let (connection, deliveries) = edge.clients.connect(setup);
         let (commands, queued) = mpsc::unbounded::<Box<Command>>();
         let requests = queued.map(|command| Received {
             request: Ok(Request { id: 1, command: *command }),

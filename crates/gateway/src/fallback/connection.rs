@@ -8,10 +8,10 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt, stream};
+use roomkeeper_client_node::{Delivery, Ended, Received, Scope, Setup};
 use roomkeeper_net::Party;
 use roomkeeper_protocol::{Codec, CommandKind, Error, ErrorCode, Frame, Limits, Reply};
 use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Delivery, Ended, Received, Scope, Setup};
 use serde::Deserialize;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
@@ -49,7 +49,7 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
     let hello = read_hello(body(&edge, HELLO_BYTES, unread).await?, &edge.rooms.limits(false))?;
     let peer = parts.extensions.get().map(Peer::detached);
     let (connection, mut deliveries) =
-        edge.rooms.connect(Setup { principal, peer, scope: Scope::Multiplexed });
+        edge.clients.connect(Setup { principal, peer, scope: Scope::Multiplexed });
     let (bodies, received) = mpsc::channel(1);
     let client = connection.client().clone();
     let requests = stream::iter([hello]).chain(frames(received, client.limits()));

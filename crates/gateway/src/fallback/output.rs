@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use roomkeeper_client_node::{Claim, Deliveries, Delivery};
 use roomkeeper_protocol::{CloseCode, Codec};
 use roomkeeper_rooms::limits::Charge;
-use roomkeeper_rooms::{Claim, Deliveries, Delivery};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 

@@ -12,9 +12,9 @@ use http::header::{
     IF_RANGE, RANGE,
 };
 use http::{HeaderMap, Method, StatusCode, request};
+use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{CommandKind, Error};
-use roomkeeper_rooms::{Credential, Download};
 use serde::Deserialize;
 
 use super::content::Content;

@@ -12,9 +12,10 @@ use futures::StreamExt;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_client_node::Upload;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_rooms::UploadState;
 use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Upload, UploadState};
 use roomkeeper_types::{FileId, MessageId, RoomName};
 use tokio::time::timeout;
 

@@ -100,7 +100,7 @@ fn readiness(edge: &Edge) -> Result<(), String> {
 }
 
 fn check_running(edge: &Edge) -> Result<(), String> {
-    let stops = edge.rooms.draining.has_begun() || edge.rooms.stop.is_cancelled();
+    let stops = edge.clients.draining().has_begun() || edge.rooms.stop.is_cancelled();
     if stops { Err("draining".to_owned()) } else { Ok(()) }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_rooms::{BACKGROUND_HEARTBEAT_MS, Client, HEARTBEAT_MS};
+use roomkeeper_client_node::{BACKGROUND_HEARTBEAT_MS, Client, HEARTBEAT_MS};
 use tokio::time::Instant;
 
 use crate::edge::Edge;

@@ -16,11 +16,12 @@ use http::header::{
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, request};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use roomkeeper_client_node::{Scope, Setup};
 use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
 use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::{Call, CallError, Deadline, Scope, Setup};
+use roomkeeper_rooms::{Call, CallError, Deadline};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -167,7 +168,7 @@ impl Accepting {
         let upgrade = async move {
             let Some(socket) = handshake.socket(&limits).await else { return };
             let held = (edge.metrics.open(kind), peer);
-            let (connection, deliveries) = edge.rooms.connect(setup);
+            let (connection, deliveries) = edge.clients.connect(setup);
             let conn = Arc::new(Conn::new(edge.clone(), connection.client().clone()));
             let serving = serve(socket, conn, codec, connection, deliveries, purpose);
             // A task of its own, which needs no room for the handshake.

@@ -24,9 +24,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::{SplitSink, SplitStream};
+use roomkeeper_client_node::{Connection, Deliveries, Ended, Refusal, with_own_waker};
 use roomkeeper_net::{Progress, Traffic};
 use roomkeeper_protocol::{CloseCode, Codec, Error, OwnerHint};
-use roomkeeper_rooms::{Connection, Deliveries, Ended, Refusal, with_own_waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::tungstenite::Message;
 

@@ -4,8 +4,8 @@ use std::task::{Poll, ready};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use roomkeeper_client_node::{Received, Refusal};
 use roomkeeper_protocol::{CloseCode, Codec, Error, Frame, SizeLimit};
-use roomkeeper_rooms::{Received, Refusal};
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::error::ProtocolError;

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Sink, SinkExt};
+use roomkeeper_client_node::{Deliveries, Delivery};
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{CloseCode, Codec, Frame};
-use roomkeeper_rooms::{Deliveries, Delivery, SharedPush};
+use roomkeeper_rooms::SharedPush;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_rooms::{Credential, Download};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

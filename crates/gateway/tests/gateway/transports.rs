@@ -1,11 +1,11 @@
-//! What every transport gets from the crate `rooms`.
+//! What every transport gets from the crate `client-node`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_client_node::{ClientNode, Delivery, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Codec, Command, From, Join, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch};
-use roomkeeper_rooms::{Delivery, Received, Rooms, Scope, Setup};
 use roomkeeper_types::RoomName;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -17,10 +17,10 @@ use crate::common::{Log, two_nodes, uuid};
 struct Sse(String);
 
 /// A whole read-only transport. It joins again behind its last message when the room moves.
-async fn serve_sse(rooms: Arc<Rooms>, room: RoomName, body: mpsc::Sender<String>) {
+async fn serve_sse(clients: Arc<ClientNode>, room: RoomName, body: mpsc::Sender<String>) {
     let principal = Principal::unverified("ann".parse().unwrap());
     let (connection, mut deliveries) =
-        rooms.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+        clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
     let (requests, received) = futures::channel::mpsc::unbounded();
     tokio::spawn(connection.serve(received));
     let join = |from| {
@@ -65,7 +65,7 @@ async fn new_transport_follows_a_room_with_the_public_interface_alone() {
     let (cluster, first, second) = two_nodes().await;
     let mut publisher = first.client("/v1/ws").await;
     let (body, mut events) = mpsc::channel(1);
-    tokio::spawn(serve_sse(second.rooms.clone(), "news".parse().unwrap(), body));
+    tokio::spawn(serve_sse(second.clients.clone(), "news".parse().unwrap(), body));
     for (text, next_owner) in [("from afar", &second), ("from here", &first), ("from afar again", &first)] {
         publisher.publish(Some("news"), json!(text)).await;
         let event = events.recv().await.unwrap();
@@ -119,7 +119,7 @@ async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
         let mut publisher = owner.room("a").await;
         publisher.publish(None, json!("first")).await;
         let principal = Principal::unverified("ann".parse().unwrap());
-        let (connection, mut deliveries) = other.rooms.connect(Setup { principal, peer: None, scope });
+        let (connection, mut deliveries) = other.clients.connect(Setup { principal, peer: None, scope });
         let (requests, received) = futures::channel::mpsc::unbounded();
         tokio::spawn(connection.serve(received));
         for id in 1..=2 {

@@ -106,7 +106,7 @@ impl Checks {
     }
 
     /// Whether a check is known to apply to the room.
-    pub(crate) fn covers(&self, room: &RoomName) -> bool {
+    pub fn covers(&self, room: &RoomName) -> bool {
         self.is_in_use()
             && self.defined.borrow().as_deref().is_some_and(|all| all.iter().any(|it| it.check.covers(room)))
     }

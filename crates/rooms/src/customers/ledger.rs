@@ -67,11 +67,11 @@ pub(crate) enum Verdict {
 
 /// Why a command exceeds a limit.
 #[derive(Debug, Clone)]
-pub(crate) struct Denial {
+pub struct Denial {
     account: AccountId,
     reason: Reason,
     /// From when the command may be sent again. `None`: waiting does not help.
-    pub(crate) until: Option<Instant>,
+    pub until: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -83,7 +83,7 @@ enum Reason {
 
 /// The bytes of an admitted command. Drop it when the command has its outcome.
 #[derive(Default)]
-pub(crate) struct Reservation(Option<Box<Reserved>>);
+pub struct Reservation(Option<Box<Reserved>>);
 
 struct Reserved {
     ledger: Arc<Ledger>,

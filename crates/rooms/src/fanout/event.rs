@@ -46,12 +46,13 @@ impl Encoding<dyn Any + Send + Sync> {
 }
 
 impl SharedPush {
-    pub(crate) fn new(push: Push) -> Arc<Self> {
+    /// Shares a push, which is encoded when it is first needed.
+    pub fn new(push: Push) -> Arc<Self> {
         Arc::new(Self { push, encodings: Encodings::default(), charge: OnceLock::new() })
     }
 
     /// A push from another node, which need not be encoded again for binary clients.
-    pub(crate) fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
+    pub fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
         let encodings = Encodings(OnceLock::from(Encoding::last(encoded)));
         Arc::new(Self { push, encodings, charge: OnceLock::new() })
     }
@@ -80,14 +81,14 @@ impl SharedPush {
     }
 
     /// As [`Push::with_files_withheld`]. All connections share the result, and so its encodings.
-    pub(crate) fn with_files_withheld(&self) -> Option<Arc<Self>> {
+    pub fn with_files_withheld(&self) -> Option<Arc<Self>> {
         struct Withheld(Option<Arc<SharedPush>>);
 
         self.encoded(|push| Withheld(push.with_files_withheld().map(Self::new))).0.clone()
     }
 
     /// Charges for the push until it is dropped, unless another of the clients that share it has paid.
-    pub(crate) fn charge_once(
+    pub fn charge_once(
         &self,
         charge: impl FnOnce(usize) -> Result<Option<Charge>, Exceeded>,
     ) -> Result<(), Exceeded> {
@@ -100,7 +101,7 @@ impl SharedPush {
     }
 
     /// Its approximate size in memory.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         ITEM_OVERHEAD
             + match &self.push {
                 Push::Messages { items, .. } | Push::Held { items, .. } => {
@@ -170,7 +171,7 @@ pub(crate) const ITEM_OVERHEAD: usize = 160;
 
 /// Consecutive messages of one life of a room; at least one. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Batch {
+pub struct Batch {
     push: Arc<SharedPush>,
     first: Offset,
     last: Offset,
@@ -198,7 +199,7 @@ impl Batch {
     }
 
     /// Items from the room's owner, and their push as it was encoded. `None` if there are no items.
-    pub(crate) fn relayed(room: RoomName, mut items: Vec<Item>, encoded: Option<Protobuf>) -> Option<Self> {
+    pub fn relayed(room: RoomName, mut items: Vec<Item>, encoded: Option<Protobuf>) -> Option<Self> {
         let anchors = Anchors::detach(&mut items);
         let push = Push::Messages { room, items };
         // Clients get no anchors.
@@ -211,7 +212,7 @@ impl Batch {
     }
 
     /// The same for a whole push, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
-    pub(crate) fn mirrored(push: Arc<SharedPush>) -> Option<Self> {
+    pub fn mirrored(push: Arc<SharedPush>) -> Option<Self> {
         let batch = Self::of(push)?;
         let Some(anchors) = &batch.anchors else { return Some(batch) };
         let has_anchor = |item: &Item| item.attributes.as_ref().is_some_and(|it| it.anchor.is_some());
@@ -254,12 +255,12 @@ impl Batch {
     }
 
     /// The offset of its first message.
-    pub(crate) fn first(&self) -> Offset {
+    pub fn first(&self) -> Offset {
         self.first
     }
 
     /// The offset of its last message.
-    pub(crate) fn last(&self) -> Offset {
+    pub fn last(&self) -> Offset {
         self.last
     }
 

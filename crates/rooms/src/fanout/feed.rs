@@ -87,7 +87,7 @@ struct Kept {
 }
 
 /// What a subscriber finds at a position.
-pub(crate) enum Step {
+pub enum Step {
     /// The batch that contains the position.
     Batch(Batch),
     /// Messages that the feed no longer has: read the log from the position up to this offset, inclusive.

@@ -60,15 +60,18 @@ impl GrantWatch {
 }
 
 /// A grant or a revocation.
-pub(crate) struct Change<'b> {
+pub struct Change<'b> {
     pub(crate) item: &'b Item,
-    pub(crate) offset: Offset,
-    pub(crate) user: &'b UserId,
-    pub(crate) actions: Actions,
+    /// That item's offset.
+    pub offset: Offset,
+    /// Whose grant has changed.
+    pub user: &'b UserId,
+    /// Empty for a revocation.
+    pub actions: Actions,
 }
 
 /// The grants and revocations of a batch, in order.
-pub(crate) fn changes(batch: &Batch) -> impl Iterator<Item = Change<'_>> {
+pub fn changes(batch: &Batch) -> impl Iterator<Item = Change<'_>> {
     let items = if batch.changes_grants() { batch.items() } else { &[] };
     items.iter().filter_map(|item| {
         let attributes = item.attributes.as_deref()?;

@@ -18,7 +18,7 @@ use super::event::SharedPush;
 use crate::limits::{REPLY_BYTES, member_size};
 
 /// Above this many members, only their number is sent.
-pub(crate) const SHOWN_MAX: usize = 100;
+pub const SHOWN_MAX: usize = 100;
 /// Most changes that are kept. Subscribers that lag further get the full list.
 const CHANGES_MAX: usize = 1024;
 
@@ -27,9 +27,11 @@ const PAUSE_PER_MEMBER: Duration = Duration::from_micros(100);
 
 /// A user on a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct MemberId {
-    pub(crate) user: UserId,
-    pub(crate) device: Option<String>,
+pub struct MemberId {
+    /// Whose device it is.
+    pub user: UserId,
+    /// `None`: the client has named none.
+    pub device: Option<String>,
 }
 
 impl MemberId {
@@ -62,7 +64,7 @@ impl MemberId {
 
 /// What a subscriber was told so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Told {
+pub enum Told {
     /// Nothing yet.
     #[default]
     Nothing,

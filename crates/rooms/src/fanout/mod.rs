@@ -40,14 +40,17 @@ use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
 use wakes::Passes;
 
-pub(crate) use event::{Batch, EventNumber, Found, current_to_protocol};
-pub use event::{SharedPush, to_protocol};
-pub(crate) use feed::{EventKind, Step};
-pub(crate) use grants::{GrantWatch, changes as grant_changes};
-pub(crate) use members::{Full, MemberId, SHOWN_MAX, Told};
+pub use event::{Batch, SharedPush, to_protocol};
+pub(crate) use event::{EventNumber, Found, current_to_protocol};
+pub(crate) use feed::EventKind;
+pub use feed::Step;
+pub(crate) use grants::GrantWatch;
+pub use grants::changes as grant_changes;
+pub(crate) use members::Full;
+pub use members::{MemberId, SHOWN_MAX, Told};
 pub(crate) use presence::{Counting, Membership};
 pub(crate) use recent::Entry;
-pub(crate) use roster::{Newcomer, Roster};
+pub use roster::{Newcomer, Roster};
 pub use rows::{ChangedRows, RowWatch};
 
 /// Locks over the feeds, by shard, so that apply threads of different shards do not contend.
@@ -74,7 +77,8 @@ pub struct Hub {
     dirty: Mutex<Vec<Arc<Feed>>>,
     dirtied: Notify,
     audiences: Audiences,
-    pub(crate) counts: FanOut,
+    /// Its feeds and subscriptions, for the metrics.
+    pub counts: FanOut,
     subscribers: AtomicU64,
     /// Feeds whose members have changed; each at most once.
     changed_members: Mutex<Vec<Arc<Feed>>>,
@@ -99,7 +103,7 @@ impl Hub {
     }
 
     /// A hub that counts its subscriptions with another one, but not its feeds: the other hub may have the same rooms.
-    pub(crate) fn counting_subscriptions_with(others: &Self) -> Arc<Self> {
+    pub fn counting_subscriptions_with(others: &Self) -> Arc<Self> {
         let counts = FanOut { subscriptions: others.counts.subscriptions.clone(), ..FanOut::default() };
         Arc::new(Self { counts, ..Self::default() })
     }
@@ -119,7 +123,7 @@ impl Hub {
 
     /// Wakes subscribers until it is dropped. One task for all feeds, as a wake from within the runtime costs a tenth
     /// of one from the apply thread, and batches that arrive in between share it.
-    pub(crate) async fn wake_subscribers(&self, clock: Clock) {
+    pub async fn wake_subscribers(&self, clock: Clock) {
         let mut sweep = tokio::time::interval(SWEEP_EVERY);
         sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut passes = Passes::default();
@@ -135,12 +139,7 @@ impl Hub {
 
     /// Registers a subscriber. It misses nothing if the rows are read after this call, and [`Feed::reached`] is
     /// called with the room's next offset.
-    pub(crate) fn subscribe(
-        self: &Arc<Self>,
-        room: &RoomName,
-        life: LifeId,
-        waiter: Arc<Waiter>,
-    ) -> Subscriber {
+    pub fn subscribe(self: &Arc<Self>, room: &RoomName, life: LifeId, waiter: Arc<Waiter>) -> Subscriber {
         let id = self.subscribers.fetch_add(1, Ordering::Relaxed);
         let mut feeds = self.stripe(life).lock();
         let feed = feeds.entry(life).or_insert_with(|| {
@@ -175,7 +174,7 @@ impl Hub {
     }
 
     /// Appends a batch of a life, if it has subscribers here.
-    pub(crate) fn put(&self, life: LifeId, batch: Batch) {
+    pub fn put(&self, life: LifeId, batch: Batch) {
         if let Some(feed) = self.feed(life) {
             feed.append(batch);
             self.mark_dirty(&feed);
@@ -183,7 +182,7 @@ impl Hub {
     }
 
     /// Sends an event of a life to the subscribers that listen for it.
-    pub(crate) fn tell(&self, life: LifeId, push: Arc<SharedPush>) {
+    pub fn tell(&self, life: LifeId, push: Arc<SharedPush>) {
         if let Some(feed) = self.feed(life) {
             feed.tell(push);
             self.mark_dirty(&feed);
@@ -196,7 +195,7 @@ impl Hub {
     }
 
     /// Wakes the subscribers of a life that listen for events.
-    pub(crate) fn wake_listeners(&self, life: LifeId) {
+    pub fn wake_listeners(&self, life: LifeId) {
         if let Some(feed) = self.feed(life) {
             feed.mark_events();
             self.mark_dirty(&feed);
@@ -204,7 +203,7 @@ impl Hub {
     }
 
     /// Wakes all subscribers of a life, also those without credit.
-    pub(crate) fn alert(&self, life: LifeId) {
+    pub fn alert(&self, life: LifeId) {
         if let Some(feed) = self.feed(life) {
             feed.alert();
             self.mark_dirty(&feed);
@@ -212,14 +211,14 @@ impl Hub {
     }
 
     /// Drops a life's batches, because a redaction of them may go unnoticed for a while. Subscribers that need them read the log.
-    pub(crate) fn drop_batches(&self, life: LifeId) {
+    pub fn drop_batches(&self, life: LifeId) {
         if let Some(feed) = self.feed(life) {
             feed.drop_batches();
         }
     }
 
     /// Ends a life. Nothing follows what its feed has.
-    pub(crate) fn end(&self, life: LifeId) {
+    pub fn end(&self, life: LifeId) {
         if let Some(feed) = self.feed(life) {
             feed.end();
             self.mark_dirty(&feed);
@@ -324,7 +323,7 @@ impl Observer for Hub {
 }
 
 /// A subscriber of a feed. Dropping it unsubscribes.
-pub(crate) struct Subscriber {
+pub struct Subscriber {
     hub: Arc<Hub>,
     feed: Arc<Feed>,
     id: u64,
@@ -347,7 +346,7 @@ impl Subscriber {
     }
 
     /// What there is at `position`.
-    pub(crate) fn at(&self, position: Offset) -> Step {
+    pub fn at(&self, position: Offset) -> Step {
         self.feed.at(position)
     }
 
@@ -387,7 +386,7 @@ impl Subscriber {
     }
 
     /// The room's next offset was seen in its rows.
-    pub(crate) fn reached(&self, next: Offset) {
+    pub fn reached(&self, next: Offset) {
         self.feed.reached(next);
     }
 
@@ -425,12 +424,12 @@ impl Drop for Subscriber {
 }
 
 /// Names a subscription within its connection.
-pub(crate) type SubscriptionId = u64;
+pub type SubscriptionId = u64;
 
 /// The subscriptions of one connection that have something to send. Each is listed at most once, and once more when
 /// its room is deleted.
 #[derive(Default)]
-pub(crate) struct Ready {
+pub struct Ready {
     ids: Mutex<Vec<SubscriptionId>>,
     notify: Notify,
 }
@@ -442,25 +441,26 @@ impl Ready {
     }
 
     /// Moves the list's ids to the end of `into`.
-    pub(crate) fn take(&self, into: &mut Vec<SubscriptionId>) {
+    pub fn take(&self, into: &mut Vec<SubscriptionId>) {
         into.append(&mut self.ids.lock());
     }
 }
 
 /// Puts one subscription on the list of [`Ready`].
-pub(crate) struct Waiter {
+pub struct Waiter {
     id: SubscriptionId,
     ready: Arc<Ready>,
     listed: AtomicBool,
 }
 
 impl Waiter {
-    pub(crate) fn new(id: SubscriptionId, ready: Arc<Ready>) -> Arc<Self> {
+    /// A waiter that is not on the list yet.
+    pub fn new(id: SubscriptionId, ready: Arc<Ready>) -> Arc<Self> {
         Arc::new(Self { id, ready, listed: AtomicBool::new(false) })
     }
 
     /// Puts the subscription on the list. Costs one atomic swap if it is there already.
-    pub(crate) fn wake(&self) {
+    pub fn wake(&self) {
         if !self.listed.swap(true, Ordering::AcqRel) {
             self.ready.ids.lock().push(self.id);
             self.ready.notify.notify_one();

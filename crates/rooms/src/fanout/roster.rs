@@ -9,7 +9,7 @@ use super::members::{MemberId, SHOWN_MAX, Told};
 
 /// A copy of a room's members, from which this node's subscribers are told about them.
 #[derive(Default)]
-pub(crate) struct Roster {
+pub struct Roster {
     /// The owner's last push. `None`: none has come, or the room has no presence.
     last: Option<Arc<SharedPush>>,
     /// How many pushes have come.
@@ -19,7 +19,7 @@ pub(crate) struct Roster {
 }
 
 /// A client that has joined at the owner, which the roster may not show yet.
-pub(crate) struct Newcomer {
+pub struct Newcomer {
     pub(crate) id: MemberId,
     /// The number of members in the reply to its join.
     pub(crate) count: Option<u64>,
@@ -27,7 +27,7 @@ pub(crate) struct Newcomer {
 
 impl Roster {
     /// Applies the owner's next presence push.
-    pub(crate) fn apply(&mut self, shared: Arc<SharedPush>) {
+    pub fn apply(&mut self, shared: Arc<SharedPush>) {
         let Push::Presence(push) = shared.push() else { return };
         if push.members.is_some() || !push.settled || push.count > SHOWN_MAX as u64 {
             self.members.clone_from(&push.members);
@@ -41,7 +41,7 @@ impl Roster {
     }
 
     /// The next push for a subscriber, if any, and what it knows after that. A newcomer's first list has the newcomer itself.
-    pub(crate) fn tell(&self, told: Told, newcomer: Option<&Newcomer>) -> Option<(Arc<SharedPush>, Told)> {
+    pub fn tell(&self, told: Told, newcomer: Option<&Newcomer>) -> Option<(Arc<SharedPush>, Told)> {
         let shared = self.last.as_ref()?;
         let Push::Presence(last) = shared.push() else { return None };
         if !last.settled {

@@ -6,5 +6,6 @@ mod wire;
 
 pub use place::{FilePlace, folder_prefix};
 pub use settings::FileSettings;
-pub(crate) use wire::{Answer, NewObject, Parcel, READ_BYTES, Read, Request, Step, StoredObject};
-pub use wire::{FileInfo, UploadState};
+pub use wire::{
+    Answer, FileInfo, NewObject, Parcel, READ_BYTES, Read, Request, Step, StoredObject, UploadState,
+};

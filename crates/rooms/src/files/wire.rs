@@ -6,6 +6,8 @@
 //!
 //! Steps have tickets, and answers have keys, so none of these types has `Debug`.
 
+#![allow(missing_docs, reason = "most fields have the names and the meaning that they have in the protocol")]
+
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -18,32 +20,32 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// Most embedded bytes of one answer.
-pub(crate) const READ_BYTES: u64 = 1 << 20;
+pub const READ_BYTES: u64 = 1 << 20;
 
 /// A request or an answer, with the bytes of a file that belong to it.
 #[derive(Clone)]
-pub(crate) struct Parcel<T> {
-    pub(crate) head: T,
-    pub(crate) bytes: Bytes,
+pub struct Parcel<T> {
+    pub head: T,
+    pub bytes: Bytes,
 }
 
 impl<T: Serialize + DeserializeOwned> Parcel<T> {
-    pub(crate) fn bare(head: T) -> Self {
+    pub fn bare(head: T) -> Self {
         Self { head, bytes: Bytes::new() }
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         self.encode_parts().concat().into()
     }
 
     /// The same encoding without a copy of the embedded bytes.
-    pub(crate) fn encode_parts(&self) -> [Bytes; 2] {
+    pub fn encode_parts(&self) -> [Bytes; 2] {
         let mut head = serde_json::to_vec(&self.head).expect("the keys of its maps are text");
         head.push(b'\n');
         [head.into(), self.bytes.clone()]
     }
 
-    pub(crate) fn decode(encoded: &Bytes) -> Result<Self, Error> {
+    pub fn decode(encoded: &Bytes) -> Result<Self, Error> {
         let unreadable =
             || Error::new(ErrorCode::Internal, "two nodes misunderstand each other about a file");
         let end = encoded.iter().position(|byte| *byte == b'\n').ok_or_else(unreadable)?;
@@ -54,16 +56,16 @@ impl<T: Serialize + DeserializeOwned> Parcel<T> {
 
 /// A step in a room.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Request {
+pub struct Request {
     /// Only this life of the room.
-    pub(crate) life: Option<LifeId>,
-    pub(crate) step: Step,
+    pub life: Option<LifeId>,
+    pub step: Step,
 }
 
 /// Each may be repeated after an unknown outcome.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Step {
+pub enum Step {
     Status(FileId),
     Begin {
         file: FileId,
@@ -85,24 +87,24 @@ pub(crate) enum Step {
 
 /// A piece that is durable in S3.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct NewObject {
-    pub(crate) name: String,
-    pub(crate) size: u32,
+pub struct NewObject {
+    pub name: String,
+    pub size: u32,
 }
 
 /// Asks for an attached file.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Read {
-    pub(crate) file: FileId,
+pub struct Read {
+    pub file: FileId,
     /// Its holder reads, and not the identity for which the step is sent.
-    pub(crate) ticket: Option<String>,
+    pub ticket: Option<String>,
     /// The answer has the start of this range. `None`: it has only the description.
-    pub(crate) range: Option<Range<u64>>,
+    pub range: Option<Range<u64>>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Answer {
+pub enum Answer {
     Upload(UploadState),
     Dropped,
     /// Without an object, the parcel has the bytes from the range's start on.
@@ -122,22 +124,22 @@ pub struct UploadState {
     pub received: u64,
     /// When it is dropped unless it gets more bytes. `None` once it is attached.
     pub expires: Option<Timestamp>,
-    pub(crate) life: LifeId,
+    pub life: LifeId,
     /// `None`: its bytes are embedded.
-    pub(crate) folder: Option<Folder>,
+    pub folder: Option<Folder>,
 }
 
 /// Where a file's objects go, and the key that seals them.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Folder {
-    pub(crate) name: String,
-    pub(crate) key: [u8; 32],
+pub struct Folder {
+    pub name: String,
+    pub key: [u8; 32],
     /// Whether the file has as many objects as it may have.
-    pub(crate) is_full: bool,
+    pub is_full: bool,
 }
 
 impl UploadState {
-    pub(crate) fn new(life: LifeId, file: FileRow) -> Self {
+    pub fn new(life: LifeId, file: FileRow) -> Self {
         let expires = file.expires();
         let FileRow { size, received, pieces, key, folder, .. } = file;
         let folder = folder.map(|name| Folder { name, key: key.0, is_full: pieces >= PIECES_MAX });
@@ -162,16 +164,16 @@ pub struct FileInfo {
     pub media_type: String,
     /// Whether it is a thumbnail.
     pub is_thumbnail: bool,
-    pub(crate) is_embedded: bool,
+    pub is_embedded: bool,
 }
 
 /// A piece to fetch from S3.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct StoredObject {
-    pub(crate) name: String,
-    pub(crate) key: [u8; 32],
+pub struct StoredObject {
+    pub name: String,
+    pub key: [u8; 32],
     /// The number of the file's bytes before it.
-    pub(crate) position: u64,
+    pub position: u64,
 }
 
 #[cfg(test)]

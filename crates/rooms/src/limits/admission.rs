@@ -59,7 +59,7 @@ pub enum Priority {
 }
 
 /// The queues of a node.
-pub(crate) struct Admission {
+pub struct Admission {
     /// One for each owner, so that a slow owner delays only its own rooms.
     reads: Mutex<HashMap<NodeId, Arc<Queue>>>,
     reads_max: u32,
@@ -68,7 +68,7 @@ pub(crate) struct Admission {
 }
 
 /// The right to run one request, until this is dropped.
-pub(crate) struct Slot {
+pub struct Slot {
     _running: oneshot::Sender<()>,
 }
 
@@ -79,7 +79,7 @@ impl Admission {
     }
 
     /// The queue for the joins and reads of the rooms that `owner` owns.
-    pub(crate) fn reads(&self, owner: NodeId) -> Arc<Queue> {
+    pub fn reads(&self, owner: NodeId) -> Arc<Queue> {
         let new_queue = || Queue::new(READS, self.reads_max, self.limited.clone());
         self.reads.lock().entry(owner).or_insert_with(new_queue).clone()
     }
@@ -95,7 +95,7 @@ impl Admission {
 }
 
 /// Counts an admitted join for which its mirror has no place, and tells it when to come back.
-pub(crate) fn refuse_mirror_join(limited: &Limited, most: u32) -> Exceeded {
+pub fn refuse_mirror_join(limited: &Limited, most: u32) -> Exceeded {
     limited.of(MIRROR_JOINS.kind).inc();
     Exceeded { bound: MIRROR_JOINS, most, wait: Some(retry_delay()) }
 }
@@ -106,7 +106,7 @@ fn retry_delay() -> Duration {
 }
 
 /// Slots, and the requests that wait for them. Each connection bounds its own requests, and so the length.
-pub(crate) struct Queue {
+pub struct Queue {
     bound: Bound,
     slots_min: u32,
     slots_max: u32,
@@ -175,7 +175,7 @@ impl Queue {
     }
 
     /// Waits for a slot. Cancel-safe.
-    pub(crate) async fn enter(self: &Arc<Self>, priority: Priority) -> Slot {
+    pub async fn enter(self: &Arc<Self>, priority: Priority) -> Slot {
         let (waiter, slot) = oneshot::channel();
         let _ticket = {
             let mut state = self.state.lock();
@@ -196,12 +196,12 @@ impl Queue {
     }
 
     /// While joins wait: the earliest time at which that counts as over.
-    pub(crate) fn backlogged_until(&self) -> Option<Instant> {
+    pub fn backlogged_until(&self) -> Option<Instant> {
         self.state.lock().backlogged_until.filter(|until| Instant::now() < *until)
     }
 
     /// Counts a request that has waited too long, and tells it when to come back.
-    pub(crate) fn refuse(&self) -> Exceeded {
+    pub fn refuse(&self) -> Exceeded {
         self.limited.of(self.bound.kind).inc();
         let mut state = self.state.lock();
         state.refused = state.refused.saturating_add(1);

@@ -18,7 +18,7 @@ use super::{Bound, Exceeded, Limiter, Meter};
 use crate::metrics::{Direction, Limit};
 
 /// Embedded bytes that one shard has in flight, and so the most of one append.
-pub(crate) const SHARD_FLIGHT_BYTES: u32 = 256 << 10;
+pub const SHARD_FLIGHT_BYTES: u32 = 256 << 10;
 const NODE_FLIGHT_BYTES: u32 = 1 << 20;
 
 /// The memory of the transfers of one user's clients at this node, and of all clients in each direction.
@@ -35,7 +35,7 @@ const OF_USER: Bound =
     Bound { kind: Limit::FileTransfers, what: "bytes of memory for the uploads and downloads of one user" };
 
 /// A part of a node's capacity and of a user's or a shard's, until it is dropped.
-pub(crate) struct FilePermit {
+pub struct FilePermit {
     _share: OwnedSemaphorePermit,
     _node: OwnedSemaphorePermit,
 }
@@ -74,7 +74,7 @@ impl Limiter {
     ///
     /// # Errors
     /// `rate_limited`: the user has too many transfers; `unavailable`, which tus clients retry: the node has.
-    pub(crate) async fn admit_transfer(
+    pub async fn admit_transfer(
         &self,
         user: &UserId,
         direction: Direction,
@@ -125,7 +125,7 @@ impl Limiter {
     }
 
     /// Waits until a piece fits into its connection's rate of bytes. A refusal would waste the rest of the request.
-    pub(crate) async fn pace(&self, meter: &Meter, bytes: usize) {
+    pub async fn pace(&self, meter: &Meter, bytes: usize) {
         while let Some(rate) = self.bytes.get() {
             let taken = meter.bytes.lock().take(rate, bytes as u64, Instant::now());
             match taken {

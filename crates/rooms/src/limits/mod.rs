@@ -5,9 +5,7 @@
 //! client is connected to.
 
 mod admission;
-mod backlog;
 mod bucket;
-mod checked;
 mod connections;
 mod files;
 mod replies;
@@ -34,19 +32,17 @@ use replies::Replies;
 use shares::QueueShares;
 use starts::Starts;
 
-pub use admission::Priority;
-pub(crate) use admission::{Admission, Queue, Slot, refuse_mirror_join};
-pub(crate) use backlog::{PublishAllowance, PublishBudget};
+pub use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
 pub(crate) use bucket::{Bucket, Rate};
-pub(crate) use checked::{CheckedPublishes, CheckedUnits};
 pub use connections::Peer;
-pub(crate) use files::{FilePermit, SHARD_FLIGHT_BYTES};
-pub use replies::Charge;
-pub(crate) use replies::{REPLY_BYTES, hit_size, item_size, member_size, reply_size, room_size};
+pub use files::{FilePermit, SHARD_FLIGHT_BYTES};
+pub use replies::{Charge, REPLY_BYTES, reply_size};
+pub(crate) use replies::{hit_size, item_size, member_size, room_size};
 pub(crate) use searches::SearchQueue;
-pub(crate) use shares::QueueShare;
-pub(crate) use turns::Turn;
-pub(crate) use work::{Bill, Payer, WorkAccounts, needs_turn};
+pub use shares::QueueShare;
+pub use turns::Turn;
+pub(crate) use work::{Bill, WorkAccounts};
+pub use work::{Payer, needs_turn};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -64,7 +60,8 @@ pub struct Limiter {
     places: usize,
     connections: Arc<UserConnections>,
     replies: Arc<Replies>,
-    pub(crate) work: Arc<WorkAccounts>,
+    /// The work that each user has caused.
+    pub work: Arc<WorkAccounts>,
     shares: QueueShares,
     files: FileQueues,
     sessions: Starts,
@@ -216,17 +213,17 @@ impl Limiter {
     }
 
     /// A user's share of a shard's queue. `None`: work has no limit.
-    pub(crate) fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
+    pub fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
         self.work.is_limited().then(|| self.shares.of(shard, user))
     }
 
     /// Whether any rate limits messages.
-    pub(crate) fn limits_messages(&self) -> bool {
+    pub fn limits_messages(&self) -> bool {
         [&self.messages, &self.user_messages, &self.room_messages].iter().any(|rate| rate.get().is_some())
     }
 
     /// The same limit, which is still exceeded for `wait`.
-    pub(crate) fn still(&self, exceeded: Exceeded, wait: Duration) -> Exceeded {
+    pub fn still(&self, exceeded: Exceeded, wait: Duration) -> Exceeded {
         self.limited.of(exceeded.bound.kind).inc();
         Exceeded { wait: Some(wait), ..exceeded }
     }
@@ -245,7 +242,7 @@ impl Limiter {
     }
 
     /// Charges a user for bytes that are in memory already, even beyond the budget.
-    pub(crate) fn overdraw(&self, user: &UserId, bytes: usize) -> Charge {
+    pub fn overdraw(&self, user: &UserId, bytes: usize) -> Charge {
         self.replies.overdraw(user, bytes)
     }
 
@@ -255,12 +252,12 @@ impl Limiter {
     }
 
     /// Whether the budget has room for these bytes of a user.
-    pub(crate) fn has_room(&self, user: &UserId, bytes: usize) -> bool {
+    pub fn has_room(&self, user: &UserId, bytes: usize) -> bool {
         self.replies.charge(user, bytes).is_some()
     }
 
     /// Charges a user for bytes that wait to be read.
-    pub(crate) fn unread(&self, user: &UserId, bytes: usize) -> Result<Charge, Exceeded> {
+    pub fn unread(&self, user: &UserId, bytes: usize) -> Result<Charge, Exceeded> {
         self.replies.charge(user, bytes).ok_or_else(|| {
             self.limited.of(REPLIES.kind).inc();
             let most = u32::try_from(self.replies.most()).unwrap_or(u32::MAX);
@@ -291,7 +288,7 @@ impl Limiter {
 
 impl Exceeded {
     /// When to try again.
-    pub(crate) fn until(self, now: Instant) -> Option<Instant> {
+    pub fn until(self, now: Instant) -> Option<Instant> {
         self.wait.map(|wait| now + wait)
     }
 }

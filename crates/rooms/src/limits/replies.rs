@@ -15,7 +15,7 @@ use roomkeeper_room::ITEM_OVERHEAD;
 use roomkeeper_types::UserId;
 
 /// Bytes of a reply from which it takes nothing more: it says where to go on.
-pub(crate) const REPLY_BYTES: usize = 512 << 10;
+pub const REPLY_BYTES: usize = 512 << 10;
 /// One user has at most this part of the budget, but always two replies.
 const USER_PART: u64 = 8;
 /// All anonymous clients together have this part. They may be many people, but must leave some to users who have signed in.
@@ -109,7 +109,7 @@ impl Charged {
 
 impl Charge {
     /// Corrects the charge to the reply's actual size.
-    pub(crate) fn settle(&mut self, bytes: usize) {
+    pub fn settle(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes as u64);
         self.replies.charged.lock().change(&self.user, before, self.bytes);
     }
@@ -136,7 +136,7 @@ impl Drop for Charge {
 }
 
 /// Approximate size of a reply in bytes; 0 for those that are always short.
-pub(crate) fn reply_size(reply: &Reply) -> usize {
+pub fn reply_size(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => history.items.iter().map(item_size).sum(),
         Reply::Page(page) => page.items.iter().map(message_size).sum(),

@@ -43,20 +43,22 @@ const EXPENSIVE_UNITS: u64 = 512;
 const VISIT_PART: u64 = 100;
 
 /// Who pays for a read.
-pub(crate) struct Payer {
-    pub(crate) user: UserId,
+pub struct Payer {
+    /// Whose account is charged.
+    pub user: UserId,
     /// The connection, if the user is a visitor.
-    pub(crate) visit: Option<NonZeroU32>,
+    pub visit: Option<NonZeroU32>,
 }
 
 impl Payer {
-    pub(crate) fn of(reader: &Identity) -> Self {
+    /// Who pays for this reader's work.
+    pub fn of(reader: &Identity) -> Self {
         Self { user: reader.user().clone(), visit: reader.visit() }
     }
 }
 
 /// Whether a publish may be expensive because of its targets. The one target of a single edit is not.
-pub(crate) fn needs_turn(publish: &Publish) -> bool {
+pub fn needs_turn(publish: &Publish) -> bool {
     let kind = publish.kind();
     kind == ItemKind::Redaction || (kind == ItemKind::Edit && publish.messages.len() > 1)
 }
@@ -70,7 +72,7 @@ pub(crate) struct Account {
 }
 
 /// The debts of a node's users.
-pub(crate) struct WorkAccounts {
+pub struct WorkAccounts {
     rate: CurrentRate,
     debts: Buckets<Account>,
     turns: Turns<Account>,
@@ -94,7 +96,8 @@ impl WorkAccounts {
         self.rate.set(units_per_second);
     }
 
-    pub(crate) fn is_limited(&self) -> bool {
+    /// Whether users' work has a limit.
+    pub fn is_limited(&self) -> bool {
         self.rate.get().is_some()
     }
 
@@ -162,12 +165,12 @@ impl WorkAccounts {
     }
 
     /// Refuses the write of a user whose debt is too long to wait for.
-    pub(crate) fn check(&self, user: &UserId, now: Instant) -> Result<(), Exceeded> {
+    pub fn check(&self, user: &UserId, now: Instant) -> Result<(), Exceeded> {
         self.check_debt(self.debt(user, now))
     }
 
     /// The same for a watch, which takes no turn.
-    pub(crate) fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
+    pub fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
         self.check_debt(self.read_debt(payer, now))
     }
 
@@ -196,7 +199,7 @@ impl WorkAccounts {
     }
 
     /// Waits until the user may make a publish that [needs a turn](needs_turn). Keep the turn until the log has decided.
-    pub(crate) async fn admit_write(&self, user: UserId) -> Result<Option<Turn>, Exceeded> {
+    pub async fn admit_write(&self, user: UserId) -> Result<Option<Turn>, Exceeded> {
         self.take_turn(Account { user, is_heavy: false }).await
     }
 

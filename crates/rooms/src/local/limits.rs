@@ -16,9 +16,11 @@ use crate::host::View;
 const MEASURE_WAIT: Duration = Duration::from_secs(2);
 
 /// A command that a limit refuses.
-pub(crate) struct Denied {
-    pub(crate) error: Error,
-    pub(crate) denial: Denial,
+pub struct Denied {
+    /// For the sender.
+    pub error: Error,
+    /// For the publishes behind it.
+    pub denial: Denial,
 }
 
 /// The ids by which the room recognises a command that it has carried out.
@@ -36,7 +38,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `rate_limited`; `too_large`: the rooms store as much as they may.
-    pub(crate) async fn admit_publish(
+    pub async fn admit_publish(
         &self,
         identity: &Identity,
         publish: &Publish,

@@ -128,14 +128,16 @@ label! {
 
 label! {
     /// Which way the bytes of a file go.
-    pub(crate) Direction, "direction" {
+    pub Direction, "direction" {
+        /// From a client.
         Up = "up",
+        /// To a client.
         Down = "down",
     }
 }
 
 /// How often each limit was met.
-pub(crate) type Limited = Table<Limit, Counter>;
+pub type Limited = Table<Limit, Counter>;
 
 impl From<SizeLimit> for Limit {
     fn from(limit: SizeLimit) -> Self {
@@ -167,10 +169,14 @@ pub struct Metrics {
     pub(crate) messages_delivered: Counter,
     relays: Table<RelayKind, Counter>,
     pub(crate) log_pages: Counter,
-    pub(crate) resumptions: Counter,
-    pub(crate) resumptions_failed: Counter,
-    pub(crate) limited: Limited,
-    pub(crate) file_bytes: Table<Direction, Counter>,
+    /// Subscriptions and views that continued under a new owner.
+    pub resumptions: Counter,
+    /// Those that could not.
+    pub resumptions_failed: Counter,
+    /// Refusals, by limit.
+    pub limited: Limited,
+    /// Bytes of uploads and downloads.
+    pub file_bytes: Table<Direction, Counter>,
     fan_out: FanOut,
 }
 
@@ -259,7 +265,8 @@ impl Metrics {
 
 /// The gauges that all hubs of a node share.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct FanOut {
-    pub(crate) feeds: Gauge,
+pub struct FanOut {
+    /// Rooms with subscribers.
+    pub feeds: Gauge,
     pub(crate) subscriptions: Gauge,
 }

@@ -16,7 +16,7 @@ pub(crate) struct Credit {
 
 /// What raises the limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Grant {
+pub enum Grant {
     /// The client has committed this offset, by this consumer.
     Committed(ConsumerId, Offset),
     /// This many more offsets.

@@ -14,7 +14,7 @@ use crate::fanout::{EventKind, EventNumber, Found, Newcomer, SharedPush, Subscri
 /// The client missed that messages were held or dropped. It must join again to get all open holds.
 #[derive(Debug, thiserror::Error)]
 #[error("the client was too slow to hear of every hold")]
-pub(crate) struct HoldsMissed;
+pub struct HoldsMissed;
 
 /// A subscription's position in the events of its room.
 pub(crate) struct Events {
@@ -147,7 +147,7 @@ impl Events {
             };
             let next = match source {
                 Source::Local(_) => subscriber.presence(*told),
-                Source::Mirrored(followed, _) => followed.presence(*told, newcomer.as_deref()),
+                Source::Mirrored(followed) => followed.presence(*told, newcomer.as_deref()),
             };
             if let Some((event, until)) = next {
                 *told = until;

@@ -9,6 +9,7 @@ mod credit;
 mod events;
 mod guard;
 mod membership;
+mod mirrored;
 mod open;
 mod source;
 mod table;
@@ -24,7 +25,7 @@ use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
 use crate::limits::{Bucket, Charge, Payer, Rate, item_size};
-use crate::mirrors::{Page, PageAsk, Readiness};
+use crate::mirror_wire::PageAsk;
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use catch_up::CatchUp;
@@ -32,18 +33,22 @@ use credit::Credit;
 use events::{Attendance, Events, HoldsMissed};
 use guard::Guard;
 
-pub(crate) use credit::Grant;
+pub use credit::Grant;
 pub(crate) use membership::PresenceRules;
-pub(crate) use open::{Opened, Position, Recipient};
-pub(crate) use source::{PAGE_BYTES, Source, page_for_mirror};
-pub(crate) use table::{SUSPENDED_CHECK, Subscriptions};
+pub use mirrored::{MirroredFeed, Page, Readiness};
+pub(crate) use open::Position;
+pub use open::{Opened, Recipient};
+pub use source::Source;
+pub(crate) use source::{PAGE_BYTES, page_for_mirror};
+pub use table::{SUSPENDED_CHECK, Subscriptions};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
 const SYNC_RATE: u32 = 512 << 10;
 
 /// A position in a room's log.
-pub(crate) struct Subscription {
-    pub(crate) id: SubscriptionId,
+pub struct Subscription {
+    /// Unique within its connection or mirror.
+    pub id: SubscriptionId,
     /// Whether it is queued for a turn.
     is_due: bool,
     subscriber: Subscriber,
@@ -82,13 +87,15 @@ pub(crate) struct Subscription {
 
 /// From where a client was sent a life's messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DeliveredFrom {
-    pub(crate) life: LifeId,
-    pub(crate) from: Offset,
+pub struct DeliveredFrom {
+    /// The life that it had joined.
+    pub life: LifeId,
+    /// The first offset.
+    pub from: Offset,
 }
 
 /// What a subscription has for its client.
-pub(crate) enum Turn {
+pub enum Turn {
     /// These messages; there may be more.
     Push(Arc<SharedPush>),
     /// These messages from the log, with the charge for their bytes.
@@ -109,20 +116,26 @@ pub(crate) enum Turn {
 
 /// Why a subscription cannot continue.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LogGap {
+pub enum LogGap {
     /// It could not be read.
     #[error("{0}")]
     Unreadable(Error),
     /// Deleted by retention.
     #[error("offset {wanted} is not in the log any more, it goes on at {found}")]
-    Trimmed { wanted: Offset, found: Offset },
+    Trimmed {
+        /// The subscription's position.
+        wanted: Offset,
+        /// The first offset that is kept.
+        found: Offset,
+    },
     /// The client was too slow to hear of every hold.
     #[error(transparent)]
     HoldsMissed(#[from] HoldsMissed),
 }
 
 impl Subscription {
-    pub(crate) fn new(
+    /// Begins where the reply to its join says, and ends after `to`.
+    pub fn new(
         id: SubscriptionId,
         subscriber: Subscriber,
         waiter: Arc<Waiter>,
@@ -162,7 +175,7 @@ impl Subscription {
     }
 
     /// For a client that received everything from `past` on over this connection before the room moved.
-    pub(crate) fn with_past(self, since: Option<DeliveredFrom>) -> Self {
+    pub fn with_past(self, since: Option<DeliveredFrom>) -> Self {
         let since = since.filter(|since| since.life == self.subscriber.life());
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }
     }
@@ -179,7 +192,7 @@ impl Subscription {
     }
 
     /// Handles a heartbeat. The caller must queue the subscription.
-    pub(crate) fn beat(&mut self, seen: Seen, resumed: bool) {
+    pub fn beat(&mut self, seen: Seen, resumed: bool) {
         if let Some(events) = &mut self.events {
             events.note_here(seen.here);
         }
@@ -192,14 +205,14 @@ impl Subscription {
     }
 
     /// Adds credit. The caller must queue the subscription.
-    pub(crate) fn grant(&mut self, grant: &Grant) {
+    pub fn grant(&mut self, grant: &Grant) {
         if let Some(credit) = &mut self.credit {
             credit.grant(grant);
         }
     }
 
     /// Notes the client's current token.
-    pub(crate) fn note_token(&mut self, identity: &Identity) {
+    pub fn note_token(&mut self, identity: &Identity) {
         self.guard.note_token(identity, self.subscriber.room());
     }
 
@@ -209,7 +222,7 @@ impl Subscription {
     }
 
     /// The room.
-    pub(crate) fn room(&self) -> &RoomName {
+    pub fn room(&self) -> &RoomName {
         self.subscriber.room()
     }
 
@@ -219,7 +232,7 @@ impl Subscription {
     }
 
     /// The life of the room.
-    pub(crate) fn life(&self) -> LifeId {
+    pub fn life(&self) -> LifeId {
         self.subscriber.life()
     }
 
@@ -228,7 +241,7 @@ impl Subscription {
     ///
     /// # Errors
     /// The subscription cannot continue without skipping messages.
-    pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
+    pub async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
         loop {
             match self.next_turn(rooms).await? {
                 Turn::Push(push) | Turn::Page(push, _)

@@ -15,19 +15,22 @@ use crate::local::{LocalRoom, Start, open_holds};
 
 /// A subscription that is about to begin, and who is woken for it.
 #[derive(Clone)]
-pub(crate) struct Recipient {
-    pub(crate) id: SubscriptionId,
-    pub(crate) ready: Arc<Ready>,
+pub struct Recipient {
+    /// The subscription's number.
+    pub id: SubscriptionId,
+    /// The list of its connection or mirror.
+    pub ready: Arc<Ready>,
 }
 
 impl Recipient {
-    pub(crate) fn waiter(&self) -> Arc<Waiter> {
+    /// Puts the subscription on that list.
+    pub fn waiter(&self) -> Arc<Waiter> {
         Waiter::new(self.id, self.ready.clone())
     }
 }
 
 /// A join to a room of this node, with all that it has read. The feed has whatever follows that.
-pub(crate) struct Opened {
+pub struct Opened {
     pub(crate) start: Start,
     pub(crate) subscriber: Subscriber,
     room: LocalRoom,
@@ -67,7 +70,7 @@ impl Opened {
     ///
     /// # Errors
     /// As [`LocalRoom::life_to_join`] too.
-    pub(crate) async fn of_join(
+    pub async fn of_join(
         room: &LocalRoom,
         identity: &Identity,
         join: &Join,
@@ -96,7 +99,7 @@ impl Opened {
     ///
     /// # Errors
     /// `rate_limited`: the room is full; the open holds cannot be read.
-    pub(crate) async fn serve_client(
+    pub async fn serve_client(
         mut self,
         identity: &Identity,
         member: MemberId,
@@ -140,13 +143,13 @@ impl Opened {
 
 impl Subscription {
     /// Applies a client's choice of credit and of items.
-    pub(crate) fn with_choices(self, join: &Join) -> Self {
+    pub fn with_choices(self, join: &Join) -> Self {
         let credit = join.credit.map(|ahead| Credit::new(ahead, self.position, join.consumer.clone()));
         Self { credit, skips_items: join.skip_items, ..self }
     }
 
     /// Also delivers the events of a mirror's feed from now on. The owner counts the client as this member.
-    pub(crate) fn with_mirrored_events(
+    pub fn with_mirrored_events(
         self,
         recipient: &Recipient,
         member: MemberId,

@@ -7,11 +7,12 @@ use roomkeeper_room::{HoldId, read};
 use roomkeeper_types::{Access, LifeId, RoomName};
 
 use super::guard::Guard;
+use super::mirrored::{MirroredFeed, Page, Readiness};
 use crate::errors;
 use crate::fanout::{Batch, SharedPush, Waiter, to_protocol};
 use crate::host::{Owned, View};
 use crate::local::{LocalRoom, open_holds};
-use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading};
+use crate::mirror_wire::PageAsk;
 use crate::rooms::Rooms;
 use crate::visibility::Anchors;
 
@@ -21,11 +22,11 @@ pub(super) const PAGE_ITEMS: usize = 256;
 pub(crate) const PAGE_BYTES: usize = 128 << 10;
 
 /// Where a subscription's messages come from.
-pub(crate) enum Source {
+pub enum Source {
     /// This node owns the room, and reads its rows.
     Local(Owned),
     /// This node's mirror of the room's shard, whichever node owns that.
-    Mirrored(Arc<Followed>, Reading),
+    Mirrored(Box<dyn MirroredFeed>),
 }
 
 impl Source {
@@ -34,13 +35,13 @@ impl Source {
         match self {
             Self::Local(owned) if owned.is_current() => Readiness::Ready,
             Self::Local(_) => Readiness::Doubtful,
-            Self::Mirrored(followed, _) => followed.readiness(),
+            Self::Mirrored(followed) => followed.readiness(),
         }
     }
 
-    pub(super) fn mirrored(&self) -> Option<&Followed> {
+    pub(super) fn mirrored(&self) -> Option<&dyn MirroredFeed> {
         match self {
-            Self::Mirrored(followed, _) => Some(followed),
+            Self::Mirrored(followed) => Some(followed.as_ref()),
             Self::Local(_) => None,
         }
     }
@@ -48,7 +49,7 @@ impl Source {
     /// Drops a page that was asked for earlier.
     pub(super) fn forget_page(&mut self) {
         match self {
-            Self::Mirrored(_, reading) => *reading = Reading::default(),
+            Self::Mirrored(followed) => followed.forget_page(),
             Self::Local(_) => {}
         }
     }
@@ -109,7 +110,7 @@ impl Source {
     ) -> Result<Page, Error> {
         match self {
             Self::Local(owned) => read_page(rooms, owned, room, ask).await,
-            Self::Mirrored(followed, reading) => followed.page(ask, waiter, reading),
+            Self::Mirrored(followed) => followed.page(ask, waiter),
         }
     }
 }

@@ -10,9 +10,10 @@ use super::{LogGap, Subscription, Turn};
 use crate::fanout::{Ready, SubscriptionId};
 
 /// Pause before a subscription whose ownership is in doubt is checked again. Usually that ownership is over.
-pub(crate) const SUSPENDED_CHECK: Duration = Duration::from_millis(100);
+pub const SUSPENDED_CHECK: Duration = Duration::from_millis(100);
 
-pub(crate) struct Subscriptions {
+/// Subscriptions that take turns.
+pub struct Subscriptions {
     ready: Arc<Ready>,
     /// Boxed, because the table has spare slots.
     all: HashMap<SubscriptionId, Box<Subscription>>,
@@ -28,7 +29,7 @@ pub(crate) struct Subscriptions {
 
 impl Subscriptions {
     /// For subscriptions whose waiters use `ready`.
-    pub(crate) fn new(ready: Arc<Ready>) -> Self {
+    pub fn new(ready: Arc<Ready>) -> Self {
         Self {
             ready,
             all: HashMap::new(),
@@ -40,23 +41,26 @@ impl Subscriptions {
         }
     }
 
-    pub(crate) fn insert(&mut self, subscription: Box<Subscription>) {
+    /// Adds a subscription, and gives it a turn.
+    pub fn insert(&mut self, subscription: Box<Subscription>) {
         let id = subscription.id;
         self.all.insert(id, subscription);
         // Its waiters may have fired before it arrived, and they fire only once until its turn.
         self.update(id, |_| {});
     }
 
-    pub(crate) fn remove(&mut self, id: SubscriptionId) {
+    /// Ends a subscription.
+    pub fn remove(&mut self, id: SubscriptionId) {
         self.all.remove(&id);
     }
 
-    pub(crate) fn get_mut(&mut self, id: SubscriptionId) -> Option<&mut Subscription> {
+    /// `None`: it has ended.
+    pub fn get_mut(&mut self, id: SubscriptionId) -> Option<&mut Subscription> {
         self.all.get_mut(&id).map(Box::as_mut)
     }
 
     /// Changes a subscription, and gives it a turn.
-    pub(crate) fn update(&mut self, id: SubscriptionId, change: impl FnOnce(&mut Subscription)) {
+    pub fn update(&mut self, id: SubscriptionId, change: impl FnOnce(&mut Subscription)) {
         let Some(subscription) = self.all.get_mut(&id) else { return };
         change(subscription);
         if !std::mem::replace(&mut subscription.is_due, true) {
@@ -65,7 +69,7 @@ impl Subscriptions {
     }
 
     /// Resolves when [`Subscriptions::next_due`] may have one again. Cancel-safe.
-    pub(crate) async fn wait(&mut self) {
+    pub async fn wait(&mut self) {
         tokio::select! {
             biased;
             () = self.ready.notified() => {}
@@ -74,7 +78,7 @@ impl Subscriptions {
     }
 
     /// Whose turn it is. It may have ended since it was queued. Otherwise [`Subscriptions::requeue`] must follow.
-    pub(crate) fn next_due(&mut self) -> Option<SubscriptionId> {
+    pub fn next_due(&mut self) -> Option<SubscriptionId> {
         if self.turns_left == 0 {
             self.ready.take(&mut self.woken);
             for at in 0..self.woken.len() {
@@ -91,7 +95,7 @@ impl Subscriptions {
     }
 
     /// Plans a subscription's next turn by the result of this one. The caller removes a subscription that has ended.
-    pub(crate) fn requeue(&mut self, id: SubscriptionId, turn: &Result<Turn, LogGap>) {
+    pub fn requeue(&mut self, id: SubscriptionId, turn: &Result<Turn, LogGap>) {
         match turn {
             Ok(Turn::Push(_) | Turn::Page(..)) => self.due.push_back(id),
             Ok(Turn::Suspended) => {

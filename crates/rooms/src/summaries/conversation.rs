@@ -49,7 +49,7 @@ impl Conversation {
     }
 
     /// Whether the two look the same to a line without the argument `seen`.
-    pub(super) fn is_described_as(&self, other: &Self) -> bool {
+    pub fn is_described_as(&self, other: &Self) -> bool {
         let Self { meta, members, member_count, receipts, default_level, seen: _ } = self;
         *meta == other.meta
             && *members == other.members
@@ -79,7 +79,7 @@ fn with_moves(
 
 impl ConversationUpdate {
     /// The whole conversation, at a follower that had `former`.
-    pub(super) fn apply(self, former: Option<&Conversation>) -> Conversation {
+    pub fn apply(self, former: Option<&Conversation>) -> Conversation {
         let mut whole = self.news;
         if self.keeps_meta {
             whole.meta = former.and_then(|former| former.meta.clone());

@@ -33,7 +33,7 @@ const REQUESTS_MAX: usize = 1_024;
 const RETRY: Duration = Duration::from_millis(100);
 
 /// The reporters of this node's shards.
-pub(super) struct Reporters {
+pub(crate) struct Reporters {
     shards: RwLock<HashMap<ShardId, Arc<Reporter>>>,
     reads: Reads,
     work: Arc<WorkAccounts>,
@@ -55,7 +55,7 @@ struct Arrival {
 }
 
 impl Reporters {
-    pub(super) fn new(hub: &Hub, reads: Reads, work: Arc<WorkAccounts>) -> Arc<Self> {
+    pub(crate) fn new(hub: &Hub, reads: Reads, work: Arc<WorkAccounts>) -> Arc<Self> {
         let reporters = Arc::new(Self { shards: RwLock::default(), reads, work });
         let listener = Arc::downgrade(&reporters);
         hub.listen_to_effects(Box::new(move |shard, effects| {
@@ -67,7 +67,7 @@ impl Reporters {
     }
 
     /// Answers a follower's requests. The reports end with the ownership, or earlier after a failure.
-    pub(super) fn serve(
+    pub(crate) fn serve(
         self: &Arc<Self>,
         owned: Owned,
         requests: BoxStream<'static, Request>,

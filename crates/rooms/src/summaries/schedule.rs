@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// Rooms that are due now or later. A room may get a turn that it no longer needs.
 #[derive(Default)]
-pub(super) struct Schedule {
+pub struct Schedule {
     ready: VecDeque<RoomName>,
     /// The same rooms.
     listed: HashSet<RoomName>,
@@ -18,14 +18,18 @@ pub(super) struct Schedule {
 
 /// When the next room is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Due {
+pub enum Due {
+    /// At once.
     Now,
+    /// After a pause.
     At(Instant),
+    /// Not before something changes.
     Never,
 }
 
 impl Schedule {
-    pub(super) fn add(&mut self, room: &RoomName, due: Due) {
+    /// Gives a room a round when it is due.
+    pub fn add(&mut self, room: &RoomName, due: Due) {
         match due {
             Due::Now if self.listed.insert(room.clone()) => self.ready.push_back(room.clone()),
             Due::At(time) => drop(self.timers.insert((time, room.clone()))),
@@ -33,7 +37,8 @@ impl Schedule {
         }
     }
 
-    pub(super) fn pop(&mut self, now: Instant) -> Option<RoomName> {
+    /// Takes the next room that is due.
+    pub fn pop(&mut self, now: Instant) -> Option<RoomName> {
         while self.timers.first().is_some_and(|(time, _)| *time <= now)
             && let Some((_, room)) = self.timers.pop_first()
         {
@@ -42,7 +47,8 @@ impl Schedule {
         self.ready.pop_front().inspect(|room| drop(self.listed.take(room)))
     }
 
-    pub(super) fn due(&self) -> Due {
+    /// When the next room is due.
+    pub fn due(&self) -> Due {
         match self.timers.first() {
             _ if !self.ready.is_empty() => Due::Now,
             Some((time, _)) => Due::At(*time),
@@ -53,11 +59,12 @@ impl Schedule {
 
 impl Due {
     /// At the end of a pause, if there is one.
-    pub(super) fn after(paused_until: Option<Instant>) -> Self {
+    pub fn after(paused_until: Option<Instant>) -> Self {
         paused_until.map_or(Self::Now, Self::At)
     }
 
-    pub(super) async fn wait(self) {
+    /// Resolves at that time.
+    pub async fn wait(self) {
         match self {
             Self::Now => yield_now().await,
             Self::At(time) => sleep_until(time).await,

@@ -1,5 +1,7 @@
 //! Puts a summary together from the room's part and the user's.
 
+#![allow(missing_docs, reason = "most fields have the names and the meaning that they have in the protocol")]
+
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
@@ -14,20 +16,20 @@ use super::wire::{Conversation, Position, Preview, RoomState, Seen, Settings};
 const READERS_STEP: u64 = 100;
 
 /// What all summaries of a room have in common.
-pub(super) struct Shared {
-    pub(super) state: RoomState,
-    pub(super) preview: Option<Preview>,
-    pub(super) readers: u64,
-    pub(super) conversation: Option<Box<Conversation>>,
+pub struct Shared {
+    pub state: RoomState,
+    pub preview: Option<Preview>,
+    pub readers: u64,
+    pub conversation: Option<Box<Conversation>>,
 }
 
 /// What each line keeps of its [`SummaryArgs`]. Its reader names the user.
-pub(super) struct LineArgs {
-    pub(super) consumer: ConsumerId,
+pub struct LineArgs {
+    pub consumer: ConsumerId,
     known: Option<Box<str>>,
-    pub(super) joined: bool,
-    pub(super) trims: bool,
-    pub(super) seen: bool,
+    pub joined: bool,
+    pub trims: bool,
+    pub seen: bool,
 }
 
 impl From<SummaryArgs> for LineArgs {
@@ -59,7 +61,7 @@ impl Value<'_> {
 
 impl Shared {
     /// The value of the view with these arguments.
-    pub(super) fn encode(&self, position: &Position, args: &LineArgs) -> Bytes {
+    pub fn encode(&self, position: &Position, args: &LineArgs) -> Bytes {
         let plain = Conversation::default();
         let conversation = self.conversation.as_deref().unwrap_or(&plain);
         let Settings { notify, restricted_until } = position.settings.as_deref().copied().unwrap_or_default();

@@ -8,12 +8,13 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_centrifuge::backlog;
 use roomkeeper_centrifuge::codes::unrecoverable;
 use roomkeeper_protocol::{Error, ErrorCode, Item, RoomRef};
-use roomkeeper_rooms::{Rooms, errors};
+use roomkeeper_rooms::errors;
 use tokio::time::timeout;
 
 use super::Session;
 use crate::centrifuge::api::{connect, unless_closed};
 use crate::centrifuge::subscription::Change;
+use crate::edge::Edge;
 
 /// Longest time for which each step of a lookup holds up the socket's commands.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,11 +37,11 @@ impl Session {
         let Some(room) = self.unchecked.first().cloned() else { return };
         let named = self.subscriptions[&room].joined();
         let messages = self.subscriptions[&room].unchecked.clone();
-        let rooms = self.shared.edge.rooms.clone();
+        let edge = self.shared.edge.clone();
         let readers =
             Readers { own: self.rights.reader_of(&room), exempt: self.rights.exempt_reader_of(&room) };
         // Boxed, or the type of the socket's task is too deep for the compiler.
-        let current = look_up(rooms, readers, named, messages).boxed().await;
+        let current = look_up(edge, readers, named, messages).boxed().await;
         // An order may have ended the subscription meanwhile.
         self.take_tasks();
         if !self.unchecked.remove(&room) || self.closing.is_some() {
@@ -61,14 +62,14 @@ impl Session {
 
 /// The first of these messages, at least one, with their latest data.
 async fn look_up(
-    rooms: Arc<Rooms>,
+    edge: Arc<Edge>,
     readers: Readers,
     room: RoomRef,
     messages: Vec<Item>,
 ) -> Result<Vec<Item>, Error> {
-    let result = match read_pages(&rooms, readers.own, room.clone(), &messages).boxed().await {
+    let result = match read_pages(&edge, readers.own, room.clone(), &messages).boxed().await {
         Err(error) if error.code == ErrorCode::Forbidden => {
-            read_as_subscriber(&rooms, readers.exempt, room, &messages).boxed().await
+            read_as_subscriber(&edge, readers.exempt, room, &messages).boxed().await
         }
         result => result,
     };
@@ -81,14 +82,14 @@ async fn look_up(
 /// Does the lookup for a grant that allows no pages. Its `subscribe` lets the user receive the edits of these messages, so their
 /// latest data reveals nothing more. The grant is checked after the read, so that no edit from after a revocation gets through.
 async fn read_as_subscriber(
-    rooms: &Arc<Rooms>,
+    edge: &Edge,
     exempt: Identity,
     room: RoomRef,
     messages: &[Item],
 ) -> Result<Vec<Item>, Error> {
     let user = exempt.user().clone();
-    let current = read_pages(rooms, exempt.clone(), room.clone(), messages).await?;
-    let (commands, serving) = connect(rooms, exempt);
+    let current = read_pages(edge, exempt.clone(), room.clone(), messages).await?;
+    let (commands, serving) = connect(edge, exempt);
     let asking = unless_closed(serving, backlog::look_up_grant(&*commands, room, &user));
     let grant = timeout(LOOKUP_TIMEOUT, asking).await.unwrap_or_else(|_| Err(errors::timed_out()))?;
     let Some(grant) = grant.filter(|grant| grant.actions.has(Action::Subscribe)) else {
@@ -102,12 +103,12 @@ async fn read_as_subscriber(
 
 /// Reads the latest data of at least the first message. It uses a separate connection, as the socket's replies wait behind its pushes.
 async fn read_pages(
-    rooms: &Arc<Rooms>,
+    edge: &Edge,
     identity: Identity,
     room: RoomRef,
     messages: &[Item],
 ) -> Result<Vec<Item>, Error> {
-    let (commands, serving) = connect(rooms, identity);
+    let (commands, serving) = connect(edge, identity);
     let mut current = Vec::new();
     let reading = unless_closed(serving, backlog::look_up_edits(&*commands, room, messages, &mut current));
     let result = timeout(LOOKUP_TIMEOUT, reading).await.unwrap_or_else(|_| Err(errors::timed_out()));

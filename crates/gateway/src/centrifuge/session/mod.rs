@@ -15,9 +15,9 @@ use std::time::Duration;
 use roomkeeper_centrifuge::codes::Disconnect;
 use roomkeeper_centrifuge::wire::{self, PublishRequest, Reply};
 use roomkeeper_centrifuge::{Encoding, channel, publication, rpc};
+use roomkeeper_client_node::{Claim, Client, Delivery};
 use roomkeeper_identity::Access;
 use roomkeeper_protocol::{CloseCode, Error, RoomRef};
-use roomkeeper_rooms::{Claim, Client, Delivery};
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::time::Instant;
 

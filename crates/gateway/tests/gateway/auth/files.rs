@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use roomkeeper_auth::{Identity, Subject, TokenRef};
+use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_rooms::{Credential, Download};
 use roomkeeper_types::Timestamp;
 use serde_json::json;
 

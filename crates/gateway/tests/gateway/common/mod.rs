@@ -21,6 +21,7 @@ use futures::channel::mpsc;
 use futures::{FutureExt, StreamExt};
 use prometheus_client::registry::Registry;
 use roomkeeper_auth::{Behalf, Vouching};
+use roomkeeper_client_node::ClientNode;
 use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_identity::Access;
 use roomkeeper_rooms::{GatewayConfig, Hub, Rooms};
@@ -50,6 +51,7 @@ pub(crate) struct Served {
     pub(crate) url: String,
     pub(crate) drain: Drain,
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) clients: Arc<ClientNode>,
     registry: Registry,
     /// What apps have logged here.
     app_log: watch::Receiver<Vec<Line>>,
@@ -100,6 +102,7 @@ impl Served {
             .with_services(Arc::new(services::FakeServices(posted, jobs.clone())));
         let stop = CancellationToken::new();
         let (drain, rooms) = (gateway.drain(), gateway.rooms());
+        let clients = gateway.clients();
         let mut registry = Registry::default();
         gateway.register_metrics(&mut registry);
         let task = tokio::spawn(gateway.serve(listener, stop.clone()));
@@ -108,6 +111,7 @@ impl Served {
             url,
             drain,
             rooms,
+            clients,
             registry,
             app_log,
             jobs,

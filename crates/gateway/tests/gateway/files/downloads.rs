@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use http::Method;
 use roomkeeper_auth::Identity;
+use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_objects::FileStore;
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_rooms::{Credential, Download};
 use serde_json::json;
 use tokio::time::Instant;
 

@@ -1,0 +1,627 @@
+//! A connected client: its identity, the bound on its commands in flight, and the queue to its [`Deliveries`].
+//!
+//! Nothing here depends on a pipeline, so a client that only listens needs none.
+//!
+//! - `responder`: the reply to one command.
+//! - `watches`, `lines`: the views that it watches.
+//! - `deliveries`: all that it receives, in order.
+
+mod deliveries;
+mod lines;
+mod responder;
+mod watches;
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::channel::mpsc::UnboundedSender;
+use futures::future::OptionFuture;
+use parking_lot::{Mutex, MutexGuard};
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::{HelloError, Principal};
+use roomkeeper_net::Party;
+use roomkeeper_protocol::{
+    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
+    Reply, ReplySize, Seen,
+};
+use roomkeeper_rooms::fanout::{MemberId, Ready, SharedPush};
+use roomkeeper_rooms::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
+use roomkeeper_rooms::local::LocalRoom;
+use roomkeeper_rooms::metrics::{Asked, Limit};
+use roomkeeper_rooms::subscription::{Grant, Recipient, Subscription};
+use roomkeeper_rooms::{CurrentReader, Reader, Rooms, ViewId, errors};
+use roomkeeper_types::{RoomName, UserId};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::limits::PublishAllowance;
+use crate::node::ClientNode;
+use watches::{Ticket, Watches};
+
+pub use deliveries::{Deliveries, Delivery};
+pub(crate) use responder::Responder;
+pub(crate) use watches::{Attempt, NewValue};
+
+/// Units of work that one connection may have in flight; see [`Client::admit`].
+const UNITS_MAX: u32 = 1024;
+/// A command takes one unit, and one more for each of these bytes of its encoding.
+const UNIT_BYTES: usize = 4 << 10;
+/// Additional units of a command whose reply may be long, until the reply is made.
+const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
+/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
+const QUEUED_JOINS_MAX: usize = 32;
+
+/// Longest time between two checks whether a token has expired.
+const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
+
+/// An entry of a client's queue.
+pub(crate) enum Outgoing {
+    /// The reply to a command. Its claim is released when it is written.
+    Reply(CommandId, Box<Result<Reply, Error>>, Claim),
+    /// A push of this node's own.
+    Push(Arc<SharedPush>),
+    /// A push of another node to this client alone, and its room. The permit bounds how many wait.
+    Relayed(RoomName, Arc<SharedPush>, OwnedSemaphorePermit),
+    /// A view that the client watches has a new value, which is in [`Watches`].
+    View(Arc<ViewId>, Ticket),
+    /// Serves a subscription, in place of an earlier one to the same room.
+    Subscribe(Box<Subscription>),
+    /// Ends the room's subscription.
+    Unsubscribe(RoomName),
+    /// The client's rights have changed: ends the subscriptions that it may not have any more.
+    Recheck,
+    /// Grants more of the room's messages.
+    Grant(RoomName, Grant),
+    /// What the client has received of the room.
+    Beat(RoomName, Box<Seen>),
+    /// Ends the connection. Nothing is delivered after it.
+    Close(CloseCode, Cow<'static, str>),
+}
+
+/// A command's share of its client's limits, held until its reply is written.
+#[derive(Default)]
+pub struct Claim {
+    /// Units of its connection.
+    units: Option<OwnedSemaphorePermit>,
+    /// A watch's units for its first value.
+    value_units: Option<OwnedSemaphorePermit>,
+    /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
+    backlog: Option<OwnedSemaphorePermit>,
+    /// Whether its reply may be long.
+    is_long: bool,
+    /// If so, its share of the node's budget for unread replies.
+    charge: Option<Box<Charge>>,
+}
+
+impl Claim {
+    /// The same for a command whose reply may be long.
+    pub(crate) fn with_long_reply(self, charge: Option<Charge>) -> Self {
+        Self { is_long: true, charge: charge.map(Box::new), ..self }
+    }
+
+    /// Hands one unit to a part of the command.
+    fn split_unit(&mut self) -> Self {
+        Self { units: self.units.as_mut().and_then(|units| units.split(1)), ..Self::default() }
+    }
+
+    /// Adds the charge for a reply whose size is known by now.
+    fn add_charge(&mut self, charge: Option<Charge>) {
+        self.charge = charge.map(Box::new);
+    }
+
+    /// The reply is made. A reply that could have been long now claims its real size.
+    pub(crate) fn settle(&mut self, reply: &Result<Reply, Error>) {
+        self.backlog = None;
+        if !self.is_long {
+            return;
+        }
+        let bytes = reply.as_ref().map_or(0, reply_size);
+        if let Some(charge) = &mut self.charge {
+            charge.settle(bytes);
+        }
+        for units in [&mut self.units, &mut self.value_units].into_iter().flatten() {
+            let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
+            drop(units.split(surplus));
+        }
+    }
+}
+
+/// One connection's share of the queues.
+pub(crate) struct ReadShare {
+    pub(crate) joins: Semaphore,
+    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
+    values: Arc<Semaphore>,
+}
+
+impl Default for ReadShare {
+    fn default() -> Self {
+        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
+    }
+}
+
+impl ReadShare {
+    pub(crate) async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
+        // It is never closed.
+        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
+    }
+}
+
+/// Which rooms a connection serves.
+pub enum Scope {
+    /// Any rooms.
+    Multiplexed,
+    /// One room. The connection ends when that room moves.
+    Bound {
+        /// The room.
+        room: RoomName,
+        /// Its state, if this node owns it.
+        here: Option<LocalRoom>,
+    },
+    /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
+    Relay,
+}
+
+/// Why a client is disconnected.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Refusal {
+    /// The reply, under the id 0.
+    pub error: Error,
+    /// The close code.
+    pub code: CloseCode,
+    /// The text beside that code.
+    pub reason: Cow<'static, str>,
+}
+
+/// One connected client, whatever its transport.
+pub struct Client {
+    pub(crate) node: Arc<ClientNode>,
+    pub(crate) rooms: Arc<Rooms>,
+    /// Names the connection to a client that wants to resume it. The protocol calls it `session`.
+    pub(crate) id: u128,
+    /// See [`Scope::Bound`].
+    pub(crate) is_bound: bool,
+    /// See [`Scope::Relay`].
+    pub(crate) is_relay: bool,
+    /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
+    pub(crate) stop: CancellationToken,
+    /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
+    limits: Limits,
+    sends_heartbeats: AtomicBool,
+    is_in_background: AtomicBool,
+    /// Whether any `hello` has named the feature `files`.
+    knows_files: AtomicBool,
+    /// The subscriptions that have something to deliver.
+    pub(crate) ready: Arc<Ready>,
+    pub(crate) watches: Watches,
+    who: Arc<Mutex<Principal>>,
+    /// The earlier connection that the client resumes, by the name that its `hello` calls `session`.
+    resumed: OnceLock<String>,
+    /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
+    deleted: Mutex<HashSet<RoomName>>,
+    /// Notified by each successful `hello`.
+    renewed: Notify,
+    /// Notified when a command, a subscription or a line has found no owner.
+    unserved: Notify,
+    /// Why the connection ends, unless the node stops.
+    end_reason: OnceLock<(CloseCode, &'static str)>,
+    /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
+    out: UnboundedSender<Outgoing>,
+    units: Arc<Semaphore>,
+    publishes: PublishAllowance,
+    /// Its share of the queues for admission.
+    pub(crate) reads: ReadShare,
+    meter: Meter,
+    peer: Option<Peer>,
+    subscriptions: AtomicU64,
+    opened: Instant,
+}
+
+impl Client {
+    fn new(
+        node: Arc<ClientNode>,
+        principal: Principal,
+        peer: Option<Peer>,
+        scope: &Scope,
+        out: UnboundedSender<Outgoing>,
+    ) -> Self {
+        let rooms = node.rooms.clone();
+        Self {
+            id: rand::random(),
+            limits: rooms.config().limits,
+            sends_heartbeats: AtomicBool::new(false),
+            is_in_background: AtomicBool::new(false),
+            knows_files: AtomicBool::new(false),
+            stop: rooms.stop.child_token(),
+            publishes: node.publishes.for_socket(),
+            node,
+            rooms,
+            is_bound: matches!(scope, Scope::Bound { .. }),
+            is_relay: matches!(scope, Scope::Relay),
+            ready: Arc::default(),
+            watches: Watches::default(),
+            who: Arc::new(Mutex::new(principal)),
+            deleted: Mutex::default(),
+            renewed: Notify::new(),
+            unserved: Notify::new(),
+            end_reason: OnceLock::new(),
+            resumed: OnceLock::new(),
+            out,
+            units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
+            reads: ReadShare::default(),
+            meter: Meter::default(),
+            peer,
+            subscriptions: AtomicU64::new(0),
+            opened: Instant::now(),
+        }
+    }
+
+    /// The limits for decoding the client's frames.
+    #[must_use]
+    pub fn limits(&self) -> Limits {
+        // A relay carries the commands of old and new clients.
+        if self.is_relay { self.rooms.limits(true) } else { self.limits }
+    }
+
+    /// Whether the client sends heartbeats, so that a transport can ping it less often.
+    #[must_use]
+    pub fn sends_heartbeats(&self) -> bool {
+        self.sends_heartbeats.load(Ordering::Relaxed)
+    }
+
+    /// Whether the client's last `hello` has asked for slower heartbeats.
+    #[must_use]
+    pub fn is_in_background(&self) -> bool {
+        self.is_in_background.load(Ordering::Relaxed)
+    }
+
+    /// Counts a command against the connection's rates, for a transport that translates its client's commands.
+    ///
+    /// # Errors
+    /// A rate is exceeded.
+    pub fn count_command(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
+        self.check_rates(bytes, now).inspect_err(|exceeded| self.note_error(&(*exceeded).into()))
+    }
+
+    /// Names the client to the operator if a limit has refused it. A relay's client is noted at its own node.
+    pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
+        if !self.is_relay {
+            self.rooms.customers.note_error(&self.user(), error);
+            if error.code.is_unknown() {
+                self.unserved.notify_one();
+            }
+        }
+    }
+
+    /// Resolves when this node has failed the client, and the client should try another node.
+    pub(crate) async fn stranded(&self) {
+        let rooms = &self.rooms;
+        loop {
+            self.unserved.notified().await;
+            // Boxed: a connection's task is as large as its largest future.
+            let must_leave = Box::pin(async {
+                // A client that finds no better node reconnects at most once in this time.
+                let earliest = self.opened + rooms.config().hold;
+                tokio::time::sleep_until(earliest).await;
+                self.node.isolation.must_leave(self.opened, self.node.draining.spread()).await
+            });
+            if must_leave.await {
+                return;
+            }
+        }
+    }
+
+    /// As [`Client::count_command`], for a command whose reply notes the refusal.
+    pub(crate) fn check_rates(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
+        self.meter().map_or(Ok(()), |meter| self.rooms.limiter.command(meter, bytes, now))
+    }
+
+    /// See [`Principal::offer`].
+    pub fn offer_identity(&self, identity: Identity) {
+        self.who.lock().offer(identity.with_visit(self.id as u32));
+    }
+
+    /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
+    /// replies that it does not read, to 1,024 small commands or 4 MiB.
+    /// A publish also waits for a place in the node's backlog, unless a relaying node has given it one. Cancel-safe.
+    pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
+        // It is never closed.
+        let own = self.units.clone().acquire_many_owned(units).await.ok();
+        let is_counted = kind == Some(CommandKind::Publish) && !self.is_relay;
+        let backlog = if is_counted { Some(self.publishes.acquire(units).await) } else { None };
+        Claim { units: own, backlog, ..Claim::default() }
+    }
+
+    /// Waits until every command is answered and its reply written.
+    pub(crate) async fn answered(&self) {
+        drop(self.units.acquire_many(UNITS_MAX).await);
+    }
+
+    /// Applies a `hello`. The connection ends if the token is not valid, or if the user has too many connections. Calls
+    /// `rights_changed` if the client may now do more or less than before.
+    ///
+    /// # Errors
+    /// `unauthorized`, `bad_request`, `rate_limited`.
+    pub(crate) fn hello(&self, hello: &Hello, rights_changed: impl FnOnce()) -> Result<(), Error> {
+        let before = self.changes();
+        let greeted = self.who.lock().hello(hello, &self.rooms.access, self.rooms.host.identity().node);
+        greeted.map_err(|refusal| match refusal {
+            HelloError::Refused(error) => error,
+            HelloError::Invalid(error) if error.code.is_retryable() => {
+                self.end(CloseCode::Draining, "the token cannot be checked here now");
+                error
+            }
+            HelloError::Invalid(error) => {
+                self.end(CloseCode::Unauthorized, "the token is not valid");
+                error
+            }
+        })?;
+        if self.changes() != before {
+            // Nothing that the new token forbids may follow the reply.
+            self.send(Outgoing::Recheck);
+            rights_changed();
+        }
+        if let Some(earlier) = &hello.session {
+            // The first one counts.
+            self.resumed.get_or_init(|| earlier.clone());
+        }
+        self.is_in_background.store(hello.background, Ordering::Relaxed);
+        self.knows_files.fetch_or(hello.features.files, Ordering::Relaxed);
+        self.renewed.notify_one();
+        let Some(peer) = &self.peer else { return Ok(()) };
+        let party = if self.is_relay { Party::Relay } else { Party::Client };
+        peer.authenticated(party, &self.user()).inspect_err(|error| match error.code {
+            ErrorCode::RateLimited => {
+                self.end(CloseCode::TooManySockets, "too many connections of this user")
+            }
+            _ => self.end(CloseCode::Draining, "this node has no free connection slot"),
+        })
+    }
+
+    /// The client's present identity.
+    pub(crate) fn principal(&self) -> MutexGuard<'_, Principal> {
+        self.who.lock()
+    }
+
+    /// Charges the client for bytes that wait to be read, if its limits are kept here.
+    ///
+    /// # Errors
+    /// Too much is unread.
+    pub(crate) fn charge(&self, bytes: usize) -> Result<Option<Charge>, Exceeded> {
+        if !self.is_measured_here() {
+            return Ok(None);
+        }
+        self.rooms.limiter.unread(&self.user(), bytes).map(Some)
+    }
+
+    /// The client's address, unless another node relays for it.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.peer.as_ref().filter(|_| !self.is_relay).map(|peer| peer.address.ip())
+    }
+
+    /// The client's rate meter, if this node enforces its limits.
+    pub(crate) fn meter(&self) -> Option<&Meter> {
+        self.is_measured_here().then_some(&self.meter)
+    }
+
+    /// Whether this node enforces the client's limits. A relaying node does so for its own clients.
+    pub(crate) fn is_measured_here(&self) -> bool {
+        !self.is_relay
+    }
+
+    /// The user in whose name commands are carried out.
+    pub(crate) fn user(&self) -> UserId {
+        self.who.lock().identity().user().clone()
+    }
+
+    /// Whether the client resumes an earlier connection.
+    pub(crate) fn resumed(&self) -> bool {
+        self.resumed.get().is_some()
+    }
+
+    /// The earlier connection that the client resumes.
+    pub(crate) fn resumed_connection(&self) -> Option<String> {
+        self.resumed.get().cloned()
+    }
+
+    /// The user's device, if it has a name.
+    pub(crate) fn device(&self) -> Option<String> {
+        self.who.lock().device().map(str::to_owned)
+    }
+
+    /// The client's name in presence.
+    pub(crate) fn member(&self) -> MemberId {
+        MemberId { user: self.user(), device: self.device() }
+    }
+
+    /// The identity under which commands run.
+    #[must_use]
+    pub fn identity(&self) -> Identity {
+        self.who.lock().identity().clone()
+    }
+
+    /// Follows the client's tokens without keeping the client alive.
+    pub(crate) fn current_reader(&self, room: RoomName) -> CurrentReader {
+        let who = self.who.clone();
+        Box::new(move || Reader::new(who.lock().identity(), &room))
+    }
+
+    /// How often the client's rights have changed.
+    pub(crate) fn changes(&self) -> u64 {
+        self.who.lock().changes()
+    }
+
+    /// Whether the client may send this command now. `bound` is the room of a bound client. Does not tell whether the room exists. The
+    /// command is carried out under the client's present name: a later `hello` cannot change the name of a client that has sent a command.
+    ///
+    /// # Errors
+    /// `unauthorized`, `forbidden`.
+    pub(crate) fn check(&self, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
+        if matches!(command, Command::Hello(_)) {
+            return Ok(());
+        }
+        let mut who = self.who.lock();
+        let identity = who.current_in(command.room().or(bound), &self.rooms.access)?;
+        self.rooms.authorise(&identity, command, bound)?;
+        // These are carried out at once, so the name may still change.
+        if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
+            who.settle();
+        }
+        Ok(())
+    }
+
+    /// Whether the client's present token allows it to receive the room's messages.
+    pub(crate) fn may_receive(&self, room: &RoomName) -> bool {
+        let who = self.who.lock();
+        // Without a change, every subscription is allowed.
+        who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
+    }
+
+    /// Whether the token that opened this one room has ended. The client's transport may not have noticed that yet.
+    pub(crate) fn has_lost(&self, room: &RoomName) -> bool {
+        self.who.lock().has_lost(room, &self.rooms.access)
+    }
+
+    /// Whether the connection is ending with a revoked token, so that its waiting commands must not reach an owner.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.end_reason.get().is_some() && self.rooms.access.is_revoked(self.who.lock().identity())
+    }
+
+    /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
+    pub(crate) async fn expired(&self) -> &'static str {
+        let (mut revocations, mut keys) = (self.rooms.access.revocations(), self.rooms.access.key_changes());
+        loop {
+            let renewed = self.renewed.notified();
+            let left = self.who.lock().time_left(&self.rooms.access, self.opened);
+            let changed = async {
+                tokio::select! {
+                    () = renewed => {}
+                    Ok(()) = revocations.changed() => {}
+                    Some(Ok(())) = OptionFuture::from(keys.as_mut().map(watch::Receiver::changed)) => {}
+                }
+            };
+            match left {
+                None => changed.await,
+                Some(left) if left.is_zero() => {
+                    let who = self.who.lock();
+                    if who.awaits_token() {
+                        self.rooms.metrics.limited(Limit::TokenTime);
+                    }
+                    return match self.rooms.access.is_revoked(who.identity()) {
+                        true => "the token was revoked: get a new one",
+                        false => "the token is missing or no longer valid",
+                    };
+                }
+                // In steps, as timers do not run while a machine sleeps.
+                Some(left) => drop(tokio::time::timeout(left.min(EXPIRY_CHECK_EVERY), changed).await),
+            }
+        }
+    }
+
+    /// Ends the connection for this reason, once everything in flight is answered.
+    pub(crate) fn end(&self, code: CloseCode, reason: &'static str) {
+        // The first reason counts.
+        self.end_reason.get_or_init(|| (code, reason));
+        self.stop.cancel();
+    }
+
+    /// Whether the transport has ended, so that nothing reaches the client any more.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.out.is_closed()
+    }
+
+    /// Whether the client must receive only replies from now on.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.end_reason.get().is_some()
+    }
+
+    /// Ends the deliveries, for the reason that was given to [`Client::end`].
+    pub(crate) fn close(&self) {
+        let (code, reason) =
+            self.end_reason.get().copied().unwrap_or((CloseCode::Draining, "the node stops"));
+        self.close_with(code, reason);
+    }
+
+    /// Ends the deliveries behind everything that is queued.
+    pub(crate) fn close_with(&self, code: CloseCode, reason: impl Into<Cow<'static, str>>) {
+        self.send(Outgoing::Close(code, reason.into()));
+    }
+
+    /// For a new subscription of the client.
+    pub(crate) fn new_recipient(&self) -> Recipient {
+        Recipient { id: self.subscriptions.fetch_add(1, Ordering::Relaxed), ready: self.ready.clone() }
+    }
+
+    /// Answers a join. Only messages of the new subscription follow the reply.
+    pub(crate) fn subscribe(&self, responder: Responder, ok: JoinOk, subscription: Subscription) {
+        self.send(Outgoing::Unsubscribe(ok.room.clone()));
+        responder.answer(Ok(Reply::Join(ok)));
+        self.send(Outgoing::Subscribe(Box::new(subscription)));
+    }
+
+    /// Adds to the queue. No effect once the deliveries are dropped.
+    pub(crate) fn send(&self, outgoing: Outgoing) {
+        drop(self.out.unbounded_send(outgoing));
+    }
+
+    /// Queues a view's new value in place of an older one that is not delivered yet.
+    pub(crate) fn show(&self, view: &Arc<ViewId>, value: NewValue) {
+        if let Some(ticket) = self.watches.put(view, value, |bytes| self.charge(bytes)) {
+            self.send(Outgoing::View(view.clone(), ticket));
+        }
+    }
+
+    /// Queues a view's first value as a push. Call it where a reply would be queued, so that it cannot replace a newer value.
+    pub(crate) fn show_first(&self, view: &Arc<ViewId>, value: bytes::Bytes) {
+        self.show(view, NewValue { event: view.event(&Ok(value)), owned: None });
+    }
+
+    /// Queues a push for this client alone.
+    pub(crate) fn push(&self, push: Push) {
+        self.send(Outgoing::Push(SharedPush::new(push)));
+    }
+
+    /// Tells the client why it is disconnected, and ends the deliveries.
+    pub(crate) fn refuse(&self, Refusal { error, code, reason }: Refusal) {
+        self.rooms.metrics.answered(Asked::Unreadable, Some(&error));
+        self.send(Outgoing::Reply(0, Box::new(Err(error)), Claim::default()));
+        self.close_with(code, reason);
+    }
+
+    /// Notes that a room was deleted while the client was joined, or that this does not matter any more.
+    pub(crate) fn note_deleted(&self, room: &RoomName, deleted: bool) {
+        let mut rooms = self.deleted.lock();
+        if deleted {
+            rooms.insert(room.clone());
+        } else if !rooms.is_empty() {
+            rooms.remove(room);
+        }
+    }
+
+    /// The answer to a heartbeat.
+    ///
+    /// # Errors
+    /// `not_found`: a room of it was deleted since the client joined it.
+    pub(crate) fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
+        // Relayed heartbeats say nothing about the relaying node.
+        self.sends_heartbeats.store(!self.is_relay, Ordering::Relaxed);
+        let deleted = self.deleted.lock();
+        let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
+        match named.filter(|_| !deleted.is_empty()).find(|room| deleted.contains(*room)) {
+            Some(room) => Err(errors::deleted(room)),
+            None => Ok(Reply::Heartbeat),
+        }
+    }
+}
+
+/// The units that a command takes; see [`Client::admit`]. A watch takes those for its value later, from its [`ReadShare`].
+/// `parts` are the units of the commands that it stands for.
+pub(crate) fn units(command_bytes: usize, reply: ReplySize, parts: u32) -> u32 {
+    let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
+    let units = 1 + parts + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
+    units.min(UNITS_MAX)
+}

@@ -1,0 +1,79 @@
+//! Takes a client's requests as fast as its limits allow.
+
+use std::sync::Arc;
+
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use roomkeeper_protocol::{Command, ReplySize, Request};
+use roomkeeper_rooms::limits::REPLY_BYTES;
+use tokio::time::Instant;
+
+use super::{Ended, Received, Refusal, summaries};
+use crate::client::{Claim, Client, Responder, units};
+
+/// The requests that a transport has decoded.
+pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
+
+/// The requests of one client.
+pub(super) struct Inbox<'c> {
+    requests: Requests<'c>,
+    client: &'c Arc<Client>,
+    /// Read, but not admitted yet.
+    parked: Option<Received>,
+}
+
+impl<'c> Inbox<'c> {
+    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>) -> Self {
+        Self { requests, client, parked: None }
+    }
+
+    /// The next command, once its units are free. Until then nothing more is read, which holds up a client that does not read its
+    /// replies. Answers frames that are not commands, and commands that exceed a rate. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Result<(Command, Responder), Ended> {
+        loop {
+            if let Some(Received { request, bytes, .. }) = &self.parked {
+                let command = request.as_ref().ok().map(|request| &request.command);
+                let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
+                let parts = command.map_or(0, summaries::units);
+                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply, parts)).await;
+                if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
+                    return Ok(admitted);
+                }
+            }
+            match self.requests.next().await.ok_or(Ended::Gone)? {
+                Ok(received) => self.parked = Some(received),
+                Err(refusal) => {
+                    self.client.refuse(refusal);
+                    return Err(Ended::Closing);
+                }
+            }
+        }
+    }
+
+    /// The command of a frame that has its units. `None`: it is not a command, or exceeds a limit, and is answered.
+    fn limit(&self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
+        let now = Instant::now();
+        let client = self.client;
+        let responder = |id, kind, charge| {
+            let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply(charge) };
+            Responder::new(id, (kind, now), client.clone(), claim)
+        };
+        let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
+        let charged = within_rates
+            .and_then(|()| if reply == ReplySize::Page { client.charge(REPLY_BYTES) } else { Ok(None) });
+        match (received.request, charged) {
+            (Ok(Request { id, command }), Ok(charge)) => {
+                let responder = responder(id, Some(command.kind()), charge);
+                Some((command, responder))
+            }
+            (Ok(Request { id, command }), Err(exceeded)) => {
+                responder(id, Some(command.kind()), None).answer(Err(exceeded.into()));
+                None
+            }
+            (Err(unreadable), _) => {
+                responder(unreadable.id, None, None).answer(Err(unreadable.error));
+                None
+            }
+        }
+    }
+}

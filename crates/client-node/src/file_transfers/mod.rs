@@ -1,0 +1,33 @@
+//! Uploads and downloads at the client's node. Each is a series of short steps at the room's owner, so it outlasts that owner.
+//!
+//! This node watches the client's token, and talks to S3. The owner checks grants and tickets, and holds the embedded bytes.
+//!
+//! - `upload`, `pieces`: an upload, and how its body is cut.
+//! - `download`: a file, read piece by piece.
+
+mod download;
+mod pieces;
+mod upload;
+
+use roomkeeper_objects::FileStore;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_rooms::Rooms;
+
+pub use download::{Credential, Download};
+pub use upload::Upload;
+
+/// The store for a file that has a folder.
+fn required_file_store(rooms: &Rooms) -> Result<&FileStore, Error> {
+    rooms.file_store().ok_or_else(|| {
+        Error::new(ErrorCode::Unavailable, "the file is in S3, but this node lacks the setting files.place")
+    })
+}
+
+/// The client's error when S3 fails. The reason names the bucket, so it is only logged.
+fn storage_failed(error: &roomkeeper_objects::Error) -> Error {
+    tracing::warn!(%error, "the storage of files failed");
+    match error.is_lost() {
+        true => Error::new(ErrorCode::Internal, "a part of the file is missing or damaged in its storage"),
+        false => Error::new(ErrorCode::Unavailable, "the storage of files is unavailable; try again"),
+    }
+}

@@ -1,0 +1,304 @@
+//! Keeps one mirror current, whichever node owns its shard. One task does so, over one stream at a time.
+
+use std::collections::{HashMap, VecDeque};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use parking_lot::Mutex;
+use roomkeeper_protocol::JoinOk;
+use roomkeeper_relay::link::MIRRORS_PATH;
+use roomkeeper_rooms::Rooms;
+use roomkeeper_rooms::fanout::{Hub, Subscriber};
+use roomkeeper_rooms::host::{Owner, Route};
+use roomkeeper_rooms::mirror_wire::{self, JoinId, Refusal, Report, Request};
+use roomkeeper_rooms::router::next_route;
+use roomkeeper_types::{NodeId, ShardId};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::rooms::{Accepted, Answer, IsCurrent, MirroredRooms};
+use super::shedding::Shedder;
+use super::{Followed, NewJoin, Recency, StreamEnd};
+
+/// How often the task checks whether it still has subscribers.
+const UNUSED_CHECK: Duration = Duration::from_secs(10);
+/// Pause after an attempt that brought no report.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// The result of a join.
+pub(crate) struct Joined {
+    pub(crate) ok: JoinOk,
+    pub(crate) followed: Followed,
+    /// Registered with the mirror's feed.
+    pub(crate) subscriber: Subscriber,
+}
+
+type JoinReply = Result<Joined, Refusal>;
+
+/// Why a join was not queued.
+pub(super) enum Unqueued {
+    /// The task has ended, so the join needs a new mirror.
+    Ended(Box<NewJoin>),
+    /// Too many joins wait for the owner.
+    Full,
+}
+
+/// This node's mirror of one shard.
+pub(super) struct Follower {
+    rooms: Arc<Rooms>,
+    shard: ShardId,
+    state: Mutex<State>,
+    /// Notified when there may be a request for the owner.
+    changed: Notify,
+}
+
+struct State {
+    rooms: MirroredRooms,
+    joins: HashMap<JoinId, Waiting>,
+    pings: VecDeque<oneshot::Sender<()>>,
+    /// Cancelled and replaced at the end of each stream.
+    interrupted: CancellationToken,
+    /// How long subscriptions wait for an owner.
+    hold: Duration,
+    /// Its share of the node's count of feeds. The node's own hub counts those of owned shards.
+    counted: i64,
+    /// The task has ended, or is about to.
+    is_over: bool,
+}
+
+impl State {
+    /// Skips joins whose clients have stopped waiting.
+    fn next_request(&mut self) -> Option<Request> {
+        loop {
+            match self.rooms.next_request()? {
+                Request::Join(join, _) if self.joins[&join].reply.is_closed() => {
+                    self.joins.remove(&join);
+                    self.rooms.abandon(join);
+                }
+                request => return Some(request),
+            }
+        }
+    }
+}
+
+struct Waiting {
+    reply: oneshot::Sender<JoinReply>,
+    is_bound: bool,
+}
+
+impl Follower {
+    pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
+        let hub = Hub::counting_subscriptions_with(&rooms.hub);
+        let state = State {
+            rooms: MirroredRooms::new(hub.clone(), rooms.metrics.resumptions_failed.clone()),
+            joins: HashMap::new(),
+            pings: VecDeque::new(),
+            interrupted: CancellationToken::new(),
+            hold,
+            counted: 0,
+            is_over: false,
+        };
+        let follower = Arc::new(Self { rooms, shard, state: Mutex::new(state), changed: Notify::new() });
+        follower.rooms.tasks.spawn(follower.clone().run(hub));
+        follower
+    }
+
+    /// Queues a join. The reply is dropped if the stream ends first.
+    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Unqueued> {
+        let mut state = self.state.lock();
+        if state.is_over {
+            return Err(Unqueued::Ended(Box::new(join)));
+        }
+        if state.rooms.is_full() {
+            return Err(Unqueued::Full);
+        }
+        let NewJoin { ask, waiter, is_bound, hold } = join;
+        let (reply, receiver) = oneshot::channel();
+        let join = state.rooms.join(ask, waiter);
+        state.joins.insert(join, Waiting { reply, is_bound });
+        state.hold = hold;
+        self.changed.notify_one();
+        Ok(receiver)
+    }
+
+    /// Changes the rooms. `change` returns whether the owner may have to hear of that.
+    pub(super) fn change(&self, change: impl FnOnce(&mut MirroredRooms) -> bool) -> bool {
+        let has_changed = change(&mut self.state.lock().rooms);
+        if has_changed {
+            self.changed.notify_one();
+        }
+        has_changed
+    }
+
+    /// Waits until the owner has applied all changes so far. Returns `false` if the stream ends first.
+    pub(super) async fn ping(&self) -> bool {
+        let (sender, pong) = oneshot::channel();
+        {
+            let mut state = self.state.lock();
+            if state.is_over {
+                return false;
+            }
+            state.rooms.ping();
+            state.pings.push_back(sender);
+        }
+        self.changed.notify_one();
+        pong.await.is_ok()
+    }
+
+    async fn run(self: Arc<Self>, hub: Arc<Hub>) {
+        tokio::select! {
+            never = self.follow() => match never {},
+            () = hub.wake_subscribers(self.rooms.host.clock()) => {}
+            () = self.unused(&hub) => {}
+            () = self.rooms.stop.cancelled() => {}
+        }
+        self.state.lock().is_over = true;
+        self.interrupt();
+    }
+
+    async fn unused(&self, hub: &Hub) {
+        loop {
+            sleep(UNUSED_CHECK).await;
+            let mut state = self.state.lock();
+            // The subscribers of a feed that has ended may have yet to be woken.
+            state.is_over = state.rooms.feeds() == 0 && state.joins.is_empty() && hub.counts.feeds.get() == 0;
+            if state.is_over {
+                return;
+            }
+        }
+    }
+
+    /// Opens a stream to each owner in turn.
+    async fn follow(self: &Arc<Self>) -> Infallible {
+        let mut stale = None;
+        let mut unserved_since = Instant::now();
+        loop {
+            let owner_due = unserved_since + self.state.lock().hold;
+            let route = next_route(self.rooms.host.as_ref(), self.shard, stale, owner_due).await;
+            stale = Some(route.tenure().epoch);
+            let end = match route {
+                Route::Owned(owned) => {
+                    let reports = self.rooms.feed_own_mirror(owned.clone(), self.requests());
+                    self.serve(reports, Arc::new(move || owned.is_current()), self.rooms.host.identity().node)
+                        .await
+                }
+                Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
+                Route::Electing(_) => StreamEnd::Unserved,
+            };
+            self.interrupt();
+            if end == StreamEnd::Served {
+                unserved_since = Instant::now();
+                continue;
+            }
+            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
+                self.state.lock().rooms.orphan();
+                unserved_since = Instant::now();
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Runs until the stream to another node ends.
+    async fn follow_other(self: &Arc<Self>, owner: &Owner, due: Instant) -> StreamEnd {
+        let requests = self.requests().map(Request::encode).boxed();
+        let opened = Recency::open(&self.rooms, owner, MIRRORS_PATH, requests, due).await;
+        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
+        let reports =
+            mirror_wire::decode(frames, Report::decode).take_until(recency.confirm(|| self.ping())).boxed();
+        let shared = recency.clone();
+        let hold = self.state.lock().hold;
+        recency
+            .unless_stalled(hold, self.serve(reports, Arc::new(move || shared.is_recent()), owner.node))
+            .await
+    }
+
+    /// Takes the next request only when the stream can carry it, so that changes merge meanwhile.
+    fn requests(self: &Arc<Self>) -> BoxStream<'static, Request> {
+        let next = |follower: Arc<Self>| async move {
+            loop {
+                let request = follower.state.lock().next_request();
+                match request {
+                    Some(request) => return Some((request, follower)),
+                    None => follower.changed.notified().await,
+                }
+            }
+        };
+        stream::unfold(self.clone(), next).boxed()
+    }
+
+    /// Applies reports until they end.
+    async fn serve(
+        self: &Arc<Self>,
+        mut reports: BoxStream<'_, Report>,
+        is_current: IsCurrent,
+        owner: NodeId,
+    ) -> StreamEnd {
+        self.state.lock().rooms.begin(is_current);
+        self.changed.notify_one();
+        let mut shedder = Shedder::new(self.rooms.admission.reads(owner), self.rooms.metrics.limited.clone());
+        let mut end = StreamEnd::Unserved;
+        loop {
+            tokio::select! {
+                report = reports.next() => {
+                    let Some(report) = report else { return end };
+                    end = StreamEnd::Served;
+                    if let Some(report) = shedder.filter(report, |feed| self.state.lock().rooms.subscribers(feed)) {
+                        self.apply(report, owner);
+                    }
+                }
+                deferred = shedder.release() => deferred.into_iter().for_each(|report| self.apply(report, owner)),
+            }
+            consume_budget().await;
+        }
+    }
+
+    fn apply(self: &Arc<Self>, report: Report, owner: NodeId) {
+        // A page makes room for the next one, and a revocation ends memberships.
+        self.changed.notify_one();
+        let mut state = self.state.lock();
+        let answer = state.rooms.apply(report);
+        let feeds = if owner == self.rooms.host.identity().node { 0 } else { state.rooms.feeds() };
+        self.count_feeds(&mut state, feeds);
+        match answer {
+            None => {}
+            // A receiver that is gone has stopped waiting.
+            Some(Answer::Pong) => drop(state.pings.pop_front().map(|ping| ping.send(()))),
+            Some(Answer::Join(join, result)) => {
+                let Waiting { reply, is_bound } = state.joins.remove(&join).expect("each join has a reply");
+                let stops = is_bound.then(|| state.interrupted.clone());
+                // If the client is gone, its subscription is released here, which takes the lock.
+                drop(state);
+                drop(reply.send(result.map(|accepted| {
+                    let Accepted { ok, following, stream, subscriber, is_evicted } = *accepted;
+                    let stream = AtomicU64::new(stream);
+                    let followed =
+                        Followed { follower: self.clone(), following, join, stream, is_evicted, stops };
+                    Joined { ok, followed, subscriber }
+                })));
+            }
+        }
+    }
+
+    fn interrupt(&self) {
+        let mut state = self.state.lock();
+        std::mem::take(&mut state.interrupted).cancel();
+        state.rooms.interrupt();
+        state.joins.clear();
+        state.pings.clear();
+        self.count_feeds(&mut state, 0);
+    }
+
+    fn count_feeds(&self, state: &mut State, feeds: usize) {
+        let feeds = i64::try_from(feeds).unwrap_or(i64::MAX);
+        let former = std::mem::replace(&mut state.counted, feeds);
+        if former != feeds {
+            self.rooms.hub.counts.feeds.inc_by(feeds - former);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! How the reads of a connection wait for [admission](roomkeeper_rooms::limits::Admission).
+//!
+//! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
+//! a join, or a bound client, whose connection is not read meanwhile.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
+use roomkeeper_rooms::limits::{Priority, Slot};
+use roomkeeper_rooms::{Deadline, errors};
+use roomkeeper_types::RoomName;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use super::Pipeline;
+use crate::client::{Client, Responder};
+
+/// How long a waiting read may hold up urgent commands.
+const HOLD_UP_MAX: Duration = Duration::from_secs(2);
+
+/// Counts the publishes and joins in a pipeline's queue.
+#[derive(Default)]
+pub(super) struct Urgent {
+    count: AtomicU32,
+    added: Notify,
+}
+
+impl Urgent {
+    pub(super) fn includes(command: &Command) -> bool {
+        matches!(command, Command::Publish(_) | Command::Join(_))
+    }
+
+    pub(super) fn add(&self) {
+        self.count.fetch_add(1, Ordering::AcqRel);
+        self.added.notify_one();
+    }
+
+    pub(super) fn remove(&self) {
+        self.count.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    async fn any(&self) {
+        while self.count.load(Ordering::Acquire) == 0 {
+            self.added.notified().await;
+        }
+    }
+}
+
+impl Pipeline {
+    /// Waits until a read may run, and gives its responder what it holds meanwhile.
+    ///
+    /// # Errors
+    /// `rate_limited` with a delay; `timeout` if the client does not read its values, or is gone.
+    pub(super) async fn admit_read(
+        &mut self,
+        command: &Command,
+        responder: &mut Responder,
+        deadline: &mut Deadline,
+    ) -> Result<(), Error> {
+        let (client, urgent) = (&*self.client, &*self.urgent);
+        // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
+        let queue = match client.is_relay || self.leaving.is_some() {
+            true => None,
+            false => client.rooms.read_queue(&self.room, *deadline).await,
+        };
+        let reply = command.properties().reply;
+        let priority = match command {
+            _ if client.is_bound || reply == ReplySize::Page => Priority::High,
+            Command::Watch(watch) if watch.view == SUMMARY_VIEW => Priority::Low,
+            _ => Priority::Normal,
+        };
+        let entering = async {
+            let (value, _queued) = match reply {
+                ReplySize::Short => (None, client.reads.joins.acquire().await.ok()),
+                ReplySize::Varying => (client.reads.reserve_value().await, None),
+                // The connection's own units bound these.
+                ReplySize::Page => (None, None),
+            };
+            (value, OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority))).await)
+        };
+        let holds_up = async {
+            if !client.is_bound {
+                urgent.any().await;
+            }
+            sleep(HOLD_UP_MAX).await;
+        };
+        let entered = tokio::select! {
+            biased;
+            entered = deadline.queue(entering) => entered,
+            () = holds_up => None,
+        };
+        let Some((value, slot)) = entered else {
+            return Err(queue.map_or_else(errors::timed_out, |queue| queue.refuse().into()));
+        };
+        // Otherwise clients that gave up and reconnected would keep the queue full.
+        if client.is_gone() && responder.taken().elapsed() > HOLD_UP_MAX {
+            return Err(errors::timed_out());
+        }
+        responder.slot = slot;
+        responder.reserve_value(value);
+        Ok(())
+    }
+}
+
+/// Waits until the node may repeat a client's watches of one room. They run one after the other, so they take one slot.
+///
+/// # Errors
+/// `rate_limited` with a delay.
+pub(super) async fn admit_resumption(client: &Client, room: &RoomName) -> Result<Option<Slot>, Error> {
+    let mut deadline = Deadline::of_command(&client.rooms.config(), Instant::now());
+    let Some(queue) = client.rooms.read_queue(room, deadline).await else { return Ok(None) };
+    let entering = async {
+        let _queued = client.reads.joins.acquire().await;
+        queue.enter(Priority::Low).await
+    };
+    deadline.queue(entering).await.map(Some).ok_or_else(|| queue.refuse().into())
+}

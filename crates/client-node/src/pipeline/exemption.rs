@@ -1,0 +1,58 @@
+//! A client that began to receive a room while its token needed no grant, and whose new token does.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roomkeeper_protocol::{CloseCode, Command, Grants, Reply, RoomRef};
+use roomkeeper_rooms::Deadline;
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use super::Pipeline;
+use crate::client::Client;
+
+/// Shared by a pipeline and whoever applies the client's new tokens.
+#[derive(Default)]
+pub(super) struct Exemption {
+    /// Whether the client may receive the room without a check of its grant.
+    was_exempt: AtomicBool,
+    is_due: AtomicBool,
+}
+
+impl Exemption {
+    /// Called for each new token, which a join under way may see, and before each join and watch. Returns whether a check has just
+    /// become due.
+    pub(super) fn note_token(&self, client: &Client, room: &RoomName) -> bool {
+        // A relaying node watches its clients' tokens itself.
+        let is_exempt = !client.is_relay && client.identity().is_exempt(room);
+        let is_lost = self.was_exempt.fetch_or(is_exempt, Ordering::AcqRel) && !is_exempt;
+        is_lost && !self.is_due.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.is_due.load(Ordering::Acquire)
+    }
+}
+
+impl Pipeline {
+    /// Makes such a client join again, so that its grant is checked, unless the room has no grants.
+    pub(super) async fn recheck_exemption(&mut self) {
+        self.exemption.is_due.store(false, Ordering::Release);
+        // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
+        self.exemption.was_exempt.store(false, Ordering::Release);
+        self.exemption.note_token(&self.client, &self.room);
+        if !self.receives_from_upstream() {
+            return;
+        }
+        let room = RoomRef { room: None, life: self.life() };
+        let ask = Command::Grants(Grants { room, after: None, limit: Some(1) });
+        let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
+        // A room with grants lists the client's own, or refuses it.
+        match self.call(ask, deadline).await {
+            Ok(Reply::Grants(page)) if page.grants.is_empty() => {}
+            _ if self.client.is_bound => {
+                self.client.end(CloseCode::Moved, "the new token needs a grant: join again")
+            }
+            _ => self.forbid(),
+        }
+    }
+}

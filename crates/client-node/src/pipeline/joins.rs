@@ -1,0 +1,245 @@
+//! A client's join to the pipeline's room, its credit, and its end.
+//!
+//! Most subscriptions read this node's [mirror](crate::mirrors), and need neither the pipeline nor an upstream once they have begun. A
+//! range, a reader of held messages and a room socket at the owner are served through the upstream, and end with it.
+
+use std::sync::{Arc, Weak};
+
+use roomkeeper_protocol::{Command, Credit, Error, From, Isolation, Join, JoinOk, Reply, Seen};
+use roomkeeper_rooms::host::Route;
+use roomkeeper_rooms::mirror_wire::JoinAsk;
+use roomkeeper_rooms::subscription::{DeliveredFrom, Grant, Subscription};
+use roomkeeper_rooms::{Call, Deadline, errors};
+use roomkeeper_types::ShardId;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::Pipeline;
+use super::requests::Unanswered;
+use super::upstream::Upstream;
+use crate::client::{Outgoing, Responder};
+use crate::mirrors::{self, Followed, NewJoin};
+
+/// A client's last join to a room. It lasts until the client leaves, so it outlasts an idle pipeline.
+pub(super) struct Joined {
+    /// Counting earlier subscriptions on this connection. Commands without a `life` mean this one.
+    pub(super) delivered: DeliveredFrom,
+    has_credit: bool,
+    /// `None`: the client was told `moved`.
+    pub(super) served: Option<Served>,
+}
+
+/// Where a subscription's messages come from.
+pub(super) enum Served {
+    Mirror(Weak<Followed>),
+    Upstream,
+}
+
+/// The result of a join. `None`: it was refused. The responder comes back unanswered if the owner is lost, so that the next one can be asked.
+pub(super) type Joining<T> = Result<Option<T>, Responder>;
+
+/// A subscription that the owner has accepted, and whose reply is queued.
+pub(super) struct Begun {
+    delivered: DeliveredFrom,
+    served: Served,
+}
+
+impl Begun {
+    pub(super) fn new(ok: &JoinOk, served: Served) -> Self {
+        Self { delivered: DeliveredFrom { life: ok.life, from: ok.from }, served }
+    }
+}
+
+/// Whether the owner sends a relayed client everything over its own channel. A held message must arrive before its confirmation, and two
+/// streams keep no common order. The membership of a range's reader ends with the range.
+pub(super) fn is_served_by_owner(join: &Join) -> bool {
+    join.isolation == Isolation::Uncommitted || matches!(join.from, From::Range(..))
+}
+
+impl Pipeline {
+    pub(super) fn served(&self) -> Option<&Served> {
+        self.joined.as_ref()?.served.as_ref()
+    }
+
+    /// Whether a mirror serves this join, unless its client is bound to a room of this node.
+    pub(super) fn is_mirrored(&self, join: &Join) -> bool {
+        !is_served_by_owner(join) && !self.client.is_relay
+    }
+
+    /// Joins without an upstream, at whichever node owns the room.
+    pub(super) async fn join_anywhere(&mut self, join: &Join, mut responder: Responder, deadline: Deadline) {
+        self.await_earlier_commands().await;
+        let rooms = self.client.rooms.clone();
+        let room = self.room.clone();
+        let taken = responder.taken();
+        let mut call = Call { shard: join.room.life.map(|life| life.shard), ..Call::new(&room, deadline) };
+        loop {
+            let route = rooms.route(&call).await;
+            if matches!(route, Route::Electing(_)) {
+                return responder.answer(Err(errors::no_owner()));
+            }
+            match self.join_mirror(route.tenure().shard, join, responder, deadline).await {
+                Ok(begun) => return self.note_join(begun, join, taken),
+                Err(unanswered) if deadline.allows_retry() => responder = unanswered,
+                Err(unanswered) => return unanswered.answer(Err(errors::no_owner())),
+            }
+            call.stale = Some(route.tenure());
+        }
+    }
+
+    /// Joins at the upstream's owner.
+    pub(super) async fn join(&mut self, join: &Join, responder: Responder, deadline: Deadline) -> Unanswered {
+        let taken = responder.taken();
+        let past = self.past();
+        let is_mirrored = self.is_mirrored(join);
+        let joining = match &mut self.upstream {
+            Some(Upstream::Local(upstream)) => upstream.join(&self.client, join, past, responder).await,
+            Some(Upstream::Remote(upstream)) if is_mirrored => {
+                let shard = upstream.tenure().shard;
+                self.await_earlier_commands().await;
+                let joining = self.join_mirror(shard, join, responder, deadline).await;
+                if let Some(upstream) = self.upstream.as_mut().filter(|_| joining.is_err()) {
+                    upstream.give_up();
+                }
+                joining
+            }
+            Some(Upstream::Remote(upstream)) => upstream.join(join, responder).await,
+            None => Err(responder),
+        };
+        joining.map(|begun| self.note_join(begun, join, taken)).err()
+    }
+
+    async fn join_mirror(
+        &mut self,
+        shard: ShardId,
+        join: &Join,
+        responder: Responder,
+        deadline: Deadline,
+    ) -> Joining<Begun> {
+        let client = self.client.clone();
+        let rooms = &client.rooms;
+        // Read once: if the owner sees a token that needs no grant, the subscription must know that.
+        let identity = client.identity();
+        let recipient = client.new_recipient();
+        let waiter = recipient.waiter();
+        let ask = JoinAsk {
+            room: self.room.clone(),
+            life: join.room.life,
+            from: join.from,
+            consumer: join.consumer.clone(),
+            identity: identity.clone().without_end_in(&self.room),
+            member: (join.presence != Some(false)).then(|| client.member()),
+        };
+        let new =
+            NewJoin { ask, waiter: waiter.clone(), is_bound: client.is_bound, hold: rooms.config().hold };
+        let joining = timeout_at(deadline.reply, client.node.mirrors.join(shard, new));
+        let error = match joining.await {
+            Ok(Ok(mirrors::Joined { ok, followed, subscriber })) => {
+                if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
+                    upstream.replace_subscription(followed.stops());
+                }
+                let followed = Arc::new(followed);
+                let begun = Begun::new(&ok, Served::Mirror(Arc::downgrade(&followed)));
+                let source = followed.into_source();
+                let subscription =
+                    Subscription::new(recipient.id, subscriber, waiter, source, (&ok, None), &identity)
+                        .with_choices(join)
+                        .with_mirrored_events(&recipient, client.member(), join, &ok);
+                client.subscribe(responder, ok, subscription.with_past(self.past()));
+                return Ok(Some(begun));
+            }
+            Ok(Err(refusal)) if refusal.has_moved => return Err(responder),
+            Ok(Err(refusal)) => refusal.error,
+            Err(_) => errors::timed_out(),
+        };
+        responder.answer(Err(error));
+        Ok(None)
+    }
+
+    /// Where an earlier subscription began. A client that joins again without having been sent away starts afresh.
+    fn past(&self) -> Option<DeliveredFrom> {
+        let was_sent_away = match self.served() {
+            Some(Served::Mirror(followed)) => followed.strong_count() == 0,
+            Some(Served::Upstream) => false,
+            None => true,
+        };
+        self.joined.as_ref().filter(|_| was_sent_away).map(|joined| joined.delivered)
+    }
+
+    fn note_join(&mut self, begun: Option<Begun>, join: &Join, taken: Instant) {
+        let Some(Begun { mut delivered, served }) = begun else { return };
+        if let Some(past) = self.past().filter(|past| past.life == delivered.life) {
+            delivered.from = delivered.from.min(past.from);
+        }
+        self.joined = Some(Joined { delivered, has_credit: join.credit.is_some(), served: Some(served) });
+        // The client has yet to hear of a publish that became unknown during the join.
+        if self.client.is_relay || !self.window.is_fenced_since(taken) {
+            self.window.reopen();
+            self.fence_told = false;
+        }
+    }
+
+    /// Passes on what the client says it has received. A client that has not joined misses nothing.
+    pub(crate) async fn beat(&mut self, seen: Seen) {
+        match (self.joined.as_ref().and_then(|joined| joined.served.as_ref()), &mut self.upstream) {
+            (None, _) => {}
+            (Some(Served::Upstream), Some(Upstream::Remote(upstream))) => Box::pin(upstream.beat(seen)).await,
+            (Some(_), _) => self.client.send(Outgoing::Beat(self.room.clone(), Box::new(seen))),
+        }
+    }
+
+    pub(super) async fn leave(&mut self, responder: Responder) {
+        let joined = self.joined.take();
+        // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
+        let starts_afresh =
+            joined.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
+        // A relaying node keeps its client's order itself.
+        if starts_afresh || self.client.is_relay {
+            self.window.reopen();
+            self.fence_told = false;
+        }
+        let served = joined.and_then(|joined| joined.served);
+        let followed = match &served {
+            Some(Served::Mirror(followed)) => followed.upgrade(),
+            Some(Served::Upstream) | None => None,
+        };
+        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
+        if let Some(followed) = followed {
+            // An owner that does not answer is about to lose all its members.
+            let hold = self.client.rooms.config().hold;
+            drop(timeout(hold, followed.leave()).await);
+        }
+        match (served, &mut self.upstream) {
+            (Some(Served::Upstream), Some(Upstream::Remote(upstream))) => upstream.leave(responder).await,
+            (Some(Served::Mirror(_)), Some(Upstream::Remote(upstream))) => {
+                upstream.replace_subscription(None);
+                upstream.await_replies().await;
+                responder.answer(Ok(Reply::Leave));
+            }
+            _ => responder.answer(Ok(Reply::Leave)),
+        }
+    }
+
+    /// Adds credit where the client's messages come from: at this node, unless the owner sends them to this client alone.
+    pub(super) async fn credit(&mut self, credit: Credit, responder: Responder) {
+        let Some(joined) = &self.joined else {
+            return responder.answer(Err(Error::bad_request("credit: join the room first")));
+        };
+        if joined.served.is_none() {
+            // The command crossed `moved` in transit, which is not the client's mistake. The next join has its own credit.
+            return responder.answer(Ok(Reply::Credit));
+        }
+        if credit.room.life.is_some_and(|meant| meant != joined.delivered.life) {
+            return responder.answer(Err(errors::recreated(joined.delivered.life)));
+        }
+        if !joined.has_credit {
+            return responder.answer(Err(Error::bad_request("credit: the room was joined without credit")));
+        }
+        if let Some(Upstream::Remote(upstream)) = &mut self.upstream
+            && upstream.is_joined()
+        {
+            return upstream.ask(Command::Credit(credit), responder).await;
+        }
+        responder.answer(Ok(Reply::Credit));
+        self.client.send(Outgoing::Grant(self.room.clone(), Grant::More(credit.more)));
+    }
+}

@@ -1,0 +1,504 @@
+//! A client's commands to one room, in order.
+//!
+//! Each command comes with a [`Responder`], which answers it once, and goes to the pipeline's upstream: the room on this node, or a
+//! relay to its owner. When the room moves, the pipeline changes its upstream and resends the publishes in flight. A client that is
+//! bound to the room is closed soon afterwards.
+//!
+//! - `window`: the publishes in flight, and the rule that keeps their order.
+//! - `admit`: how reads wait.
+//! - `requests`: all other commands. `joins`: the subscription.
+//! - `views`, `lines`: how watches begin and end. `exemption`: tokens that lose `manage`.
+//! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
+//! - `resumption`, `resume`: continuing views under the next owner.
+//! - `multiplexer`: all pipelines of a client.
+
+mod admit;
+mod exemption;
+mod joins;
+mod lines;
+mod moves;
+mod multiplexer;
+mod relays;
+mod remote;
+mod requests;
+mod resume;
+mod resumption;
+mod upstream;
+mod views;
+mod window;
+
+use std::future::pending;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef};
+use roomkeeper_rooms::customers::{Denial, Reservation};
+use roomkeeper_rooms::errors::{self, Outage};
+use roomkeeper_rooms::limits::{Exceeded, Publisher, Turn, needs_turn};
+use roomkeeper_rooms::local::LocalRoom;
+use roomkeeper_rooms::{Deadline, ViewId};
+use roomkeeper_types::{LifeId, RoomName};
+use tokio::time::{Instant, Sleep, timeout_at};
+
+use crate::client::{Client, Outgoing, Responder};
+use admit::Urgent;
+use exemption::Exemption;
+use joins::{Joined, Served};
+use relays::RelayPool;
+use resume::{Resuming, Waited};
+use upstream::{LocalUpstream, Upstream};
+use window::{InFlight, Window};
+
+pub(crate) use multiplexer::Multiplexer;
+
+/// How long a client that this node disconnects waits for the outcomes in flight.
+const LAST_OUTCOMES: Duration = Duration::from_secs(2);
+
+/// Whether the connection stays open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flow {
+    /// It does.
+    On,
+    /// The client is bound to the room, and is closed.
+    End,
+}
+
+/// What can happen to a pipeline between two commands.
+pub(crate) enum PipelineEvent {
+    /// The upstream is lost, or a publish ended unknown.
+    Over,
+    /// A publish may be overdue.
+    Deadline,
+    /// The room has moved, and every command of this bound client is answered.
+    Left,
+    /// The client has a new token, which needs a grant.
+    NewToken,
+    /// A resumption can take its next step.
+    Resume(Waited),
+}
+
+/// One room for one client.
+pub(crate) struct Pipeline {
+    room: RoomName,
+    client: Arc<Client>,
+    /// Where the room's commands go. `None`: the next command looks for the owner.
+    upstream: Option<Upstream>,
+    /// `None` until the client joins, and after it has left.
+    joined: Option<Joined>,
+    /// Set while a view has yet to reach the next owner.
+    resuming: Option<Box<Resuming>>,
+    window: Arc<Window>,
+    /// Whether the client was told that the window is fenced.
+    fence_told: bool,
+    /// The client's relays to other owners.
+    relays: Arc<RelayPool>,
+    /// Set once a bound client knows that the room has moved. It is closed at this time, or later when all publishes in flight are
+    /// answered.
+    leaving: Option<Instant>,
+    /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
+    limited: Option<(Exceeded, Instant)>,
+    /// The same for the limit of a customer, which lets retries of stored messages pass.
+    denied: Option<Box<Denial>>,
+    /// Shared with the multiplexer.
+    exemption: Arc<Exemption>,
+    urgent: Arc<Urgent>,
+    timer: Pin<Box<Sleep>>,
+    armed: Option<Instant>,
+}
+
+impl Pipeline {
+    /// The only pipeline of a bound client. `here` is the room if this node owns it.
+    pub(crate) fn bound(client: Arc<Client>, room: RoomName, here: Option<LocalRoom>) -> Self {
+        let relays = RelayPool::new(client.clone());
+        let upstream = here.map(|room| Upstream::Local(LocalUpstream::new(room)));
+        Self { upstream, ..Self::with_relays(client, room, relays) }
+    }
+
+    fn with_relays(client: Arc<Client>, room: RoomName, relays: Arc<RelayPool>) -> Self {
+        Self {
+            room,
+            client,
+            upstream: None,
+            joined: None,
+            resuming: None,
+            window: Arc::default(),
+            fence_told: false,
+            relays,
+            leaving: None,
+            limited: None,
+            denied: None,
+            exemption: Arc::default(),
+            urgent: Arc::default(),
+            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            armed: None,
+        }
+    }
+
+    /// The room.
+    pub(crate) fn room(&self) -> &RoomName {
+        &self.room
+    }
+
+    /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
+    fn life(&self) -> Option<LifeId> {
+        self.joined.as_ref().map(|joined| joined.delivered.life)
+    }
+
+    /// Whether the client has a subscription or a view that depends on the upstream.
+    fn receives_from_upstream(&self) -> bool {
+        let is_joined_there = match self.served() {
+            Some(Served::Upstream) => true,
+            Some(Served::Mirror(_)) => self.client.is_bound,
+            None => false,
+        };
+        is_joined_there || self.resuming.is_some() || self.client.watches.has_upstream(&self.room)
+    }
+
+    /// Whether the client expects messages or the values of a view.
+    fn receives(&self) -> bool {
+        self.served().is_some() || self.resuming.is_some() || self.client.watches.has(&self.room)
+    }
+
+    /// Whether a rate limit still refuses its publishes.
+    fn is_limited(&self) -> bool {
+        self.limited.is_some_and(|(_, until)| Instant::now() < until) || self.denial().is_some()
+    }
+
+    /// The limit of a customer that still refuses its publishes.
+    fn denial(&self) -> Option<&Denial> {
+        self.denied.as_deref().filter(|denial| denial.until.is_some_and(|until| Instant::now() < until))
+    }
+
+    /// Gives up the upstream of an idle pipeline.
+    fn release(&mut self) {
+        if let Some(Upstream::Remote(upstream)) = self.upstream.take() {
+            upstream.release();
+        }
+    }
+
+    /// Whether nothing that the client sent or expects depends on the upstream, so that the pipeline can end.
+    fn is_unused(&self) -> bool {
+        self.window.is_clear() && !self.receives_from_upstream()
+    }
+
+    /// Whether another node has yet to answer a command, which a later join must not overtake.
+    fn awaits_reply(&self) -> bool {
+        matches!(&self.upstream, Some(Upstream::Remote(upstream)) if upstream.awaits_reply())
+    }
+
+    /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
+    /// other command is answered.
+    pub(crate) async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
+        if self.is_over() && Box::pin(self.lose()).await == Flow::End {
+            // Before the client is closed.
+            let error = self.window.outage().map_or_else(errors::no_owner, Outage::error);
+            responder.answer(Err(error));
+            return self.close();
+        }
+        match command {
+            _ if self.client.is_revoked() => responder.answer(Err(errors::revoked_meanwhile())),
+            Command::Publish(publish) => self.publish(publish, responder).await,
+            // Boxed, because an idle client's task is as large as its largest future.
+            other => Box::pin(self.request(other, responder)).await,
+        }
+        if self.is_over() { self.let_go().await } else { Flow::On }
+    }
+
+    /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says
+    /// why.
+    pub(crate) fn forbid(&mut self) {
+        if !self.receives() {
+            return;
+        }
+        self.end_subscriptions();
+        self.joined = None;
+        if !self.client.is_relay {
+            // The relaying node has checked the token itself.
+            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
+        }
+    }
+
+    /// Ends the subscription and the views, here and at the owner. The upstream stays.
+    fn end_subscriptions(&mut self) {
+        if !self.receives() {
+            return;
+        }
+        let views = self.unsubscribe();
+        if let Some(upstream) = &self.upstream {
+            upstream.end_views(views);
+        }
+        if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
+            upstream.unsubscribe();
+        }
+    }
+
+    /// Ends the subscription and the views at this node, and returns the views.
+    fn unsubscribe(&mut self) -> Vec<Arc<ViewId>> {
+        if let Some(joined) = &mut self.joined {
+            joined.served = None;
+        }
+        self.resuming = None;
+        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
+        self.client.watches.end_all(&self.room)
+    }
+
+    /// Disconnects a bound client whose new token does not allow its subscription or views.
+    pub(crate) fn recheck_bound(&mut self) {
+        self.exemption.note_token(&self.client, &self.room);
+        if self.receives() && !self.client.may_receive(&self.room) {
+            self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription");
+        }
+    }
+
+    /// Whether a bound client still takes commands. After its room has moved it does so only briefly, or a client that
+    /// ignores `moved` would stay.
+    pub(crate) fn takes_commands(&self) -> bool {
+        self.leaving.is_none_or(|until| Instant::now() < until)
+    }
+
+    /// Whether the upstream must be given up: it is lost, or a publish was refused or has an unknown outcome.
+    fn is_over(&self) -> bool {
+        let Some(upstream) = &self.upstream else { return false };
+        !upstream.is_current() || self.window.is_broken() || (!self.fence_told && self.window.is_fenced())
+    }
+
+    /// Waits for the next event. Cancel-safe.
+    pub(crate) async fn watch(&mut self) -> PipelineEvent {
+        if self.exemption.is_due() {
+            return PipelineEvent::NewToken;
+        }
+        let lost = async {
+            match &mut self.upstream {
+                Some(upstream) => tokio::select! {
+                    () = upstream.lost() => {}
+                    () = self.window.over(!self.fence_told) => {}
+                },
+                // Nothing is in flight.
+                None => pending().await,
+            }
+        };
+        let left = async {
+            match self.leaving {
+                // Boxed, because it is rare and every idle pipeline waits here.
+                Some(at) => Box::pin(tokio::time::sleep_until(at).then(|()| self.window.idle())).await,
+                None => pending().await,
+            }
+        };
+        let timer = async {
+            match self.armed {
+                Some(_) => self.timer.as_mut().await,
+                None => pending().await,
+            }
+        };
+        let waited = async {
+            match &mut self.resuming {
+                Some(resuming) => resuming.waited().await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            () = lost => PipelineEvent::Over,
+            waited = waited => PipelineEvent::Resume(waited),
+            () = timer => PipelineEvent::Deadline,
+            () = left => PipelineEvent::Left,
+        }
+    }
+
+    /// Handles an event of [`Pipeline::watch`].
+    pub(crate) async fn react(&mut self, event: PipelineEvent) -> Flow {
+        match event {
+            PipelineEvent::Left => return self.close(),
+            PipelineEvent::Over => return self.let_go().await,
+            PipelineEvent::NewToken => Box::pin(self.recheck_exemption()).await,
+            PipelineEvent::Resume(waited) => Box::pin(self.resume(waited)).await,
+            PipelineEvent::Deadline => {
+                let next = self.window.expire(Instant::now());
+                self.arm(next);
+                if self.window.is_fenced() {
+                    return self.let_go().await;
+                }
+            }
+        }
+        Flow::On
+    }
+
+    /// Gives the upstream up, and closes a bound client that has nothing left to do.
+    async fn let_go(&mut self) -> Flow {
+        match Box::pin(self.lose()).await {
+            Flow::On => Flow::On,
+            Flow::End => self.close(),
+        }
+    }
+
+    /// Waits until no publish is in flight. If the room moves meanwhile, they follow it; those of a bound client do not.
+    pub(crate) async fn settle(&mut self) {
+        let window = self.window.clone();
+        if self.client.is_bound {
+            return window.idle().await;
+        }
+        loop {
+            let event = tokio::select! {
+                biased;
+                () = window.idle() => return,
+                event = self.watch() => event,
+            };
+            self.react(event).await;
+        }
+    }
+
+    /// Waits briefly for the outcomes of the commands in flight, and then closes a bound client.
+    pub(crate) async fn finish(&mut self) {
+        let until = Instant::now() + LAST_OUTCOMES;
+        drop(timeout_at(until, self.settle()).await);
+        self.window.give_up();
+        drop(timeout_at(until, self.client.answered()).await);
+        self.client.close();
+    }
+
+    async fn publish(&mut self, publish: Publish, mut responder: Responder) {
+        let limits = Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
+        let deadline = limits.reply;
+        responder.trace.set("roomkeeper.room", &self.room);
+        if self.upstream.is_none()
+            && let Err(error) = Box::pin(self.connect_for_publish(limits)).await
+        {
+            return responder.answer(Err(error));
+        }
+        if let Some(upstream) = &self.upstream {
+            responder.note_owner(upstream.owner());
+        }
+        if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
+            return responder.answer(Err(exceeded.into()));
+        }
+        let turn = match self.take_turn(&publish).await {
+            Ok(turn) => turn,
+            Err(exceeded) => return responder.answer(Err(exceeded.into())),
+        };
+        let life = publish.room.life.or(self.life());
+        let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
+        let reservation = match self.admit_customer(&publish, responder.taken()).await {
+            Ok(reservation) => reservation,
+            Err(error) => return responder.answer(Err(error)),
+        };
+        let entered = self.window.enter(responder, deadline, publish.clone(), reservation);
+        if self.armed.is_none_or(|armed| deadline < armed) {
+            self.arm(Some(deadline));
+        }
+        if let Some(answer) = entered {
+            self.submit(publish, answer.holding(turn)).await;
+        }
+    }
+
+    /// Checks the rates for `messages` more messages. Not called when publishes go to the next owner: the former one
+    /// may have stored them, so a definite refusal would be wrong.
+    fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
+        let limiter = &self.client.rooms.limiter;
+        if !limiter.limits_messages() && !limiter.work.is_limited() {
+            return Ok(());
+        }
+        if let Some((exceeded, until)) = self.limited.filter(|(_, until)| now < *until) {
+            return Err(limiter.still(exceeded, until - now));
+        }
+        let meter = self.client.meter();
+        let user = meter.map(|_| self.client.user());
+        let room = matches!(self.upstream, Some(Upstream::Local(_))).then_some(&self.room);
+        let by = Publisher { meter, user: user.as_ref(), room };
+        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now));
+        let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
+        self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
+        admitted
+    }
+
+    /// Waits for the user's turn, if this node owns the room and the publish may be expensive.
+    async fn take_turn(&mut self, publish: &Publish) -> Result<Option<Turn>, Exceeded> {
+        if !matches!(self.upstream, Some(Upstream::Local(_))) || !needs_turn(publish) {
+            return Ok(None);
+        }
+        // Boxed, because an idle client's task is as large as its largest future.
+        let turn = Box::pin(self.client.rooms.limiter.work.admit_write(self.client.user())).await;
+        self.limited =
+            turn.as_ref().err().and_then(|exceeded| Some((*exceeded, exceeded.until(Instant::now())?)));
+        turn
+    }
+
+    /// Checks the limits of customers, if this node owns the room.
+    async fn admit_customer(&mut self, publish: &Publish, arrived: Instant) -> Result<Reservation, Error> {
+        let Some(Upstream::Local(upstream)) = &self.upstream else { return Ok(Reservation::default()) };
+        let (room, identity) = (&*upstream.room, self.client.identity());
+        let earlier = self.denial();
+        room.admit_publish(&identity, publish, arrived, earlier).await.map_err(|denied| {
+            self.denied = Some(Box::new(denied.denial));
+            denied.error
+        })
+    }
+
+    /// Finds an upstream for a publish. If there is no owner in time, the outcome is unknown and the client has to join
+    /// or leave. Until it does, no publish is taken, as none may overtake this one.
+    async fn connect_for_publish(&mut self, deadline: Deadline) -> Result<(), Error> {
+        if self.window.is_fenced() {
+            return Err(self.window.fence_error());
+        }
+        let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
+        self.window.fence();
+        // A relay, or a bound client whose room has moved, has been told the new owner already.
+        let is_told =
+            std::mem::replace(&mut self.fence_told, true) || self.leaving.is_some() || self.client.is_relay;
+        if !is_told {
+            self.end_subscriptions();
+            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
+        }
+        if self.client.is_bound {
+            self.leaving.get_or_insert_with(Instant::now);
+        }
+        Err(error)
+    }
+
+    /// Hands a publish to the upstream. Waits while the owner's queue is full, until a publish in flight is overdue.
+    async fn submit(&mut self, publish: Publish, answer: InFlight) {
+        let Self { upstream, client, window, timer, armed, .. } = self;
+        let submitting = async {
+            match upstream {
+                Some(Upstream::Local(upstream)) => upstream.publish(client, publish, answer).await,
+                Some(Upstream::Remote(upstream)) => upstream.publish(publish, answer).await,
+                // Unreachable: `ensure_upstream` found an upstream.
+                None => answer.give(Err(errors::no_owner())),
+            }
+        };
+        tokio::pin!(submitting);
+        loop {
+            let overdue = async {
+                match armed {
+                    Some(_) => timer.as_mut().await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = &mut submitting => return,
+                () = overdue => {}
+            }
+            *armed = window.expire(Instant::now());
+            // `None`: everything is answered, including this publish.
+            let Some(at) = *armed else { return };
+            timer.as_mut().reset(at);
+        }
+    }
+
+    /// Closes a bound client.
+    fn close(&self) -> Flow {
+        match self.window.outage() {
+            Some(outage) => self.client.close_with(CloseCode::Moved, outage.error().message),
+            None => self.client.close_with(CloseCode::Moved, "the room has another owner"),
+        }
+        Flow::End
+    }
+
+    fn arm(&mut self, at: Option<Instant>) {
+        self.armed = at;
+        if let Some(at) = at {
+            self.timer.as_mut().reset(at);
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! How a pipeline finds its room's owner, and goes on when the room moves.
+//!
+//! Publishes in flight go to the next owner from here, in their order: a planned move costs no publish its outcome. A multiplexed client's
+//! views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a little
+//! longer for commands that it sent before it heard of the move.
+
+use std::time::Duration;
+
+use roomkeeper_protocol::{Command, Create, Error, OwnerHint, Placement, Push};
+use roomkeeper_relay::RelayError;
+use roomkeeper_rooms::host::{Owner, Tenure};
+use roomkeeper_rooms::router::{OWNERSHIP_ENDS, route_after};
+use roomkeeper_rooms::{Call, CallError, Deadline, errors};
+use roomkeeper_types::RoomName;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::upstream::{LocalUpstream, Upstream};
+use super::{Flow, Pipeline};
+use crate::client::{Client, Responder};
+
+impl Pipeline {
+    /// Connects to the room's owner, unless the pipeline has an upstream.
+    ///
+    /// # Errors
+    /// `unavailable`, `timeout`: no owner can be reached before `deadline`.
+    pub(super) async fn ensure_upstream(
+        &mut self,
+        stale: Option<Tenure>,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        if self.upstream.is_none() {
+            self.upstream = Some(Box::pin(self.connect(stale, deadline)).await?);
+        }
+        Ok(())
+    }
+
+    fn connect(
+        &self,
+        stale: Option<Tenure>,
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Upstream, Error>> + use<> {
+        let (client, relays, room) = (self.client.clone(), self.relays.clone(), self.room.clone());
+        let shard = self.life().map(|life| life.shard);
+        async move {
+            let (rooms, relays, room) = (&client.rooms, &relays, &room);
+            let local = |room, _| async move { Ok::<_, Error>(Upstream::Local(LocalUpstream::new(room))) };
+            let remote = |owner: Owner, _| async move {
+                tokio::select! {
+                    upstream = relays.upstream(room, owner.clone()) => upstream.map(Upstream::Remote),
+                    // Nothing is sent yet, so there is no reason to wait for a former owner.
+                    () = route_after(rooms.host.as_ref(), owner.shard, owner.epoch) => {
+                        Err(RelayError::Unsent("the room has another owner".to_owned()))
+                    }
+                }
+            };
+            let call = Call {
+                is_relayed: client.is_relay,
+                is_repeatable: true,
+                stale,
+                shard,
+                ..Call::new(room, deadline)
+            };
+            rooms.call(call, local, remote).await.map_err(|error| match error {
+                CallError::Failed(failure) => failure.error,
+                CallError::Misdirected(route) => {
+                    // The relaying node learns whom to ask.
+                    client.push(Push::Moved(rooms.owner_hint(room, &route)));
+                    errors::not_owner(rooms.host.identity().node)
+                }
+            })
+        }
+    }
+
+    /// Before a `create`: puts the room on the shard that it asks for, unless the room has one already, and gives up an upstream in
+    /// another shard. `None`: the command is answered.
+    pub(super) async fn place(
+        &mut self,
+        create: Create,
+        responder: Responder,
+        deadline: Deadline,
+    ) -> Option<(Create, Responder)> {
+        // The relaying node has done so.
+        if self.client.is_relay {
+            return Some((create, responder));
+        }
+        let rooms = self.client.rooms.clone();
+        let placing = async {
+            match create.placement {
+                Some(Placement::LeastLoaded) => {
+                    rooms.router.place(&self.room, deadline.owner).await.map(Some)
+                }
+                _ => Ok(None),
+            }
+        };
+        let shard = match placing.await {
+            Ok(shard) => shard,
+            Err(error) => {
+                responder.answer(Err(error));
+                return None;
+            }
+        };
+        let is_elsewhere =
+            |upstream: &&mut Upstream| shard.is_some_and(|shard| upstream.tenure().shard != shard);
+        if let Some(upstream) = self.upstream.as_mut().filter(is_elsewhere) {
+            if self.client.is_bound {
+                self.create_elsewhere(Command::Create(create), responder, deadline).await;
+                return None;
+            }
+            upstream.give_up();
+            Box::pin(self.lose()).await;
+        }
+        Some((create, responder))
+    }
+
+    /// Creates the room in its new shard. A bound client gets the reply before it hears that its room has moved.
+    async fn create_elsewhere(&mut self, command: Command, responder: Responder, deadline: Deadline) {
+        responder.answer(match self.connect(None, deadline).await {
+            Ok(Upstream::Local(mut upstream)) => upstream.execute(&self.client, command, deadline).await,
+            Ok(Upstream::Remote(mut upstream)) => {
+                let created = upstream.call(command).await;
+                upstream.abandon();
+                created
+            }
+            Err(error) => Err(error),
+        });
+        if let Some(upstream) = &mut self.upstream {
+            upstream.give_up();
+        }
+    }
+}
+
+/// How long to wait for the last outcomes of a lost ownership, and for the name of the new owner.
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(50);
+/// How long a bound client stays connected after `moved`.
+const LINGER: Duration = Duration::from_millis(250);
+/// How long to wait for the next owner once the node stops.
+const STOPPING: Duration = Duration::from_secs(1);
+/// Pause between two attempts to reach the next owner.
+const RETRY: Duration = Duration::from_millis(50);
+
+impl Pipeline {
+    /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the views or tells the client where to
+    /// go on, and hands publishes in flight to the next owner, or answers them. [`Flow::End`]: the client must be
+    /// closed.
+    pub(crate) async fn lose(&mut self) -> Flow {
+        let Some(mut upstream) = self.upstream.take() else { return Flow::On };
+        if matches!(upstream, Upstream::Remote(_)) && self.leaving.is_none() && self.is_unused() {
+            // The next command finds the next owner.
+            upstream.abandon();
+            return Flow::On;
+        }
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
+        if self.window.is_broken() && upstream.is_current() {
+            drop(timeout(OWNERSHIP_ENDS, upstream.lost()).await);
+        } else if !self.window.is_fenced() {
+            // What was proposed in time may still be committed.
+            drop(timeout_at(deadline, self.window.settled()).await);
+        }
+        let is_refused = self.window.outage().is_some() && keeps_room(&upstream);
+        let moved = !upstream.is_current() && !is_refused;
+        let resend = moved && !self.client.is_relay;
+        let in_flight = self.window.first_deadline().is_some();
+        let fenced = (self.window.is_fenced() || (in_flight && !resend)) && !self.fence_told;
+        self.fence_told |= fenced;
+        self.arm(None);
+        if resend && !fenced && self.can_resume(&upstream) {
+            self.resume_after(&upstream);
+        } else {
+            let received = self.receives();
+            upstream.end_views(self.unsubscribe());
+            if is_refused {
+                // Before `moved`, so that a relaying node learns the cause and does not resend.
+                self.window.give_up();
+            }
+            // A bound client would report `moved` instead of the outage. Closing its socket is enough.
+            let needs_hint = if self.client.is_bound { !is_refused } else { received || fenced };
+            if self.leaving.is_none() && needs_hint {
+                let stale = moved.then(|| upstream.tenure());
+                let hint = match upstream.hint() {
+                    Some(hint) => hint,
+                    None => find_owner(&self.client, &self.room, stale, deadline).await,
+                };
+                self.client.push(Push::Moved(hint));
+            }
+        }
+        if !resend {
+            // After `moved`, so that a relaying node brings them to the next owner.
+            self.window.give_up();
+        }
+        upstream.abandon();
+        if let Upstream::Remote(upstream) = &upstream
+            && (in_flight || self.window.is_fenced())
+        {
+            // That node takes no more publishes of the room before a leave, and may own it again. No join of the client reaches it.
+            upstream.begin_anew();
+        }
+        if self.client.is_bound {
+            if !resend {
+                return Flow::End;
+            }
+            self.leaving.get_or_insert(Instant::now() + LINGER);
+        }
+        if resend && in_flight {
+            self.resend(upstream.tenure()).await;
+        }
+        Flow::On
+    }
+
+    /// Hands publishes in flight to the next owner. They end unknown if there is none before the first deadline.
+    async fn resend(&mut self, former: Tenure) {
+        let first = self.window.first_deadline().unwrap_or_else(Instant::now);
+        let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now()).capped(first);
+        let stop = self.client.stop.clone();
+        loop {
+            let found = tokio::select! {
+                found = self.ensure_upstream(Some(former), deadline) => found,
+                () = stopped_for(&stop, STOPPING) => Ok(()),
+            };
+            match found {
+                Ok(()) => break,
+                Err(error) if Instant::now() + RETRY < deadline.owner => {
+                    tracing::debug!(room = %self.room, %error, "the next owner is not reached yet");
+                    sleep(RETRY).await;
+                }
+                Err(_) => break,
+            }
+        }
+        match &mut self.upstream {
+            Some(Upstream::Remote(upstream)) => upstream.begin_anew(),
+            Some(Upstream::Local(_)) => {}
+            None => {
+                self.window.give_up();
+                if !std::mem::replace(&mut self.fence_told, true) && !self.client.is_bound {
+                    self.end_subscriptions();
+                    let hint = find_owner(&self.client, &self.room, Some(former), Instant::now()).await;
+                    self.client.push(Push::Moved(hint));
+                }
+                return;
+            }
+        }
+        if self.client.is_revoked() {
+            self.window.give_up();
+            return;
+        }
+        let next = self.window.first_deadline();
+        self.arm(next);
+        for (publish, answer) in self.window.again() {
+            self.submit(publish, answer).await;
+        }
+    }
+}
+
+/// Whether the upstream's node still owns the room. An owner that fences a relay sends a `moved` that names itself.
+fn keeps_room(upstream: &Upstream) -> bool {
+    upstream.is_current() || upstream.hint().is_some_and(|hint| hint.epoch == upstream.tenure().epoch)
+}
+
+async fn stopped_for(stop: &CancellationToken, time: Duration) {
+    stop.cancelled().await;
+    sleep(time).await;
+}
+
+/// The room's owner as clients are told, waited for until `deadline`.
+async fn find_owner(client: &Client, room: &RoomName, stale: Option<Tenure>, deadline: Instant) -> OwnerHint {
+    let shard = client.rooms.router.find(room).await.shard;
+    let stale = stale.filter(|stale| stale.shard == shard).map(|stale| stale.epoch);
+    let route = client.rooms.host.wait_route(shard, stale, deadline).await;
+    client.rooms.owner_hint(room, &route)
+}

@@ -1,0 +1,298 @@
+//! Keeps this node's lines in one shard current, whichever node owns the shard. One task does so, over one stream at a time.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::channel::mpsc::{self, UnboundedSender};
+use futures::stream::BoxStream;
+use parking_lot::Mutex;
+use roomkeeper_relay::link::SUMMARIES_PATH;
+use roomkeeper_rooms::Rooms;
+use roomkeeper_rooms::host::{Owned, Owner, Route};
+use roomkeeper_rooms::router::next_route;
+use roomkeeper_rooms::summaries::schedule::{Due, Schedule};
+use roomkeeper_rooms::summaries::wire::{self, Interest, Report, Request};
+use roomkeeper_types::{RoomName, ShardId};
+use tokio::sync::Notify;
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, sleep};
+
+use super::lines::{Calls, LineId, Lines, NewLine};
+use crate::mirrors::{DOUBT_CHECK, Recency, StreamEnd};
+
+/// How often the task checks whether it still has lines.
+const UNUSED_CHECK: Duration = Duration::from_secs(10);
+/// Pause after an attempt that brought no report.
+const RETRY: Duration = Duration::from_millis(20);
+/// Most rooms that get a round while the lock is held.
+const STEP_ROOMS: usize = 16;
+/// No further room gets one after this many values, because each is in memory until it is passed to its client.
+const STEP_VALUES: usize = 128;
+
+/// This node's lines in one shard.
+pub(super) struct Follower {
+    rooms: Arc<Rooms>,
+    shard: ShardId,
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    rooms: HashMap<RoomName, Box<Room>>,
+    schedule: Schedule,
+    added: u64,
+    /// How long lines wait for an owner.
+    hold: Duration,
+    /// The task has ended, or is about to.
+    is_over: bool,
+}
+
+#[derive(Default)]
+struct Room {
+    lines: Lines,
+    /// What the owner was last told on the present stream.
+    told: Option<Interest>,
+}
+
+/// Dropping it ends a line.
+pub(crate) struct LineGuard {
+    follower: Arc<Follower>,
+    room: RoomName,
+    id: LineId,
+}
+
+impl LineGuard {
+    /// The client has a new token, which may show it more or less.
+    pub(crate) fn recheck(&self) {
+        self.follower.change(&self.room, |lines| lines.hurry(&self.id));
+    }
+}
+
+impl Drop for LineGuard {
+    fn drop(&mut self) {
+        drop(self.follower.change(&self.room, |lines| lines.remove(&self.id)));
+    }
+}
+
+/// One stream to the shard's owner.
+struct Stream<'a> {
+    /// Unbounded by type. Each line has at most one ask without an answer.
+    requests: &'a UnboundedSender<Request>,
+    reports: BoxStream<'a, Report>,
+    /// `None`: this node is the owner.
+    recency: Option<&'a Recency>,
+}
+
+impl Follower {
+    pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
+        let state = Mutex::new(State { hold, ..State::default() });
+        let follower = Arc::new(Self { rooms, shard, state, changed: Notify::new() });
+        follower.rooms.tasks.spawn(follower.clone().run());
+        follower
+    }
+
+    /// Adds a line, or returns it if the task has ended.
+    pub(super) fn add(self: &Arc<Self>, line: NewLine, hold: Duration) -> Result<LineGuard, Box<NewLine>> {
+        let state = &mut *self.state.lock();
+        if state.is_over {
+            return Err(Box::new(line));
+        }
+        let room = line.view.room.clone();
+        state.hold = hold;
+        state.added += 1;
+        let id = state.rooms.entry(room.clone()).or_default().lines.add(state.added, line);
+        state.schedule.add(&room, Due::Now);
+        self.changed.notify_one();
+        Ok(LineGuard { follower: self.clone(), room, id })
+    }
+
+    /// Changes a room's lines, and gives the room a round.
+    fn change<T>(&self, name: &RoomName, change: impl FnOnce(&mut Lines) -> T) -> Option<T> {
+        let mut state = self.state.lock();
+        let result = change(&mut state.rooms.get_mut(name)?.lines);
+        state.schedule.add(name, Due::Now);
+        self.changed.notify_one();
+        Some(result)
+    }
+
+    async fn run(self: Arc<Self>) {
+        tokio::select! {
+            never = self.follow() => match never {},
+            () = self.unused() => {}
+            () = self.rooms.stop.cancelled() => {}
+        }
+        let ended = std::mem::replace(&mut *self.state.lock(), State { is_over: true, ..State::default() });
+        // Answers the watches that have no value yet.
+        drop(ended);
+    }
+
+    async fn unused(&self) {
+        loop {
+            sleep(UNUSED_CHECK).await;
+            let mut state = self.state.lock();
+            state.is_over = state.rooms.values().all(|room| room.lines.interest().is_none());
+            if state.is_over {
+                return;
+            }
+        }
+    }
+
+    fn owner_due(&self) -> Instant {
+        Instant::now() + self.state.lock().hold
+    }
+
+    /// Opens a stream to each owner in turn.
+    async fn follow(&self) -> Infallible {
+        let mut stale = None;
+        let mut owner_due = self.owner_due();
+        loop {
+            let route = next_route(self.rooms.host.as_ref(), self.shard, stale, owner_due).await;
+            stale = Some(route.tenure().epoch);
+            let end = match route {
+                Route::Owned(owned) => self.follow_own(owned).await,
+                Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
+                Route::Electing(_) => StreamEnd::Unserved,
+            };
+            if end == StreamEnd::Served {
+                owner_due = self.owner_due();
+                continue;
+            }
+            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
+                let calls = self.state.lock().orphan();
+                calls.into_iter().for_each(|call| call());
+                owner_due = self.owner_due();
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn follow_own(&self, owned: Owned) -> StreamEnd {
+        let (requests, outgoing) = mpsc::unbounded();
+        let reports = self.rooms.report_own_summaries(owned, outgoing.boxed());
+        self.serve(Stream { requests: &requests, reports, recency: None }).await
+    }
+
+    async fn follow_other(&self, owner: &Owner, due: Instant) -> StreamEnd {
+        let (requests, outgoing) = mpsc::unbounded();
+        let opened =
+            Recency::open(&self.rooms, owner, SUMMARIES_PATH, wire::encode(outgoing.boxed()), due).await;
+        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
+        let pong = Notify::new();
+        let ping = || async {
+            let is_sent = requests.unbounded_send(Request::ping(self.rooms.host.identity().node)).is_ok();
+            if is_sent {
+                pong.notified().await;
+            }
+            is_sent
+        };
+        let note_pong = |report: Report| {
+            if report.is_pong() {
+                pong.notify_one();
+            }
+            report
+        };
+        let reports = wire::decode(frames).map(note_pong).take_until(recency.confirm(ping)).boxed();
+        let stream = Stream { requests: &requests, reports, recency: Some(&recency) };
+        let hold = self.state.lock().hold;
+        recency.unless_stalled(hold, self.serve(stream)).await
+    }
+
+    /// Applies reports until they end. No line shows a value while the stream is not recent, because a redaction may be on its way.
+    async fn serve(&self, mut stream: Stream<'_>) -> StreamEnd {
+        self.state.lock().restart();
+        let mut end = StreamEnd::Unserved;
+        let mut is_recent = true;
+        loop {
+            let due = if is_recent {
+                self.state.lock().schedule.due()
+            } else {
+                Due::At(Instant::now() + DOUBT_CHECK)
+            };
+            let report = tokio::select! {
+                report = stream.reports.next() => match report {
+                    Some(report) => Some(report),
+                    None => return end,
+                },
+                () = self.changed.notified() => None,
+                () = due.wait() => None,
+            };
+            is_recent = stream.recency.is_none_or(Recency::is_recent);
+            let mut calls = Calls::new();
+            if let Some(report) = report {
+                end = StreamEnd::Served;
+                if let Some(shard) = report.update.as_ref().and_then(|update| update.forward) {
+                    self.rooms.router.learn_forward(&report.room, shard);
+                }
+                self.state.lock().apply(report, is_recent.then_some(&mut calls));
+            }
+            let requests =
+                if is_recent { self.state.lock().step(Instant::now(), &mut calls) } else { Vec::new() };
+            calls.into_iter().for_each(|call| call());
+            if requests.into_iter().any(|request| stream.requests.unbounded_send(request).is_err()) {
+                return end;
+            }
+            consume_budget().await;
+        }
+    }
+}
+
+impl State {
+    /// A new stream begins.
+    fn restart(&mut self) {
+        for (name, room) in &mut self.rooms {
+            room.told = None;
+            room.lines.restart();
+            self.schedule.add(name, Due::Now);
+        }
+    }
+
+    /// The shard has had no owner for too long.
+    fn orphan(&mut self) -> Calls {
+        let mut calls = Calls::new();
+        self.rooms.values_mut().for_each(|room| room.lines.orphan(&mut calls));
+        self.rooms.retain(|_, room| room.lines.interest().is_some());
+        // The next stream schedules all rooms.
+        self.schedule = Schedule::default();
+        calls
+    }
+
+    /// Without `calls`, the report may be outdated.
+    fn apply(&mut self, Report { room: name, update, answers }: Report, calls: Option<&mut Calls>) {
+        let Some(room) = self.rooms.get_mut(&name) else { return };
+        if let Some(update) = update {
+            room.lines.update(update);
+        }
+        match calls {
+            Some(calls) => answers.into_iter().for_each(|answer| room.lines.answer(answer, calls)),
+            None => answers.into_iter().for_each(|answer| room.lines.answer_late(answer)),
+        }
+        self.schedule.add(&name, Due::Now);
+    }
+
+    /// Gives a round to some of the rooms that are due.
+    fn step(&mut self, now: Instant, calls: &mut Calls) -> Vec<Request> {
+        let mut requests = Vec::new();
+        for _ in 0..STEP_ROOMS {
+            if calls.len() >= STEP_VALUES {
+                break;
+            }
+            let Some(name) = self.schedule.pop(now) else { break };
+            let Some(room) = self.rooms.get_mut(&name) else { continue };
+            let asks = room.lines.round(now, calls);
+            let interest = room.lines.interest();
+            let told = std::mem::replace(&mut room.told, interest);
+            match interest {
+                Some(_) => self.schedule.add(&name, room.lines.due()),
+                None => drop(self.rooms.remove(&name)),
+            }
+            if told != interest || !asks.is_empty() {
+                requests.push(Request { room: name, interest, asks });
+            }
+        }
+        requests
+    }
+}

@@ -1,0 +1,149 @@
+//! A command that arrives alone, without a lasting connection.
+
+use std::net::IpAddr;
+
+use futures::future::BoxFuture;
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
+use roomkeeper_relay::Failure;
+use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use crate::call::Attempt;
+use crate::errors;
+use crate::limits::{Charge, Publisher, needs_turn};
+use crate::local::LocalRoom;
+use crate::rooms::Rooms;
+
+/// A command that its sender may send. The transport brings it to the owner with [`Rooms::call`].
+pub struct SingleCommand {
+    identity: Identity,
+    command: Command,
+    charge: Option<Charge>,
+}
+
+impl SingleCommand {
+    /// Authorises and validates a command, and reserves memory for its reply. `room` is the room of a command that names none.
+    ///
+    /// # Errors
+    /// `forbidden`, `bad_request`, `too_large`, `rate_limited`.
+    pub fn accept(
+        rooms: &Rooms,
+        identity: Identity,
+        command: Command,
+        room: Option<&RoomName>,
+    ) -> Result<Self, Error> {
+        rooms.authorise(&identity, &command, room)?;
+        validate(&command, &rooms.config().limits)?;
+        let charge = match command.properties().reply {
+            ReplySize::Short => None,
+            ReplySize::Varying => Some(rooms.limiter.unread(identity.user(), 0)),
+            ReplySize::Page => Some(rooms.limiter.reply(identity.user())),
+        };
+        let charge = charge.transpose().map_err(Error::from);
+        let charge = charge.inspect_err(|error| rooms.customers.note_error(identity.user(), error))?;
+        Ok(Self { identity, command, charge })
+    }
+
+    /// The command.
+    #[must_use]
+    pub fn command(&self) -> &Command {
+        &self.command
+    }
+
+    /// Runs the command at its room's owner. `address` is the client's, unless another node relays for it.
+    ///
+    /// # Errors
+    /// As the command.
+    pub fn run(
+        &self,
+        room: LocalRoom,
+        attempt: Attempt,
+        address: Option<IpAddr>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Reply, Failure>> {
+        // Boxed, so that transports do not compile every command again.
+        Box::pin(self.execute(room, attempt, address, deadline))
+    }
+
+    async fn execute(
+        &self,
+        room: LocalRoom,
+        attempt: Attempt,
+        address: Option<IpAddr>,
+        deadline: Instant,
+    ) -> Result<Reply, Failure> {
+        // The command may have waited long, also at a former owner.
+        if room.rooms.access.is_revoked(&self.identity) {
+            return Err(errors::revoked_meanwhile().into());
+        }
+        let room = room.single();
+        room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
+        let turn = match &self.command {
+            Command::Publish(publish) if needs_turn(publish) && !attempt.may_be_done => room
+                .rooms
+                .limiter
+                .work
+                .admit_write(self.identity.user().clone())
+                .await
+                .map_err(Error::from)?,
+            _ => None,
+        };
+        let room = room.holding(turn);
+        let reply = room.execute((&self.identity, address), self.command.clone(), deadline).await;
+        reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
+    }
+
+    /// The encoded reply. A long one counts against the node's budget until the last copy of its bytes is dropped.
+    #[must_use]
+    pub fn hold_reply(self, reply: bytes::Bytes) -> bytes::Bytes {
+        match self.charge {
+            Some(charge) => charge.hold(reply),
+            None => reply,
+        }
+    }
+}
+
+impl LocalRoom {
+    /// Counts the messages of a single command against the rates of its user and room.
+    ///
+    /// # Errors
+    /// `rate_limited`.
+    pub fn check_rates(&self, identity: &Identity, messages: usize, attempt: Attempt) -> Result<(), Error> {
+        // A limit is a definite no, which would be wrong if a former owner has run the command.
+        if messages == 0 || attempt.may_be_done {
+            return Ok(());
+        }
+        self.rooms.limiter.work.check(identity.user(), Instant::now())?;
+        let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
+        let admitted = self.rooms.limiter.publish(by, messages, Instant::now()).map_err(Error::from);
+        admitted.inspect_err(|error| self.rooms.customers.note_error(identity.user(), error))
+    }
+}
+
+impl Rooms {
+    /// Whether a client may send this command. `bound` is the room of a command that names none. Does not tell whether the room exists.
+    ///
+    /// # Errors
+    /// `forbidden`; `bad_request` if an owner of an earlier format may be in the cluster, and would ignore a part of the command.
+    pub(crate) fn authorise(
+        &self,
+        identity: &Identity,
+        command: &Command,
+        bound: Option<&RoomName>,
+    ) -> Result<(), Error> {
+        roomkeeper_identity::check(identity, command, bound)?;
+        let properties = command.properties();
+        if properties.needs_format_5 && !self.host.has_format_5() {
+            return Err(crate::errors::needs_format_5());
+        }
+        if properties.needs_format_4 && !self.host.has_format_4() {
+            return Err(crate::errors::needs_format_4());
+        }
+        if properties.needs_format_3 && self.host.has_format_2() {
+            return Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3));
+        }
+        Ok(())
+    }
+}
