@@ -1,6 +1,7 @@
 //! A room's owner, and the way to it.
 //!
 //! - [`Rooms::call`] runs one operation at the room's owner, on this node or another, under one [`Deadline`].
+//! - A [`RoomHandle`] takes one sender's commands in order.
 //! - [`Rooms::feed_mirror`] and [`Rooms::report_summaries`] serve the nodes that follow a shard.
 //!
 //! Absent here: connected clients, which the crate `client-node` keeps; frames, HTTP, and the code of apps.
@@ -9,6 +10,7 @@
 mod audit_writer;
 mod feeder;
 mod file_steps;
+mod handle;
 mod import;
 mod import_files;
 mod import_removals;
@@ -18,7 +20,7 @@ pub mod subscription;
 mod call;
 
 // Commands on the rooms that this node owns.
-pub mod local;
+mod local;
 
 // The state that all clients of a node share, and its parts.
 mod rooms;
@@ -49,6 +51,7 @@ pub use checks::{Check, CheckAnswer, Checks};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use files::{FileInfo, FilePlace, FileSettings, UploadState, folder_prefix};
+pub use handle::{Admitted, Proposal, RoomHandle, Unadmitted};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};

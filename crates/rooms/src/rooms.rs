@@ -82,8 +82,7 @@ pub struct Rooms {
     pub(crate) tails: Tails,
     /// The filters and the queue of searches.
     pub searches: Searches,
-    /// Runs the apps of this node's rooms.
-    pub apps: Arc<dyn AppRuntime>,
+    pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
     file_store: OnceLock<FileStore>,

@@ -30,10 +30,9 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_rooms::fanout::{MemberId, Ready, SharedPush};
 use roomkeeper_rooms::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
-use roomkeeper_rooms::local::LocalRoom;
 use roomkeeper_rooms::metrics::{Asked, Limit};
 use roomkeeper_rooms::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_rooms::{CurrentReader, Reader, Rooms, ViewId, errors};
+use roomkeeper_rooms::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
@@ -159,8 +158,8 @@ pub enum Scope {
     Bound {
         /// The room.
         room: RoomName,
-        /// Its state, if this node owns it.
-        here: Option<LocalRoom>,
+        /// Set if this node owns it.
+        here: Option<RoomHandle>,
     },
     /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
     Relay,

@@ -5,8 +5,9 @@
 
 use std::sync::{Arc, Weak};
 
-use roomkeeper_protocol::{Command, Credit, Error, From, Isolation, Join, JoinOk, Reply, Seen};
+use roomkeeper_protocol::{Command, Credit, Error, From, Heartbeat, Isolation, Join, Reply, RoomRef, Seen};
 use roomkeeper_rooms::host::Route;
+use roomkeeper_rooms::metrics::ServedBy;
 use roomkeeper_rooms::mirror_wire::JoinAsk;
 use roomkeeper_rooms::subscription::{DeliveredFrom, Grant, Subscription};
 use roomkeeper_rooms::{Call, Deadline, errors};
@@ -14,8 +15,7 @@ use roomkeeper_types::ShardId;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Pipeline;
-use super::requests::Unanswered;
-use super::upstream::Upstream;
+use super::upstream::{Joining, Notice, Unanswered};
 use crate::client::{Outgoing, Responder};
 use crate::mirrors::{self, Followed, NewJoin};
 
@@ -34,24 +34,15 @@ pub(super) enum Served {
     Upstream,
 }
 
-/// The result of a join. `None`: it was refused. The responder comes back unanswered if the owner is lost, so that the next one can be asked.
-pub(super) type Joining<T> = Result<Option<T>, Responder>;
-
 /// A subscription that the owner has accepted, and whose reply is queued.
-pub(super) struct Begun {
+struct Begun {
     delivered: DeliveredFrom,
     served: Served,
 }
 
-impl Begun {
-    pub(super) fn new(ok: &JoinOk, served: Served) -> Self {
-        Self { delivered: DeliveredFrom { life: ok.life, from: ok.from }, served }
-    }
-}
-
 /// Whether the owner sends a relayed client everything over its own channel. A held message must arrive before its confirmation, and two
 /// streams keep no common order. The membership of a range's reader ends with the range.
-pub(super) fn is_served_by_owner(join: &Join) -> bool {
+fn is_served_by_owner(join: &Join) -> bool {
     join.isolation == Isolation::Uncommitted || matches!(join.from, From::Range(..))
 }
 
@@ -92,17 +83,21 @@ impl Pipeline {
         let past = self.past();
         let is_mirrored = self.is_mirrored(join);
         let joining = match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream.join(&self.client, join, past, responder).await,
-            Some(Upstream::Remote(upstream)) if is_mirrored => {
-                let shard = upstream.tenure().shard;
+            // A node of ef52f7c sends such a join while it still replays the cluster's older formats.
+            Some(_) if self.client.is_relay && !is_served_by_owner(join) => {
+                responder.answer(Err(errors::no_owner()));
+                Ok(None)
+            }
+            Some(upstream) if is_mirrored && upstream.owner() != ServedBy::Here => {
+                let shard = upstream.status().tenure.shard;
                 self.await_earlier_commands().await;
                 let joining = self.join_mirror(shard, join, responder, deadline).await;
-                if let Some(upstream) = self.upstream.as_mut().filter(|_| joining.is_err()) {
-                    upstream.give_up();
-                }
-                joining
+                joining.inspect_err(|_| self.tell(Notice::Superseded))
             }
-            Some(Upstream::Remote(upstream)) => upstream.join(join, responder).await,
+            Some(upstream) => {
+                let joining = upstream.join(join, past, responder).await;
+                joining.map(|joined| joined.map(|delivered| Begun { delivered, served: Served::Upstream }))
+            }
             None => Err(responder),
         };
         joining.map(|begun| self.note_join(begun, join, taken)).err()
@@ -134,11 +129,10 @@ impl Pipeline {
         let joining = timeout_at(deadline.reply, client.node.mirrors.join(shard, new));
         let error = match joining.await {
             Ok(Ok(mirrors::Joined { ok, followed, subscriber })) => {
-                if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
-                    upstream.replace_subscription(followed.stops());
-                }
+                self.tell(Notice::Mirrored(followed.stops()));
                 let followed = Arc::new(followed);
-                let begun = Begun::new(&ok, Served::Mirror(Arc::downgrade(&followed)));
+                let delivered = DeliveredFrom { life: ok.life, from: ok.from };
+                let begun = Begun { delivered, served: Served::Mirror(Arc::downgrade(&followed)) };
                 let source = followed.into_source();
                 let subscription =
                     Subscription::new(recipient.id, subscriber, waiter, source, (&ok, None), &identity)
@@ -180,14 +174,33 @@ impl Pipeline {
 
     /// Passes on what the client says it has received. A client that has not joined misses nothing.
     pub(crate) async fn beat(&mut self, seen: Seen) {
-        match (self.joined.as_ref().and_then(|joined| joined.served.as_ref()), &mut self.upstream) {
-            (None, _) => {}
-            (Some(Served::Upstream), Some(Upstream::Remote(upstream))) => Box::pin(upstream.beat(seen)).await,
-            (Some(_), _) => self.client.send(Outgoing::Beat(self.room.clone(), Box::new(seen))),
+        if self.is_relayed() {
+            let heartbeat = Heartbeat { rooms: vec![(Some(self.room.clone()), seen)] };
+            // Boxed, because an idle pipeline's task is as large as its largest future.
+            Box::pin(
+                self.relay(Command::Heartbeat(heartbeat), Responder::internal(self.client.clone(), drop)),
+            )
+            .await;
+        } else if self.served().is_some() {
+            self.client.send(Outgoing::Beat(self.room.clone(), Box::new(seen)));
         }
     }
 
+    /// Whether another node keeps the subscription, and sends its messages over the client's channel.
+    fn is_relayed(&self) -> bool {
+        matches!(self.served(), Some(Served::Upstream)) && matches!(self.owner(), ServedBy::Other(_))
+    }
+
+    /// Sends that node a command about the subscription.
+    async fn relay(&mut self, command: Command, responder: Responder) {
+        let deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
+        let upstream = self.upstream.as_mut().expect("a relayed subscription has an upstream");
+        // A responder that comes back answers as it is dropped.
+        drop(upstream.execute(command, responder, deadline).await);
+    }
+
     pub(super) async fn leave(&mut self, responder: Responder) {
+        let is_relayed = self.is_relayed();
         let joined = self.joined.take();
         // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
         let starts_afresh =
@@ -208,15 +221,14 @@ impl Pipeline {
             let hold = self.client.rooms.config().hold;
             drop(timeout(hold, followed.leave()).await);
         }
-        match (served, &mut self.upstream) {
-            (Some(Served::Upstream), Some(Upstream::Remote(upstream))) => upstream.leave(responder).await,
-            (Some(Served::Mirror(_)), Some(Upstream::Remote(upstream))) => {
-                upstream.replace_subscription(None);
-                upstream.await_replies().await;
-                responder.answer(Ok(Reply::Leave));
-            }
-            _ => responder.answer(Ok(Reply::Leave)),
+        if is_relayed {
+            return self.relay(Command::Leave(RoomRef::default()), responder).await;
         }
+        if matches!(served, Some(Served::Mirror(_))) {
+            self.tell(Notice::Mirrored(None));
+            self.await_earlier_commands().await;
+        }
+        responder.answer(Ok(Reply::Leave));
     }
 
     /// Adds credit where the client's messages come from: at this node, unless the owner sends them to this client alone.
@@ -234,10 +246,8 @@ impl Pipeline {
         if !joined.has_credit {
             return responder.answer(Err(Error::bad_request("credit: the room was joined without credit")));
         }
-        if let Some(Upstream::Remote(upstream)) = &mut self.upstream
-            && upstream.is_joined()
-        {
-            return upstream.ask(Command::Credit(credit), responder).await;
+        if self.is_relayed() {
+            return self.relay(Command::Credit(credit), responder).await;
         }
         responder.answer(Ok(Reply::Credit));
         self.client.send(Outgoing::Grant(self.room.clone(), Grant::More(credit.more)));

@@ -9,7 +9,7 @@ use roomkeeper_rooms::{Deadline, ViewId, errors};
 use tokio::time::{sleep, timeout_at};
 
 use super::Pipeline;
-use super::views::first_value;
+use super::first_value::first_value;
 use crate::client::Responder;
 
 /// Pause before a watch is tried again.

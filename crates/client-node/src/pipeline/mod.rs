@@ -7,19 +7,18 @@
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `admit`: how reads wait.
 //! - `requests`: all other commands. `joins`: the subscription.
-//! - `views`, `lines`: how watches begin and end. `exemption`: tokens that lose `manage`.
-//! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
+//! - `views`, `lines`, `first_value`: how watches begin and end. `exemption`: tokens that lose `manage`.
+//! - `upstream`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resumption`, `resume`: continuing views under the next owner.
 //! - `multiplexer`: all pipelines of a client.
 
 mod admit;
 mod exemption;
+mod first_value;
 mod joins;
 mod lines;
 mod moves;
 mod multiplexer;
-mod relays;
-mod remote;
 mod requests;
 mod resume;
 mod resumption;
@@ -34,11 +33,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef};
-use roomkeeper_rooms::customers::{Denial, Reservation};
+use roomkeeper_rooms::customers::Denial;
 use roomkeeper_rooms::errors::{self, Outage};
-use roomkeeper_rooms::limits::{Exceeded, Publisher, Turn, needs_turn};
-use roomkeeper_rooms::local::LocalRoom;
-use roomkeeper_rooms::{Deadline, ViewId};
+use roomkeeper_rooms::limits::{Exceeded, Publisher};
+use roomkeeper_rooms::metrics::ServedBy;
+use roomkeeper_rooms::{Admitted, Deadline, RoomHandle, Unadmitted, ViewId};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
@@ -46,9 +45,8 @@ use crate::client::{Client, Outgoing, Responder};
 use admit::Urgent;
 use exemption::Exemption;
 use joins::{Joined, Served};
-use relays::RelayPool;
 use resume::{Resuming, Waited};
-use upstream::{LocalUpstream, Upstream};
+use upstream::{LocalUpstream, Notice, RelayPool, Upstream};
 use window::{InFlight, Window};
 
 pub(crate) use multiplexer::Multiplexer;
@@ -84,7 +82,7 @@ pub(crate) struct Pipeline {
     room: RoomName,
     client: Arc<Client>,
     /// Where the room's commands go. `None`: the next command looks for the owner.
-    upstream: Option<Upstream>,
+    upstream: Option<Box<dyn Upstream>>,
     /// `None` until the client joins, and after it has left.
     joined: Option<Joined>,
     /// Set while a view has yet to reach the next owner.
@@ -110,9 +108,9 @@ pub(crate) struct Pipeline {
 
 impl Pipeline {
     /// The only pipeline of a bound client. `here` is the room if this node owns it.
-    pub(crate) fn bound(client: Arc<Client>, room: RoomName, here: Option<LocalRoom>) -> Self {
+    pub(crate) fn bound(client: Arc<Client>, room: RoomName, here: Option<RoomHandle>) -> Self {
         let relays = RelayPool::new(client.clone());
-        let upstream = here.map(|room| Upstream::Local(LocalUpstream::new(room)));
+        let upstream = here.map(|room| LocalUpstream::boxed(client.clone(), room));
         Self { upstream, ..Self::with_relays(client, room, relays) }
     }
 
@@ -173,9 +171,20 @@ impl Pipeline {
 
     /// Gives up the upstream of an idle pipeline.
     fn release(&mut self) {
-        if let Some(Upstream::Remote(upstream)) = self.upstream.take() {
-            upstream.release();
+        self.tell(Notice::Released);
+        self.upstream = None;
+    }
+
+    /// Tells the upstream, if there is one.
+    fn tell(&mut self, notice: Notice<'_>) {
+        if let Some(upstream) = &mut self.upstream {
+            upstream.tell(notice);
         }
+    }
+
+    /// The node of the upstream.
+    fn owner(&self) -> ServedBy {
+        self.upstream.as_ref().map_or(ServedBy::Nobody, |upstream| upstream.owner())
     }
 
     /// Whether nothing that the client sent or expects depends on the upstream, so that the pipeline can end.
@@ -185,7 +194,7 @@ impl Pipeline {
 
     /// Whether another node has yet to answer a command, which a later join must not overtake.
     fn awaits_reply(&self) -> bool {
-        matches!(&self.upstream, Some(Upstream::Remote(upstream)) if upstream.awaits_reply())
+        self.upstream.as_ref().is_some_and(|upstream| upstream.status().owes_reply)
     }
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
@@ -226,12 +235,8 @@ impl Pipeline {
             return;
         }
         let views = self.unsubscribe();
-        if let Some(upstream) = &self.upstream {
-            upstream.end_views(views);
-        }
-        if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
-            upstream.unsubscribe();
-        }
+        self.tell(Notice::Unwatched(&views));
+        self.tell(Notice::Unsubscribed);
     }
 
     /// Ends the subscription and the views at this node, and returns the views.
@@ -366,28 +371,22 @@ impl Pipeline {
         {
             return responder.answer(Err(error));
         }
-        if let Some(upstream) = &self.upstream {
-            responder.note_owner(upstream.owner());
-        }
+        responder.note_owner(self.owner());
         if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
             return responder.answer(Err(exceeded.into()));
         }
-        let turn = match self.take_turn(&publish).await {
-            Ok(turn) => turn,
-            Err(exceeded) => return responder.answer(Err(exceeded.into())),
-        };
         let life = publish.room.life.or(self.life());
         let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
-        let reservation = match self.admit_customer(&publish, responder.taken()).await {
-            Ok(reservation) => reservation,
+        let admitted = match self.admit_at_owner(&publish, responder.taken()).await {
+            Ok(admitted) => admitted,
             Err(error) => return responder.answer(Err(error)),
         };
-        let entered = self.window.enter(responder, deadline, publish.clone(), reservation);
+        let entered = self.window.enter(responder, deadline, publish.clone(), admitted);
         if self.armed.is_none_or(|armed| deadline < armed) {
             self.arm(Some(deadline));
         }
         if let Some(answer) = entered {
-            self.submit(publish, answer.holding(turn)).await;
+            self.submit(publish, answer).await;
         }
     }
 
@@ -403,7 +402,7 @@ impl Pipeline {
         }
         let meter = self.client.meter();
         let user = meter.map(|_| self.client.user());
-        let room = matches!(self.upstream, Some(Upstream::Local(_))).then_some(&self.room);
+        let room = (self.owner() == ServedBy::Here).then_some(&self.room);
         let by = Publisher { meter, user: user.as_ref(), room };
         let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now));
         let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
@@ -411,26 +410,22 @@ impl Pipeline {
         admitted
     }
 
-    /// Waits for the user's turn, if this node owns the room and the publish may be expensive.
-    async fn take_turn(&mut self, publish: &Publish) -> Result<Option<Turn>, Exceeded> {
-        if !matches!(self.upstream, Some(Upstream::Local(_))) || !needs_turn(publish) {
-            return Ok(None);
+    /// Checks the owner's limits, and remembers a refusal.
+    async fn admit_at_owner(&mut self, publish: &Publish, arrived: Instant) -> Result<Admitted, Error> {
+        if self.denial().is_none() {
+            self.denied = None;
         }
-        // Boxed, because an idle client's task is as large as its largest future.
-        let turn = Box::pin(self.client.rooms.limiter.work.admit_write(self.client.user())).await;
-        self.limited =
-            turn.as_ref().err().and_then(|exceeded| Some((*exceeded, exceeded.until(Instant::now())?)));
-        turn
-    }
-
-    /// Checks the limits of customers, if this node owns the room.
-    async fn admit_customer(&mut self, publish: &Publish, arrived: Instant) -> Result<Reservation, Error> {
-        let Some(Upstream::Local(upstream)) = &self.upstream else { return Ok(Reservation::default()) };
-        let (room, identity) = (&*upstream.room, self.client.identity());
-        let earlier = self.denial();
-        room.admit_publish(&identity, publish, arrived, earlier).await.map_err(|denied| {
-            self.denied = Some(Box::new(denied.denial));
-            denied.error
+        let upstream = self.upstream.as_mut().expect("a publish has found its upstream");
+        let admitted = upstream.admit(publish, arrived, self.denied.as_deref()).await;
+        admitted.map_err(|refusal| match refusal {
+            Unadmitted::Work(exceeded) => {
+                self.limited = exceeded.until(Instant::now()).map(|until| (exceeded, until));
+                exceeded.into()
+            }
+            Unadmitted::Customer(denial, error) => {
+                self.denied = Some(denial);
+                *error
+            }
         })
     }
 
@@ -457,16 +452,9 @@ impl Pipeline {
 
     /// Hands a publish to the upstream. Waits while the owner's queue is full, until a publish in flight is overdue.
     async fn submit(&mut self, publish: Publish, answer: InFlight) {
-        let Self { upstream, client, window, timer, armed, .. } = self;
-        let submitting = async {
-            match upstream {
-                Some(Upstream::Local(upstream)) => upstream.publish(client, publish, answer).await,
-                Some(Upstream::Remote(upstream)) => upstream.publish(publish, answer).await,
-                // Unreachable: `ensure_upstream` found an upstream.
-                None => answer.give(Err(errors::no_owner())),
-            }
-        };
-        tokio::pin!(submitting);
+        let Self { upstream, window, timer, armed, .. } = self;
+        let mut submitting =
+            upstream.as_mut().expect("a publish has found its upstream").publish(publish, answer);
         loop {
             let overdue = async {
                 match armed {

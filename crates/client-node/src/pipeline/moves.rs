@@ -6,16 +6,19 @@
 
 use std::time::Duration;
 
+use futures::future::Either;
 use roomkeeper_protocol::{Command, Create, Error, OwnerHint, Placement, Push};
 use roomkeeper_relay::RelayError;
 use roomkeeper_rooms::host::{Owner, Tenure};
+use roomkeeper_rooms::metrics::ServedBy;
 use roomkeeper_rooms::router::{OWNERSHIP_ENDS, route_after};
-use roomkeeper_rooms::{Call, CallError, Deadline, errors};
+use roomkeeper_rooms::{Call, CallError, Deadline, RoomHandle, errors};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::upstream::{LocalUpstream, Upstream};
+use super::requests::ask;
+use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Upstream};
 use super::{Flow, Pipeline};
 use crate::client::{Client, Responder};
 
@@ -39,15 +42,17 @@ impl Pipeline {
         &self,
         stale: Option<Tenure>,
         deadline: Deadline,
-    ) -> impl Future<Output = Result<Upstream, Error>> + use<> {
+    ) -> impl Future<Output = Result<Box<dyn Upstream>, Error>> + use<> {
         let (client, relays, room) = (self.client.clone(), self.relays.clone(), self.room.clone());
         let shard = self.life().map(|life| life.shard);
         async move {
-            let (rooms, relays, room) = (&client.rooms, &relays, &room);
-            let local = |room, _| async move { Ok::<_, Error>(Upstream::Local(LocalUpstream::new(room))) };
+            let rooms = &client.rooms;
+            let relays = &relays;
+            let room = &room;
+            let local = |room, _| async move { Ok::<_, Error>(Either::Left(RoomHandle::from(room))) };
             let remote = |owner: Owner, _| async move {
                 tokio::select! {
-                    upstream = relays.upstream(room, owner.clone()) => upstream.map(Upstream::Remote),
+                    relay = relays.relay(&owner) => Ok(Either::Right((relay?, owner.clone()))),
                     // Nothing is sent yet, so there is no reason to wait for a former owner.
                     () = route_after(rooms.host.as_ref(), owner.shard, owner.epoch) => {
                         Err(RelayError::Unsent("the room has another owner".to_owned()))
@@ -61,12 +66,18 @@ impl Pipeline {
                 shard,
                 ..Call::new(room, deadline)
             };
-            rooms.call(call, local, remote).await.map_err(|error| match error {
+            let found = rooms.call(call, local, remote).await.map_err(|error| match error {
                 CallError::Failed(failure) => failure.error,
                 CallError::Misdirected(route) => {
                     // The relaying node learns whom to ask.
                     client.push(Push::Moved(rooms.owner_hint(room, &route)));
                     errors::not_owner(rooms.host.identity().node)
+                }
+            })?;
+            Ok(match found {
+                Either::Left(here) => LocalUpstream::boxed(client.clone(), here),
+                Either::Right((relay, owner)) => {
+                    LinkedUpstream::boxed(client.clone(), relay, room.clone(), owner)
                 }
             })
         }
@@ -85,29 +96,24 @@ impl Pipeline {
             return Some((create, responder));
         }
         let rooms = self.client.rooms.clone();
-        let placing = async {
-            match create.placement {
-                Some(Placement::LeastLoaded) => {
-                    rooms.router.place(&self.room, deadline.owner).await.map(Some)
-                }
-                _ => Ok(None),
-            }
+        let placed = match create.placement {
+            Some(Placement::LeastLoaded) => rooms.router.place(&self.room, deadline.owner).await.map(Some),
+            _ => Ok(None),
         };
-        let shard = match placing.await {
+        let shard = match placed {
             Ok(shard) => shard,
             Err(error) => {
                 responder.answer(Err(error));
                 return None;
             }
         };
-        let is_elsewhere =
-            |upstream: &&mut Upstream| shard.is_some_and(|shard| upstream.tenure().shard != shard);
-        if let Some(upstream) = self.upstream.as_mut().filter(is_elsewhere) {
+        let present = self.upstream.as_ref().map(|upstream| upstream.status().tenure.shard);
+        if shard.zip(present).is_some_and(|(placed, present)| placed != present) {
             if self.client.is_bound {
                 self.create_elsewhere(Command::Create(create), responder, deadline).await;
                 return None;
             }
-            upstream.give_up();
+            self.tell(Notice::Superseded);
             Box::pin(self.lose()).await;
         }
         Some((create, responder))
@@ -116,17 +122,15 @@ impl Pipeline {
     /// Creates the room in its new shard. A bound client gets the reply before it hears that its room has moved.
     async fn create_elsewhere(&mut self, command: Command, responder: Responder, deadline: Deadline) {
         responder.answer(match self.connect(None, deadline).await {
-            Ok(Upstream::Local(mut upstream)) => upstream.execute(&self.client, command, deadline).await,
-            Ok(Upstream::Remote(mut upstream)) => {
-                let created = upstream.call(command).await;
-                upstream.abandon();
+            Ok(mut upstream) => {
+                let reply = ask(&self.client, &mut *upstream, command, deadline).await;
+                let created = reply.await.unwrap_or_else(|_| Err(errors::no_owner()));
+                upstream.tell(Notice::Abandoned);
                 created
             }
             Err(error) => Err(error),
         });
-        if let Some(upstream) = &mut self.upstream {
-            upstream.give_up();
-        }
+        self.tell(Notice::Superseded);
     }
 }
 
@@ -145,9 +149,9 @@ impl Pipeline {
     /// closed.
     pub(crate) async fn lose(&mut self) -> Flow {
         let Some(mut upstream) = self.upstream.take() else { return Flow::On };
-        if matches!(upstream, Upstream::Remote(_)) && self.leaving.is_none() && self.is_unused() {
+        if upstream.owner() != ServedBy::Here && self.leaving.is_none() && self.is_unused() {
             // The next command finds the next owner.
-            upstream.abandon();
+            upstream.tell(Notice::Abandoned);
             return Flow::On;
         }
         let deadline = Instant::now() + SETTLE_TIMEOUT;
@@ -157,18 +161,18 @@ impl Pipeline {
             // What was proposed in time may still be committed.
             drop(timeout_at(deadline, self.window.settled()).await);
         }
-        let is_refused = self.window.outage().is_some() && keeps_room(&upstream);
+        let is_refused = self.window.outage().is_some() && keeps_room(&*upstream);
         let moved = !upstream.is_current() && !is_refused;
         let resend = moved && !self.client.is_relay;
         let in_flight = self.window.first_deadline().is_some();
         let fenced = (self.window.is_fenced() || (in_flight && !resend)) && !self.fence_told;
         self.fence_told |= fenced;
         self.arm(None);
-        if resend && !fenced && self.can_resume(&upstream) {
-            self.resume_after(&upstream);
+        if resend && !fenced && self.can_resume(&*upstream) {
+            self.resume_after(&mut *upstream);
         } else {
             let received = self.receives();
-            upstream.end_views(self.unsubscribe());
+            upstream.tell(Notice::Unwatched(&self.unsubscribe()));
             if is_refused {
                 // Before `moved`, so that a relaying node learns the cause and does not resend.
                 self.window.give_up();
@@ -176,8 +180,8 @@ impl Pipeline {
             // A bound client would report `moved` instead of the outage. Closing its socket is enough.
             let needs_hint = if self.client.is_bound { !is_refused } else { received || fenced };
             if self.leaving.is_none() && needs_hint {
-                let stale = moved.then(|| upstream.tenure());
-                let hint = match upstream.hint() {
+                let stale = moved.then(|| upstream.status().tenure);
+                let hint = match upstream.status().hint {
                     Some(hint) => hint,
                     None => find_owner(&self.client, &self.room, stale, deadline).await,
                 };
@@ -188,12 +192,10 @@ impl Pipeline {
             // After `moved`, so that a relaying node brings them to the next owner.
             self.window.give_up();
         }
-        upstream.abandon();
-        if let Upstream::Remote(upstream) = &upstream
-            && (in_flight || self.window.is_fenced())
-        {
+        upstream.tell(Notice::Abandoned);
+        if in_flight || self.window.is_fenced() {
             // That node takes no more publishes of the room before a leave, and may own it again. No join of the client reaches it.
-            upstream.begin_anew();
+            upstream.tell(Notice::Reopened);
         }
         if self.client.is_bound {
             if !resend {
@@ -202,7 +204,7 @@ impl Pipeline {
             self.leaving.get_or_insert(Instant::now() + LINGER);
         }
         if resend && in_flight {
-            self.resend(upstream.tenure()).await;
+            self.resend(upstream.status().tenure).await;
         }
         Flow::On
     }
@@ -227,8 +229,7 @@ impl Pipeline {
             }
         }
         match &mut self.upstream {
-            Some(Upstream::Remote(upstream)) => upstream.begin_anew(),
-            Some(Upstream::Local(_)) => {}
+            Some(upstream) => upstream.tell(Notice::Reopened),
             None => {
                 self.window.give_up();
                 if !std::mem::replace(&mut self.fence_told, true) && !self.client.is_bound {
@@ -252,8 +253,9 @@ impl Pipeline {
 }
 
 /// Whether the upstream's node still owns the room. An owner that fences a relay sends a `moved` that names itself.
-fn keeps_room(upstream: &Upstream) -> bool {
-    upstream.is_current() || upstream.hint().is_some_and(|hint| hint.epoch == upstream.tenure().epoch)
+fn keeps_room(upstream: &dyn Upstream) -> bool {
+    upstream.is_current()
+        || upstream.status().hint.is_some_and(|hint| hint.epoch == upstream.status().tenure.epoch)
 }
 
 async fn stopped_for(stop: &CancellationToken, time: Duration) {

@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 use super::admit::Urgent;
 use super::exemption::Exemption;
 use super::joins::Joined;
-use super::relays::RelayPool;
+use super::upstream::RelayPool;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::client::{Client, Outgoing, Responder};
 use crate::limits::CheckedPublishes;

@@ -2,22 +2,17 @@
 //! at the relay. A slow search continues in its own task.
 
 use std::borrow::Cow;
-use std::time::Duration;
+use std::sync::Arc;
 
 use roomkeeper_identity::is_of_another;
-use roomkeeper_protocol::{Command, Effect, Error, Links, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, Links, Reply, RoomRef};
 use roomkeeper_rooms::{Deadline, ViewId, errors};
-use tokio::time::{Instant, timeout};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::Pipeline;
-use super::upstream::Upstream;
-use crate::client::Responder;
-
-/// How long a search may hold up the commands behind it. After that it no longer follows its room to the next owner.
-const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
-
-/// The responder of a command that the upstream could not serve, and that goes to the room's next owner.
-pub(super) type Unanswered = Option<Responder>;
+use super::upstream::{Unanswered, Upstream};
+use crate::client::{Client, Responder};
 
 impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
@@ -90,7 +85,8 @@ impl Pipeline {
             if !deadline.allows_retry() {
                 return unanswered.answer(Err(errors::no_owner()));
             }
-            (responder, stale) = (unanswered, self.upstream.as_ref().map(Upstream::tenure));
+            responder = unanswered;
+            stale = self.upstream.as_ref().map(|upstream| upstream.status().tenure);
             Box::pin(self.lose()).await;
         }
     }
@@ -111,19 +107,12 @@ impl Pipeline {
 
     /// Runs a command that this node makes in the client's name.
     pub(super) async fn call(&mut self, command: Command, deadline: Deadline) -> Result<Reply, Error> {
-        match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream.execute(&self.client, command, deadline).await,
-            Some(Upstream::Remote(upstream)) => upstream.call(command).await,
-            None => Err(errors::no_owner()),
-        }
+        let upstream = self.upstream.as_deref_mut().ok_or_else(errors::no_owner)?;
+        let reply = ask(&self.client, upstream, command, deadline).await;
+        reply.await.unwrap_or_else(|_| Err(errors::no_owner()))
     }
 
-    async fn execute(
-        &mut self,
-        command: Command,
-        mut responder: Responder,
-        deadline: Deadline,
-    ) -> Unanswered {
+    async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
         let properties = command.properties();
         if properties.messages > 0
             && let Err(exceeded) = self.admit(properties.messages, Instant::now())
@@ -131,53 +120,36 @@ impl Pipeline {
             responder.answer(Err(exceeded.into()));
             return None;
         }
-        let upstream = match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream,
-            Some(Upstream::Remote(upstream)) => {
-                upstream.ask(command, responder).await;
-                return None;
-            }
-            None => return Some(responder),
-        };
-        let command = match command {
-            Command::Commit(commit) if commit.lazy => {
-                let answer = move |ok: Result<_, Error>| responder.answer(ok.map(Reply::Commit));
-                upstream.room.clone().commit_lazily(&self.client.identity(), commit, answer).await;
-                return None;
-            }
-            command => command,
-        };
-        let is_repeatable = properties.is_repeatable() && !self.client.is_relay;
-        let mut reply = if matches!(command, Command::Search(_)) {
-            let mut search = upstream.read_detached(&self.client, command, deadline);
-            let Ok(reply) = timeout(SEARCH_HOLD_UP_MAX, &mut search).await else {
-                // Searches have their own queue, and must not keep other reads out while they wait in it.
-                responder.slot = None;
-                self.client.rooms.spawn_for_client(async move { responder.answer(search.await) });
-                return None;
-            };
-            reply
-        } else {
-            upstream.execute(&self.client, command, deadline).await
-        };
-        if properties.effect == Effect::Read && reply.is_ok() && !upstream.is_current() {
-            // This node may have been paused since it read.
-            reply = Err(errors::no_owner());
+        match &mut self.upstream {
+            Some(upstream) => upstream.execute(command, responder, deadline).await,
+            None => Some(responder),
         }
-        if let Err(error) = &reply
-            && deadline.allows_retry()
-            && upstream.has_moved(error, is_repeatable).await
-        {
-            return Some(responder);
-        }
-        responder.answer(reply);
-        None
     }
 
     /// A mirror and a line take other ways to the owner, and must not overtake a `create` or a `grant` on the client's channel.
     pub(super) async fn await_earlier_commands(&mut self) {
-        if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
-            upstream.await_replies().await;
+        let Some(upstream) = self.upstream.as_deref_mut() else { return };
+        let status = upstream.status();
+        if status.owes_reply || status.owes_view {
+            let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
+            let reply = ask(&self.client, upstream, Command::Life(RoomRef::default()), deadline).await;
+            // Any answer shows that they are done.
+            drop(self.reply(reply).await);
         }
     }
+}
+
+/// Sends a command in the client's name, and returns where its reply arrives.
+pub(super) async fn ask(
+    client: &Arc<Client>,
+    upstream: &mut dyn Upstream,
+    command: Command,
+    deadline: Deadline,
+) -> oneshot::Receiver<Result<Reply, Error>> {
+    let (sender, reply) = oneshot::channel();
+    let responder = Responder::internal(client.clone(), move |reply| drop(sender.send(reply)));
+    if let Some(unanswered) = upstream.execute(command, responder, deadline).await {
+        unanswered.answer(Err(errors::no_owner()));
+    }
+    reply
 }

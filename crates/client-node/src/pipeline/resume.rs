@@ -18,7 +18,7 @@ use super::Pipeline;
 use super::admit::admit_resumption;
 use super::joins::Served;
 use super::resumption::{Failure, Resumption, Verdict};
-use super::upstream::Upstream;
+use super::upstream::{Notice, Upstream};
 use crate::client::{NewValue, Responder};
 
 /// The pause after a refusal that names none.
@@ -55,16 +55,16 @@ impl Resuming {
 
 impl Pipeline {
     /// Whether the client receives something of the room, and all of it can outlast this upstream.
-    pub(super) fn can_resume(&self, lost: &Upstream) -> bool {
+    pub(super) fn can_resume(&self, lost: &dyn Upstream) -> bool {
         self.receives()
             && !self.client.is_bound
             && !matches!(self.served(), Some(Served::Upstream))
             // Its reply could follow a newer value.
-            && !lost.awaits_view()
+            && !lost.status().owes_view
     }
 
     /// Begins to resume, or begins again after a second loss.
-    pub(super) fn resume_after(&mut self, lost: &Upstream) {
+    pub(super) fn resume_after(&mut self, lost: &mut dyn Upstream) {
         let now = Instant::now();
         let views = self.client.watches.release(&self.room);
         let mut resumption = match self.resuming.take() {
@@ -76,8 +76,8 @@ impl Pipeline {
             return;
         }
         let verdict = resumption.on_loss(views.iter().cloned(), now);
-        lost.end_views(views);
-        self.resuming = Some(Box::new(Resuming { resumption, tenure: lost.tenure(), wait: None }));
+        lost.tell(Notice::Unwatched(&views));
+        self.resuming = Some(Box::new(Resuming { resumption, tenure: lost.status().tenure, wait: None }));
         self.follow(verdict);
     }
 
@@ -197,7 +197,10 @@ impl Pipeline {
     }
 
     /// Waits for the reply to a request of this node, unless the upstream is lost first.
-    async fn reply(&mut self, reply: oneshot::Receiver<Result<Reply, Error>>) -> Result<Reply, Error> {
+    pub(super) async fn reply(
+        &mut self,
+        reply: oneshot::Receiver<Result<Reply, Error>>,
+    ) -> Result<Reply, Error> {
         let upstream = self.upstream.as_mut().expect("the request went to an upstream");
         tokio::select! {
             biased;

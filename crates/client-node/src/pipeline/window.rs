@@ -12,11 +12,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode, Publish, Reply};
-use roomkeeper_rooms::customers::Reservation;
 use roomkeeper_rooms::errors::{self, Outage};
 use roomkeeper_rooms::host::Sequence;
-use roomkeeper_rooms::limits::Turn;
-use roomkeeper_telemetry::Trace;
+use roomkeeper_rooms::{Admitted, Proposal};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -73,7 +71,7 @@ impl Window {
         responder: Responder,
         deadline: Instant,
         publish: Publish,
-        reservation: Reservation,
+        admitted: Admitted,
     ) -> Option<InFlight> {
         let mut state = self.state.lock();
         if state.fenced.is_some() {
@@ -92,12 +90,8 @@ impl Window {
             window: Some(self.clone()),
             number,
             round,
-            arrived,
-            deadline,
-            sequence,
-            trace,
-            reservation,
-            turn: None,
+            proposal: Proposal { arrived, deadline, sequence, trace },
+            admitted,
         })
     }
 
@@ -118,12 +112,8 @@ impl Window {
                 window: Some(self.clone()),
                 number: *number,
                 round,
-                arrived: pending.responder.taken(),
-                deadline,
-                sequence,
-                trace,
-                reservation: Reservation::default(),
-                turn: None,
+                proposal: Proposal { arrived: pending.responder.taken(), deadline, sequence, trace },
+                admitted: Admitted::default(),
             };
             (pending.publish.clone(), answer)
         });
@@ -298,30 +288,17 @@ pub(crate) struct InFlight {
     window: Option<Arc<Window>>,
     number: u64,
     round: u64,
-    pub(super) arrived: Instant,
-    /// After this time the client is told `timeout`.
-    pub(super) deadline: Instant,
-    pub(super) sequence: Sequence,
-    pub(super) trace: Trace,
-    /// Held until the log has decided, even if the client was told `timeout` before.
-    reservation: Reservation,
-    /// Held for as long.
-    turn: Option<Turn>,
+    pub(super) proposal: Proposal,
+    admitted: Admitted,
 }
 
 impl InFlight {
-    pub(super) fn holding(mut self, turn: Option<Turn>) -> Self {
-        self.turn = turn;
-        self
-    }
-
     pub(crate) fn give(mut self, result: Result<Reply, Error>) {
         self.complete(|| result);
     }
 
     fn complete(&mut self, result: impl FnOnce() -> Result<Reply, Error>) {
-        drop(std::mem::take(&mut self.reservation));
-        self.turn = None;
+        drop(std::mem::take(&mut self.admitted));
         if let Some(window) = self.window.take() {
             window.complete((self.round, self.number), result());
         }

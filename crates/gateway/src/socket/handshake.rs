@@ -77,7 +77,7 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         rooms.call(call, |here, _| async { Ok::<_, Error>(Ok(here)) }, |owner, _| async { Ok(Err(owner)) });
     let owner: Owner = match found.await {
         Ok(Ok(here)) => {
-            return Ok(accepting.serve(who, Scope::Bound { room, here: Some(here) }, Purpose::Serve));
+            return Ok(accepting.serve(who, Scope::Bound { room, here: Some(here.into()) }, Purpose::Serve));
         }
         Ok(Err(owner)) => owner,
         Err(CallError::Misdirected(route)) => return Ok(misdirected(rooms.host.as_ref(), &route)),

@@ -83,7 +83,7 @@ enum Reason {
 
 /// The bytes of an admitted command. Drop it when the command has its outcome.
 #[derive(Default)]
-pub struct Reservation(Option<Box<Reserved>>);
+pub(crate) struct Reservation(Option<Box<Reserved>>);
 
 struct Reserved {
     ledger: Arc<Ledger>,

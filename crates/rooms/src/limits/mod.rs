@@ -39,10 +39,10 @@ pub use files::{FilePermit, SHARD_FLIGHT_BYTES};
 pub use replies::{Charge, REPLY_BYTES, reply_size};
 pub(crate) use replies::{hit_size, item_size, member_size, room_size};
 pub(crate) use searches::SearchQueue;
-pub use shares::QueueShare;
-pub use turns::Turn;
-pub(crate) use work::{Bill, WorkAccounts};
-pub use work::{Payer, needs_turn};
+pub(crate) use shares::QueueShare;
+pub(crate) use turns::Turn;
+pub use work::Payer;
+pub(crate) use work::{Bill, WorkAccounts, needs_turn};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -213,7 +213,7 @@ impl Limiter {
     }
 
     /// A user's share of a shard's queue. `None`: work has no limit.
-    pub fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
+    pub(crate) fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
         self.work.is_limited().then(|| self.shares.of(shard, user))
     }
 

@@ -22,7 +22,7 @@ pub(super) struct QueueShares(Mutex<HashMap<(ShardId, UserId), QueueShare>>);
 
 /// One user's share of one shard's queue.
 #[derive(Clone)]
-pub struct QueueShare(Arc<Semaphore>);
+pub(crate) struct QueueShare(Arc<Semaphore>);
 
 impl QueueShares {
     pub(super) fn of(&self, shard: ShardId, user: &UserId) -> QueueShare {
@@ -40,7 +40,7 @@ impl QueueShares {
 
 impl QueueShare {
     /// Waits for a place, which is held until the log has decided. Cancel-safe.
-    pub async fn enter(&self, publish: &Publish) -> OwnedSemaphorePermit {
+    pub(crate) async fn enter(&self, publish: &Publish) -> OwnedSemaphorePermit {
         let bytes: usize = publish.messages.iter().map(roomkeeper_protocol::NewMessage::content_size).sum();
         self.enter_sized((publish.messages.len(), bytes)).await
     }

@@ -45,7 +45,7 @@ struct State {
 }
 
 /// The right to run one command, until this is dropped. Drop it after the command is charged.
-pub struct Turn {
+pub(crate) struct Turn {
     queue: Arc<Queue>,
     number: u64,
 }

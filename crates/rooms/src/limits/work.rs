@@ -58,7 +58,7 @@ impl Payer {
 }
 
 /// Whether a publish may be expensive because of its targets. The one target of a single edit is not.
-pub fn needs_turn(publish: &Publish) -> bool {
+pub(crate) fn needs_turn(publish: &Publish) -> bool {
     let kind = publish.kind();
     kind == ItemKind::Redaction || (kind == ItemKind::Edit && publish.messages.len() > 1)
 }
@@ -170,7 +170,7 @@ impl WorkAccounts {
     }
 
     /// The same for a watch, which takes no turn.
-    pub fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
+    pub(crate) fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
         self.check_debt(self.read_debt(payer, now))
     }
 
@@ -199,7 +199,7 @@ impl WorkAccounts {
     }
 
     /// Waits until the user may make a publish that [needs a turn](needs_turn). Keep the turn until the log has decided.
-    pub async fn admit_write(&self, user: UserId) -> Result<Option<Turn>, Exceeded> {
+    pub(crate) async fn admit_write(&self, user: UserId) -> Result<Option<Turn>, Exceeded> {
         self.take_turn(Account { user, is_heavy: false }).await
     }
 

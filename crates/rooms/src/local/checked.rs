@@ -17,23 +17,18 @@ use crate::errors;
 use crate::host::{Completion, Sequence};
 
 /// The sender's side of a publish.
-pub struct Waiter {
-    /// When the command arrived.
-    pub arrived: Instant,
-    /// When the sender is told `timeout`.
-    pub deadline: Instant,
-    /// Keeps the sender's order.
-    pub sequence: Sequence,
-    /// Records the stages.
-    pub trace: Trace,
-    /// Gets the outcome.
-    pub reply: Reply,
+pub(crate) struct Waiter {
+    pub(crate) arrived: Instant,
+    pub(crate) deadline: Instant,
+    pub(crate) sequence: Sequence,
+    pub(crate) trace: Trace,
+    pub(crate) reply: Reply,
 }
 
 impl LocalRoom {
     /// Whether a publish must take [`LocalRoom::enter_checks`]. That is also so if its check was just removed, and an earlier publish
     /// still waits there.
-    pub fn is_checked(&self, identity: &Identity) -> bool {
+    pub(crate) fn is_checked(&self, identity: &Identity) -> bool {
         let checks = &self.rooms.checks;
         let has_earlier = || self.learned.in_checks.get().is_some_and(|earlier| !earlier.is_empty());
         checks.is_in_use()
@@ -43,7 +38,7 @@ impl LocalRoom {
     }
 
     /// Queues a publish or a hold for the checks, which propose it if they accept it. Waits while their queue is full.
-    pub async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
+    pub(crate) async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
         let Waiter { arrived, deadline, sequence, trace, reply } = waiter;
         trace.end_stage("route");
         let room = self.clone();

@@ -92,7 +92,7 @@ impl LocalRoom {
 
     /// The options with which a publish creates the room, if it may. They are needed even if the room exists now, because it may be
     /// deleted before the publish is applied.
-    pub fn options_if_missing(&self, identity: &Identity, publish: &Publish) -> Option<RoomOptions> {
+    pub(crate) fn options_if_missing(&self, identity: &Identity, publish: &Publish) -> Option<RoomOptions> {
         let is_change = publish.messages.first().is_some_and(|new| new.kind() != ItemKind::Message);
         (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
             .then(|| self.own_options())
@@ -116,7 +116,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable`, …
-    pub async fn open(&self, identity: &Identity, life: Option<LifeId>) -> Result<RoomInfo, Error> {
+    pub(crate) async fn open(&self, identity: &Identity, life: Option<LifeId>) -> Result<RoomInfo, Error> {
         if let Some(info) = self.find(life).await? {
             return Ok(info);
         }

@@ -71,7 +71,7 @@ impl LocalRoom {
     }
 
     /// Queues a commit that may wait for a log entry to share, and returns. `answer` gets the result of [`LocalRoom::commit`].
-    pub async fn commit_lazily(
+    pub(crate) async fn commit_lazily(
         self: Arc<Self>,
         identity: &Identity,
         commit: Commit,

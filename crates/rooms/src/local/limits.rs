@@ -16,11 +16,9 @@ use crate::host::View;
 const MEASURE_WAIT: Duration = Duration::from_secs(2);
 
 /// A command that a limit refuses.
-pub struct Denied {
-    /// For the sender.
-    pub error: Error,
-    /// For the publishes behind it.
-    pub denial: Denial,
+pub(crate) struct Denied {
+    pub(crate) error: Error,
+    pub(crate) denial: Denial,
 }
 
 /// The ids by which the room recognises a command that it has carried out.
@@ -38,7 +36,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `rate_limited`; `too_large`: the rooms store as much as they may.
-    pub async fn admit_publish(
+    pub(crate) async fn admit_publish(
         &self,
         identity: &Identity,
         publish: &Publish,

@@ -43,7 +43,7 @@ use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
 pub use app_rows::RowsQuery;
-pub use checked::Waiter;
+pub(crate) use checked::Waiter;
 pub(crate) use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
@@ -122,7 +122,7 @@ impl LocalRoom {
     }
 
     /// Whether a command found the room to be in another shard, which `Router` then knows.
-    pub fn is_elsewhere(&self) -> bool {
+    pub(crate) fn is_elsewhere(&self) -> bool {
         self.learned.is_elsewhere.load(Ordering::Acquire)
     }
 
@@ -146,7 +146,7 @@ impl LocalRoom {
 
     /// Whether a command that failed with `error` must go to the room's next owner: this node has lost the room, and
     /// either did nothing or the command may be repeated.
-    pub async fn has_moved(&self, error: &Error, is_repeatable: bool) -> bool {
+    pub(crate) async fn has_moved(&self, error: &Error, is_repeatable: bool) -> bool {
         self.is_elsewhere()
             || (is_repeatable
                 && error.code == ErrorCode::Unavailable
@@ -227,7 +227,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// As the command.
-    pub async fn execute(
+    pub(crate) async fn execute(
         &self,
         (identity, from): (&Identity, Option<IpAddr>),
         command: Command,

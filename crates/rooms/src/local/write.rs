@@ -125,7 +125,7 @@ impl LocalRoom {
 
     /// Hands a command to the shard's log; a publish goes through the room's app first, if there is one. Waits while the queue is full.
     /// After `deadline` the outcome is ignored.
-    pub async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
+    pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
         done.trace().end_stage("route");
         self.propose_checked(command, deadline, done).await;
     }
@@ -143,7 +143,7 @@ impl LocalRoom {
     }
 
     /// The log's form of a publish.
-    pub fn publish_command(
+    pub(crate) fn publish_command(
         &self,
         identity: &Identity,
         publish: Publish,
@@ -190,7 +190,7 @@ impl LocalRoom {
     }
 
     /// Turns the outcome of a publish of `messages` messages into its reply, and counts it.
-    pub fn published(&self, outcome: Outcome, messages: usize) -> Result<PublishOk, Error> {
+    pub(crate) fn published(&self, outcome: Outcome, messages: usize) -> Result<PublishOk, Error> {
         let ok = match outcome {
             Outcome::Published { epoch, offsets, duplicates, answers, .. } => {
                 let answer = |answer: Option<_>| answer.unwrap_or(Bytes::from_static(b"null"));

@@ -30,7 +30,7 @@ impl Recipient {
 }
 
 /// A join to a room of this node, with all that it has read. The feed has whatever follows that.
-pub struct Opened {
+pub(crate) struct Opened {
     pub(crate) start: Start,
     pub(crate) subscriber: Subscriber,
     room: LocalRoom,
@@ -70,7 +70,7 @@ impl Opened {
     ///
     /// # Errors
     /// As [`LocalRoom::life_to_join`] too.
-    pub async fn of_join(
+    pub(crate) async fn of_join(
         room: &LocalRoom,
         identity: &Identity,
         join: &Join,
@@ -99,7 +99,7 @@ impl Opened {
     ///
     /// # Errors
     /// `rate_limited`: the room is full; the open holds cannot be read.
-    pub async fn serve_client(
+    pub(crate) async fn serve_client(
         mut self,
         identity: &Identity,
         member: MemberId,

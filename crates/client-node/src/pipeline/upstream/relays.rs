@@ -19,7 +19,6 @@ use roomkeeper_types::{NodeId, RoomName};
 use tokio::sync::{Notify, OnceCell, Semaphore};
 use tokio::time::sleep;
 
-use super::remote::RemoteUpstream;
 use crate::client::{Client, NewValue, Outgoing};
 
 /// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
@@ -59,10 +58,9 @@ impl RelayPool {
     ///
     /// # Errors
     /// The owner cannot be reached.
-    pub(crate) async fn upstream(self: &Arc<Self>, room: &RoomName, owner: Owner) -> Relayed<RemoteUpstream> {
+    pub(crate) async fn relay(self: &Arc<Self>, owner: &Owner) -> Relayed<Arc<Relay>> {
         let cell = self.cell(owner.node);
-        let relay = cell.get_or_try_init(|| Relay::open(&self.client, &owner)).await?;
-        Ok(RemoteUpstream::new(self.client.clone(), relay.clone(), room.clone(), owner))
+        cell.get_or_try_init(|| Relay::open(&self.client, owner)).await.cloned()
     }
 
     /// The cell of the node's channel, emptied if the channel has ended.

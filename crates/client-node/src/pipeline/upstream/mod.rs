@@ -1,0 +1,119 @@
+//! The wall between a pipeline and its room's owner.
+//!
+//! - `local`: this node owns the room.
+//! - `linked`: another node does. `relays`: the client's channels to such nodes.
+
+mod linked;
+mod local;
+mod relays;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use roomkeeper_protocol::{Command, Join, OwnerHint, Publish, Watch};
+use roomkeeper_rooms::customers::Denial;
+use roomkeeper_rooms::host::Tenure;
+use roomkeeper_rooms::metrics::ServedBy;
+use roomkeeper_rooms::subscription::DeliveredFrom;
+use roomkeeper_rooms::{Admitted, Deadline, Unadmitted, ViewId};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::window::InFlight;
+use crate::client::{Attempt, Responder};
+
+pub(super) use linked::LinkedUpstream;
+pub(super) use local::LocalUpstream;
+pub(super) use relays::RelayPool;
+
+/// The responder of a command that the upstream could not serve, and that goes to the room's next owner.
+pub(super) type Unanswered = Option<Responder>;
+
+/// The result of a join. `None`: it was refused. The responder comes back unanswered if the owner is lost, so that the next one can be asked.
+pub(super) type Joining<T> = Result<Option<T>, Responder>;
+
+/// One client's ordered way to one ownership of a room.
+///
+/// - Commands and notices reach the owner in the order of the calls. A future resolves when the next command may follow.
+/// - Each responder is answered once, or is returned.
+/// - Nothing is sent to another owner. The pipeline decides that.
+pub(super) trait Upstream: Send {
+    /// The node that owns the room.
+    fn owner(&self) -> ServedBy;
+
+    /// Whether it is usable, as far as this node knows.
+    fn is_current(&self) -> bool;
+
+    fn status(&self) -> Status;
+
+    /// Resolves when it is lost. Cancel-safe.
+    fn lost(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Applies the owner's limits to a new publish. `earlier` refused the publish before it.
+    fn admit<'a>(
+        &'a mut self,
+        publish: &'a Publish,
+        arrived: Instant,
+        earlier: Option<&'a Denial>,
+    ) -> BoxFuture<'a, Result<Admitted, Unadmitted>>;
+
+    /// Waits only while the owner's queue is full.
+    fn publish(&mut self, publish: Publish, answer: InFlight) -> BoxFuture<'_, ()>;
+
+    /// Begins a subscription that ends with this upstream. `past` is where an earlier one of this connection began.
+    fn join<'a>(
+        &'a mut self,
+        join: &'a Join,
+        past: Option<DeliveredFrom>,
+        responder: Responder,
+    ) -> BoxFuture<'a, Joining<DeliveredFrom>>;
+
+    /// `responder` gets the view's first value, and the others come as pushes.
+    fn watch(
+        &mut self,
+        view: Arc<ViewId>,
+        attempt: Attempt,
+        watch: Watch,
+        responder: Responder,
+    ) -> BoxFuture<'_, Unanswered>;
+
+    /// Runs any other command.
+    fn execute(
+        &mut self,
+        command: Command,
+        responder: Responder,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Unanswered>;
+
+    /// Does not wait.
+    fn tell(&mut self, notice: Notice<'_>);
+}
+
+/// What an upstream knows of its owner.
+pub(super) struct Status {
+    pub(super) tenure: Tenure,
+    /// What that owner has said about the next one.
+    pub(super) hint: Option<OwnerHint>,
+    /// Whether it has yet to answer a command of [`Upstream::execute`].
+    pub(super) owes_reply: bool,
+    /// The same for a `watch` of the client.
+    pub(super) owes_view: bool,
+}
+
+/// A change at the client's node.
+pub(super) enum Notice<'a> {
+    /// These views have ended.
+    Unwatched(&'a [Arc<ViewId>]),
+    /// The subscription has ended.
+    Unsubscribed,
+    /// A mirror serves the client's subscription, if it has one. The upstream is lost when the token is cancelled.
+    Mirrored(Option<CancellationToken>),
+    /// The client's publishes begin anew. Another node that has refused one takes no more before this.
+    Reopened,
+    /// The room is served elsewhere, so the upstream counts as lost.
+    Superseded,
+    /// The pipeline gives it up, with any subscription.
+    Abandoned,
+    /// The same for an idle pipeline, which has none.
+    Released,
+}
