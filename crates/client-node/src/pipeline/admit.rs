@@ -61,7 +61,7 @@ impl Pipeline {
     ) -> Result<(), Error> {
         let (client, urgent) = (&*self.client, &*self.urgent);
         // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
-        let queue = match client.is_relay || self.leaving.is_some() {
+        let queue = match client.is_relay || self.machine.leaving().is_some() {
             true => None,
             false => client.rooms.read_queue(&self.room, *deadline).await,
         };

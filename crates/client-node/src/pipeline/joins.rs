@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use roomkeeper_protocol::{Command, Credit, Error, From, Heartbeat, Isolation, Join, Reply, RoomRef, Seen};
+use roomkeeper_protocol::{Command, Credit, Error, Heartbeat, Join, Reply, RoomRef, Seen};
 use roomkeeper_rooms::host::Route;
 use roomkeeper_rooms::metrics::ServedBy;
 use roomkeeper_rooms::mirror_wire::JoinAsk;
@@ -15,6 +15,7 @@ use roomkeeper_types::ShardId;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Pipeline;
+use super::machine::JoinRoute;
 use super::upstream::{Joining, Notice, Unanswered};
 use crate::client::{Outgoing, Responder};
 use crate::mirrors::{self, Followed, NewJoin};
@@ -40,20 +41,9 @@ struct Begun {
     served: Served,
 }
 
-/// Whether the owner sends a relayed client everything over its own channel. A held message must arrive before its confirmation, and two
-/// streams keep no common order. The membership of a range's reader ends with the range.
-fn is_served_by_owner(join: &Join) -> bool {
-    join.isolation == Isolation::Uncommitted || matches!(join.from, From::Range(..))
-}
-
 impl Pipeline {
     pub(super) fn served(&self) -> Option<&Served> {
         self.joined.as_ref()?.served.as_ref()
-    }
-
-    /// Whether a mirror serves this join, unless its client is bound to a room of this node.
-    pub(super) fn is_mirrored(&self, join: &Join) -> bool {
-        !is_served_by_owner(join) && !self.client.is_relay
     }
 
     /// Joins without an upstream, at whichever node owns the room.
@@ -81,14 +71,13 @@ impl Pipeline {
     pub(super) async fn join(&mut self, join: &Join, responder: Responder, deadline: Deadline) -> Unanswered {
         let taken = responder.taken();
         let past = self.past();
-        let is_mirrored = self.is_mirrored(join);
+        let route = self.machine.route(join);
         let joining = match &mut self.upstream {
-            // A node of ef52f7c sends such a join while it still replays the cluster's older formats.
-            Some(_) if self.client.is_relay && !is_served_by_owner(join) => {
+            Some(_) if route == JoinRoute::Refused => {
                 responder.answer(Err(errors::no_owner()));
                 Ok(None)
             }
-            Some(upstream) if is_mirrored && upstream.owner() != ServedBy::Here => {
+            Some(upstream) if route == JoinRoute::MirrorIfLinked && upstream.owner() != ServedBy::Here => {
                 let shard = upstream.status().tenure.shard;
                 self.await_earlier_commands().await;
                 let joining = self.join_mirror(shard, join, responder, deadline).await;
@@ -165,10 +154,8 @@ impl Pipeline {
             delivered.from = delivered.from.min(past.from);
         }
         self.joined = Some(Joined { delivered, has_credit: join.credit.is_some(), served: Some(served) });
-        // The client has yet to hear of a publish that became unknown during the join.
-        if self.client.is_relay || !self.window.is_fenced_since(taken) {
+        if self.machine.on_join(self.window.status(), taken) {
             self.window.reopen();
-            self.fence_told = false;
         }
     }
 
@@ -202,13 +189,8 @@ impl Pipeline {
     pub(super) async fn leave(&mut self, responder: Responder) {
         let is_relayed = self.is_relayed();
         let joined = self.joined.take();
-        // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
-        let starts_afresh =
-            joined.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
-        // A relaying node keeps its client's order itself.
-        if starts_afresh || self.client.is_relay {
+        if self.machine.on_leave(joined.is_some(), self.window.status(), responder.taken()) {
             self.window.reopen();
-            self.fence_told = false;
         }
         let served = joined.and_then(|joined| joined.served);
         let followed = match &served {

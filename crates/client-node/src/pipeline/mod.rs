@@ -4,12 +4,13 @@
 //! relay to its owner. When the room moves, the pipeline changes its upstream and resends the publishes in flight. A client that is
 //! bound to the room is closed soon afterwards.
 //!
-//! - `window`: the publishes in flight, and the rule that keeps their order.
+//! - `machine`: the decisions, without I/O. The other modules carry them out.
+//! - `publishes`: how a publish is admitted and sent. `window`: those in flight.
 //! - `admit`: how reads wait.
 //! - `requests`: all other commands. `joins`: the subscription.
 //! - `views`, `lines`, `first_value`: how watches begin and end. `exemption`: tokens that lose `manage`.
 //! - `upstream`: where commands go. `moves`: finding the owner, and following the room.
-//! - `resumption`, `resume`: continuing views under the next owner.
+//! - `resume`: continuing views under the next owner.
 //! - `multiplexer`: all pipelines of a client.
 
 mod admit;
@@ -17,11 +18,12 @@ mod exemption;
 mod first_value;
 mod joins;
 mod lines;
+mod machine;
 mod moves;
 mod multiplexer;
+mod publishes;
 mod requests;
 mod resume;
-mod resumption;
 mod upstream;
 mod views;
 mod window;
@@ -32,12 +34,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef};
+use roomkeeper_protocol::{CloseCode, Command, OwnerHint, Push};
 use roomkeeper_rooms::customers::Denial;
 use roomkeeper_rooms::errors::{self, Outage};
-use roomkeeper_rooms::limits::{Exceeded, Publisher};
+use roomkeeper_rooms::limits::Exceeded;
 use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::{Admitted, Deadline, RoomHandle, Unadmitted, ViewId};
+use roomkeeper_rooms::{RoomHandle, ViewId};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
@@ -45,9 +47,10 @@ use crate::client::{Client, Outgoing, Responder};
 use admit::Urgent;
 use exemption::Exemption;
 use joins::{Joined, Served};
+use machine::{Machine, Role};
 use resume::{Resuming, Waited};
 use upstream::{LocalUpstream, Notice, RelayPool, Upstream};
-use window::{InFlight, Window};
+use window::Window;
 
 pub(crate) use multiplexer::Multiplexer;
 
@@ -87,14 +90,10 @@ pub(crate) struct Pipeline {
     joined: Option<Joined>,
     /// Set while a view has yet to reach the next owner.
     resuming: Option<Box<Resuming>>,
+    machine: Machine,
     window: Arc<Window>,
-    /// Whether the client was told that the window is fenced.
-    fence_told: bool,
     /// The client's relays to other owners.
     relays: Arc<RelayPool>,
-    /// Set once a bound client knows that the room has moved. It is closed at this time, or later when all publishes in flight are
-    /// answered.
-    leaving: Option<Instant>,
     /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
     limited: Option<(Exceeded, Instant)>,
     /// The same for the limit of a customer, which lets retries of stored messages pass.
@@ -115,16 +114,22 @@ impl Pipeline {
     }
 
     fn with_relays(client: Arc<Client>, room: RoomName, relays: Arc<RelayPool>) -> Self {
+        let role = if client.is_relay {
+            Role::Relay
+        } else if client.is_bound {
+            Role::Bound
+        } else {
+            Role::Multiplexed
+        };
         Self {
             room,
             client,
+            machine: Machine::new(role),
             upstream: None,
             joined: None,
             resuming: None,
             window: Arc::default(),
-            fence_told: false,
             relays,
-            leaving: None,
             limited: None,
             denied: None,
             exemption: Arc::default(),
@@ -159,16 +164,6 @@ impl Pipeline {
         self.served().is_some() || self.resuming.is_some() || self.client.watches.has(&self.room)
     }
 
-    /// Whether a rate limit still refuses its publishes.
-    fn is_limited(&self) -> bool {
-        self.limited.is_some_and(|(_, until)| Instant::now() < until) || self.denial().is_some()
-    }
-
-    /// The limit of a customer that still refuses its publishes.
-    fn denial(&self) -> Option<&Denial> {
-        self.denied.as_deref().filter(|denial| denial.until.is_some_and(|until| Instant::now() < until))
-    }
-
     /// Gives up the upstream of an idle pipeline.
     fn release(&mut self) {
         self.tell(Notice::Released);
@@ -189,7 +184,7 @@ impl Pipeline {
 
     /// Whether nothing that the client sent or expects depends on the upstream, so that the pipeline can end.
     fn is_unused(&self) -> bool {
-        self.window.is_clear() && !self.receives_from_upstream()
+        self.window.status().is_clear() && !self.receives_from_upstream()
     }
 
     /// Whether another node has yet to answer a command, which a later join must not overtake.
@@ -202,7 +197,7 @@ impl Pipeline {
     pub(crate) async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
         if self.is_over() && Box::pin(self.lose()).await == Flow::End {
             // Before the client is closed.
-            let error = self.window.outage().map_or_else(errors::no_owner, Outage::error);
+            let error = self.window.status().outage.map_or_else(errors::no_owner, Outage::error);
             responder.answer(Err(error));
             return self.close();
         }
@@ -260,13 +255,13 @@ impl Pipeline {
     /// Whether a bound client still takes commands. After its room has moved it does so only briefly, or a client that
     /// ignores `moved` would stay.
     pub(crate) fn takes_commands(&self) -> bool {
-        self.leaving.is_none_or(|until| Instant::now() < until)
+        self.machine.leaving().is_none_or(|until| Instant::now() < until)
     }
 
     /// Whether the upstream must be given up: it is lost, or a publish was refused or has an unknown outcome.
     fn is_over(&self) -> bool {
         let Some(upstream) = &self.upstream else { return false };
-        !upstream.is_current() || self.window.is_broken() || (!self.fence_told && self.window.is_fenced())
+        !upstream.is_current() || self.machine.has_failed(self.window.status())
     }
 
     /// Waits for the next event. Cancel-safe.
@@ -278,14 +273,14 @@ impl Pipeline {
             match &mut self.upstream {
                 Some(upstream) => tokio::select! {
                     () = upstream.lost() => {}
-                    () = self.window.over(!self.fence_told) => {}
+                    () = self.window.failure(|window| self.machine.has_failed(window)) => {}
                 },
                 // Nothing is in flight.
                 None => pending().await,
             }
         };
         let left = async {
-            match self.leaving {
+            match self.machine.leaving() {
                 // Boxed, because it is rare and every idle pipeline waits here.
                 Some(at) => Box::pin(tokio::time::sleep_until(at).then(|()| self.window.idle())).await,
                 None => pending().await,
@@ -321,7 +316,7 @@ impl Pipeline {
             PipelineEvent::Deadline => {
                 let next = self.window.expire(Instant::now());
                 self.arm(next);
-                if self.window.is_fenced() {
+                if self.window.status().is_fenced() {
                     return self.let_go().await;
                 }
             }
@@ -362,121 +357,9 @@ impl Pipeline {
         self.client.close();
     }
 
-    async fn publish(&mut self, publish: Publish, mut responder: Responder) {
-        let limits = Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
-        let deadline = limits.reply;
-        responder.trace.set("roomkeeper.room", &self.room);
-        if self.upstream.is_none()
-            && let Err(error) = Box::pin(self.connect_for_publish(limits)).await
-        {
-            return responder.answer(Err(error));
-        }
-        responder.note_owner(self.owner());
-        if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
-            return responder.answer(Err(exceeded.into()));
-        }
-        let life = publish.room.life.or(self.life());
-        let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
-        let admitted = match self.admit_at_owner(&publish, responder.taken()).await {
-            Ok(admitted) => admitted,
-            Err(error) => return responder.answer(Err(error)),
-        };
-        let entered = self.window.enter(responder, deadline, publish.clone(), admitted);
-        if self.armed.is_none_or(|armed| deadline < armed) {
-            self.arm(Some(deadline));
-        }
-        if let Some(answer) = entered {
-            self.submit(publish, answer).await;
-        }
-    }
-
-    /// Checks the rates for `messages` more messages. Not called when publishes go to the next owner: the former one
-    /// may have stored them, so a definite refusal would be wrong.
-    fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
-        let limiter = &self.client.rooms.limiter;
-        if !limiter.limits_messages() && !limiter.work.is_limited() {
-            return Ok(());
-        }
-        if let Some((exceeded, until)) = self.limited.filter(|(_, until)| now < *until) {
-            return Err(limiter.still(exceeded, until - now));
-        }
-        let meter = self.client.meter();
-        let user = meter.map(|_| self.client.user());
-        let room = (self.owner() == ServedBy::Here).then_some(&self.room);
-        let by = Publisher { meter, user: user.as_ref(), room };
-        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now));
-        let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
-        self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
-        admitted
-    }
-
-    /// Checks the owner's limits, and remembers a refusal.
-    async fn admit_at_owner(&mut self, publish: &Publish, arrived: Instant) -> Result<Admitted, Error> {
-        if self.denial().is_none() {
-            self.denied = None;
-        }
-        let upstream = self.upstream.as_mut().expect("a publish has found its upstream");
-        let admitted = upstream.admit(publish, arrived, self.denied.as_deref()).await;
-        admitted.map_err(|refusal| match refusal {
-            Unadmitted::Work(exceeded) => {
-                self.limited = exceeded.until(Instant::now()).map(|until| (exceeded, until));
-                exceeded.into()
-            }
-            Unadmitted::Customer(denial, error) => {
-                self.denied = Some(denial);
-                *error
-            }
-        })
-    }
-
-    /// Finds an upstream for a publish. If there is no owner in time, the outcome is unknown and the client has to join
-    /// or leave. Until it does, no publish is taken, as none may overtake this one.
-    async fn connect_for_publish(&mut self, deadline: Deadline) -> Result<(), Error> {
-        if self.window.is_fenced() {
-            return Err(self.window.fence_error());
-        }
-        let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
-        self.window.fence();
-        // A relay, or a bound client whose room has moved, has been told the new owner already.
-        let is_told =
-            std::mem::replace(&mut self.fence_told, true) || self.leaving.is_some() || self.client.is_relay;
-        if !is_told {
-            self.end_subscriptions();
-            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
-        }
-        if self.client.is_bound {
-            self.leaving.get_or_insert_with(Instant::now);
-        }
-        Err(error)
-    }
-
-    /// Hands a publish to the upstream. Waits while the owner's queue is full, until a publish in flight is overdue.
-    async fn submit(&mut self, publish: Publish, answer: InFlight) {
-        let Self { upstream, window, timer, armed, .. } = self;
-        let mut submitting =
-            upstream.as_mut().expect("a publish has found its upstream").publish(publish, answer);
-        loop {
-            let overdue = async {
-                match armed {
-                    Some(_) => timer.as_mut().await,
-                    None => pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                () = &mut submitting => return,
-                () = overdue => {}
-            }
-            *armed = window.expire(Instant::now());
-            // `None`: everything is answered, including this publish.
-            let Some(at) = *armed else { return };
-            timer.as_mut().reset(at);
-        }
-    }
-
     /// Closes a bound client.
     fn close(&self) -> Flow {
-        match self.window.outage() {
+        match self.window.status().outage {
             Some(outage) => self.client.close_with(CloseCode::Moved, outage.error().message),
             None => self.client.close_with(CloseCode::Moved, "the room has another owner"),
         }

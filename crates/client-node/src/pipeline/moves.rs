@@ -17,6 +17,7 @@ use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::machine::{Machine, OwnerState, Step, Wait};
 use super::requests::ask;
 use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Upstream};
 use super::{Flow, Pipeline};
@@ -136,8 +137,6 @@ impl Pipeline {
 
 /// How long to wait for the last outcomes of a lost ownership, and for the name of the new owner.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long a bound client stays connected after `moved`.
-const LINGER: Duration = Duration::from_millis(250);
 /// How long to wait for the next owner once the node stops.
 const STOPPING: Duration = Duration::from_secs(1);
 /// Pause between two attempts to reach the next owner.
@@ -149,62 +148,41 @@ impl Pipeline {
     /// closed.
     pub(crate) async fn lose(&mut self) -> Flow {
         let Some(mut upstream) = self.upstream.take() else { return Flow::On };
-        if upstream.owner() != ServedBy::Here && self.leaving.is_none() && self.is_unused() {
+        if upstream.owner() != ServedBy::Here && self.machine.leaving().is_none() && self.is_unused() {
             // The next command finds the next owner.
             upstream.tell(Notice::Abandoned);
             return Flow::On;
         }
         let deadline = Instant::now() + SETTLE_TIMEOUT;
-        if self.window.is_broken() && upstream.is_current() {
-            drop(timeout(OWNERSHIP_ENDS, upstream.lost()).await);
-        } else if !self.window.is_fenced() {
-            // What was proposed in time may still be committed.
-            drop(timeout_at(deadline, self.window.settled()).await);
+        match Machine::before_loss(self.window.status(), owner_state(&*upstream)) {
+            Wait::EndOfOwnership => drop(timeout(OWNERSHIP_ENDS, upstream.lost()).await),
+            Wait::Outcomes => drop(timeout_at(deadline, self.window.settled()).await),
+            Wait::Nothing => {}
         }
-        let is_refused = self.window.outage().is_some() && keeps_room(&*upstream);
-        let moved = !upstream.is_current() && !is_refused;
-        let resend = moved && !self.client.is_relay;
-        let in_flight = self.window.first_deadline().is_some();
-        let fenced = (self.window.is_fenced() || (in_flight && !resend)) && !self.fence_told;
-        self.fence_told |= fenced;
         self.arm(None);
-        if resend && !fenced && self.can_resume(&*upstream) {
-            self.resume_after(&mut *upstream);
-        } else {
-            let received = self.receives();
-            upstream.tell(Notice::Unwatched(&self.unsubscribe()));
-            if is_refused {
-                // Before `moved`, so that a relaying node learns the cause and does not resend.
-                self.window.give_up();
+        let tenure = upstream.status().tenure;
+        let receiving = self.receiving(&*upstream);
+        let steps =
+            self.machine.on_loss(self.window.status(), owner_state(&*upstream), receiving, Instant::now());
+        tracing::debug!(room = %self.room, ?steps, "a pipeline gives its upstream up");
+        for step in steps {
+            match step {
+                Step::Resume => self.resume_after(&mut *upstream),
+                Step::Unsubscribe => upstream.tell(Notice::Unwatched(&self.unsubscribe())),
+                Step::Fail => self.window.give_up(),
+                Step::NameNextOwner | Step::NameOwner => {
+                    let stale = (step == Step::NameNextOwner).then_some(tenure);
+                    let hint = match upstream.status().hint {
+                        Some(hint) => hint,
+                        None => find_owner(&self.client, &self.room, stale, deadline).await,
+                    };
+                    self.client.push(Push::Moved(hint));
+                }
+                Step::Abandon => upstream.tell(Notice::Abandoned),
+                Step::ReopenAtOwner => upstream.tell(Notice::Reopened),
+                Step::Resend => self.resend(tenure).await,
+                Step::Close => return Flow::End,
             }
-            // A bound client would report `moved` instead of the outage. Closing its socket is enough.
-            let needs_hint = if self.client.is_bound { !is_refused } else { received || fenced };
-            if self.leaving.is_none() && needs_hint {
-                let stale = moved.then(|| upstream.status().tenure);
-                let hint = match upstream.status().hint {
-                    Some(hint) => hint,
-                    None => find_owner(&self.client, &self.room, stale, deadline).await,
-                };
-                self.client.push(Push::Moved(hint));
-            }
-        }
-        if !resend {
-            // After `moved`, so that a relaying node brings them to the next owner.
-            self.window.give_up();
-        }
-        upstream.tell(Notice::Abandoned);
-        if in_flight || self.window.is_fenced() {
-            // That node takes no more publishes of the room before a leave, and may own it again. No join of the client reaches it.
-            upstream.tell(Notice::Reopened);
-        }
-        if self.client.is_bound {
-            if !resend {
-                return Flow::End;
-            }
-            self.leaving.get_or_insert(Instant::now() + LINGER);
-        }
-        if resend && in_flight {
-            self.resend(upstream.status().tenure).await;
         }
         Flow::On
     }
@@ -232,7 +210,7 @@ impl Pipeline {
             Some(upstream) => upstream.tell(Notice::Reopened),
             None => {
                 self.window.give_up();
-                if !std::mem::replace(&mut self.fence_told, true) && !self.client.is_bound {
+                if self.machine.on_no_owner(Instant::now()) {
                     self.end_subscriptions();
                     let hint = find_owner(&self.client, &self.room, Some(former), Instant::now()).await;
                     self.client.push(Push::Moved(hint));
@@ -252,10 +230,15 @@ impl Pipeline {
     }
 }
 
-/// Whether the upstream's node still owns the room. An owner that fences a relay sends a `moved` that names itself.
-fn keeps_room(upstream: &dyn Upstream) -> bool {
-    upstream.is_current()
-        || upstream.status().hint.is_some_and(|hint| hint.epoch == upstream.status().tenure.epoch)
+fn owner_state(upstream: &dyn Upstream) -> OwnerState {
+    if upstream.is_current() {
+        return OwnerState::Current;
+    }
+    let status = upstream.status();
+    match status.hint {
+        Some(hint) if hint.epoch == status.tenure.epoch => OwnerState::Fencing,
+        Some(_) | None => OwnerState::Gone,
+    }
 }
 
 async fn stopped_for(stop: &CancellationToken, time: Duration) {

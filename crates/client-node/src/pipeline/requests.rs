@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Pipeline;
+use super::machine::JoinRoute;
 use super::upstream::{Unanswered, Upstream};
 use crate::client::{Client, Responder};
 
@@ -26,8 +27,7 @@ impl Pipeline {
             Command::Leave(_) => return self.leave(responder).await,
             Command::Credit(credit) => return self.credit(credit, responder).await,
             Command::Unwatch(watch) => return self.end_view(&watch, responder),
-            // The client sent this before it knew that a publish is unknown, and may have sent more behind it.
-            Command::Join(_) if !self.client.is_relay && self.window.is_fenced_since(responder.taken()) => {
+            Command::Join(_) if self.machine.predates_fence(self.window.status(), responder.taken()) => {
                 return responder.answer(Err(errors::fenced()));
             }
             Command::Create(create) => match self.place(create, responder, deadline).await {
@@ -56,8 +56,7 @@ impl Pipeline {
             return self.begin_line(watch, responder, deadline).await;
         }
         if let Command::Join(join) = &command
-            && self.is_mirrored(join)
-            && !self.client.is_bound
+            && self.machine.route(join) == JoinRoute::Mirror
         {
             return self.join_anywhere(join, responder, deadline).await;
         }
@@ -66,7 +65,7 @@ impl Pipeline {
         }
         let mut stale = None;
         loop {
-            if self.leaving.is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
+            if self.machine.leaving().is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
                 // The client was told where to go.
                 return responder.answer(Err(errors::no_owner()));
             }

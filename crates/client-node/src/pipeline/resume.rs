@@ -17,7 +17,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Pipeline;
 use super::admit::admit_resumption;
 use super::joins::Served;
-use super::resumption::{Failure, Resumption, Verdict};
+use super::machine::Receiving;
+use super::machine::resumption::{Failure, Resumption, Verdict};
 use super::upstream::{Notice, Upstream};
 use crate::client::{NewValue, Responder};
 
@@ -54,13 +55,13 @@ impl Resuming {
 }
 
 impl Pipeline {
-    /// Whether the client receives something of the room, and all of it can outlast this upstream.
-    pub(super) fn can_resume(&self, lost: &dyn Upstream) -> bool {
-        self.receives()
-            && !self.client.is_bound
-            && !matches!(self.served(), Some(Served::Upstream))
-            // Its reply could follow a newer value.
-            && !lost.status().owes_view
+    pub(super) fn receiving(&self, lost: &dyn Upstream) -> Receiving {
+        if !self.receives() {
+            return Receiving::Nothing;
+        }
+        // The reply to a watch could follow a newer value.
+        let is_tied = matches!(self.served(), Some(Served::Upstream)) || lost.status().owes_view;
+        if is_tied { Receiving::Tied } else { Receiving::Resumable }
     }
 
     /// Begins to resume, or begins again after a second loss.

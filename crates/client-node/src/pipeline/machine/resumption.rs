@@ -18,7 +18,7 @@ const RETRY: Duration = Duration::from_millis(100);
 const DURATION_MAX: Duration = Duration::from_secs(60);
 
 /// The watches that a node still has to repeat for one client in one room.
-pub(super) struct Resumption {
+pub(crate) struct Resumption {
     views: HashSet<Arc<ViewId>>,
     /// When an owner must have answered. Time in the node's own queue does not count.
     owner_due: Instant,
@@ -27,7 +27,7 @@ pub(super) struct Resumption {
 
 /// Why an attempt has failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// No owner appeared in time.
     NoOwner,
     /// This node did not admit the requests, and asks for this pause.
@@ -38,7 +38,7 @@ pub(super) enum Failure {
 
 /// What follows a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     /// Look for the owner again, and prefer a newer one until this time.
     FindOwner(Instant),
     /// Queue again at this time.
@@ -49,12 +49,12 @@ pub(super) enum Verdict {
 
 impl Resumption {
     /// For a room that has lost its owner now. `hold` is how long commands wait for an owner.
-    pub(super) fn new(now: Instant, hold: Duration) -> Self {
+    pub(crate) fn new(now: Instant, hold: Duration) -> Self {
         Self { views: HashSet::new(), owner_due: now + hold, ends: now + DURATION_MAX }
     }
 
     /// The owner is lost, so these views have to be watched again too. A second loss extends no deadline.
-    pub(super) fn on_loss(&mut self, views: impl IntoIterator<Item = Arc<ViewId>>, now: Instant) -> Verdict {
+    pub(crate) fn on_loss(&mut self, views: impl IntoIterator<Item = Arc<ViewId>>, now: Instant) -> Verdict {
         self.views.extend(views);
         assert!(self.next().is_some(), "a resumption has something to resume");
         // The former owner gets the other half of the time.
@@ -62,26 +62,26 @@ impl Resumption {
     }
 
     /// The view that is watched next.
-    pub(super) fn next(&self) -> Option<Arc<ViewId>> {
+    pub(crate) fn next(&self) -> Option<Arc<ViewId>> {
         self.views.iter().next().cloned()
     }
 
     /// The owner has answered the watch, or the client has replaced or ended it.
-    pub(super) fn forget(&mut self, view: &ViewId) {
+    pub(crate) fn forget(&mut self, view: &ViewId) {
         self.views.remove(view);
     }
 
     /// When an owner must have answered.
-    pub(super) fn owner_due(&self) -> Instant {
+    pub(crate) fn owner_due(&self) -> Instant {
         self.owner_due
     }
 
     /// The requests have waited so long in this node's queue.
-    pub(super) fn on_queued(&mut self, time: Duration) {
+    pub(crate) fn on_queued(&mut self, time: Duration) {
         self.owner_due = self.ends.min(self.owner_due + time);
     }
 
-    pub(super) fn on_failure(&self, failure: &Failure, now: Instant) -> Verdict {
+    pub(crate) fn on_failure(&self, failure: &Failure, now: Instant) -> Verdict {
         match failure {
             Failure::Busy(pause) if now + *pause < self.ends => Verdict::Queue(now + *pause),
             Failure::Error(error) if matches!(error.code, ErrorCode::Unavailable | ErrorCode::Timeout) => {
