@@ -171,10 +171,7 @@ impl Arrivals {
     async fn tell(&self, room: &Room, kind: &str, user: &UserId) {
         let event = json!({ "type": kind, "user": user }).to_string();
         let mut publish = publish_of([(MessageId::generate(), event.into())], Some(room.life));
-        // Format 2 has no messages that do not count as unread.
-        if !self.rooms.host.has_format_2() {
-            publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
-        }
+        publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
         let from = Identity::of_app(&ReservedName::Presence.room(), Via::Room);
         if let Err(failure) =
             publish_as_owner(&self.rooms, (&room.owned, &room.name), &from, &publish, None).await

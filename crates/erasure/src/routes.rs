@@ -68,7 +68,7 @@ const EXPORT: Route = Route::new(
 .private();
 
 pub(crate) fn routes(node: Node, exporter: Arc<Exporter>) -> Routes {
-    let exports = Routes::default().route(EXPORT, export).with_state((node.clone(), exporter));
+    let exports = Routes::default().route(EXPORT, export).with_state(exporter);
     Routes::default().route(LIST, list).route(SHOW, show).route(ERASE, erase).with_state(node).merge(exports)
 }
 
@@ -90,7 +90,6 @@ async fn erase(
     Path(user): Path<String>,
     Json(EraseRequest { revoke_for_ms }): Json<EraseRequest>,
 ) -> Result<Json<Erasure>, Refused> {
-    check_format(&node)?;
     let (user, at) = (parse_user(&user)?, node.clock().now());
     if revoke_for_ms == 0 {
         let why = "revoke_for_ms is 0, but must exceed the lifetime of the user's tokens";
@@ -109,20 +108,11 @@ async fn erase(
 }
 
 async fn export(
-    State((node, exporter)): State<(Node, Arc<Exporter>)>,
+    State(exporter): State<Arc<Exporter>>,
     Path(user): Path<String>,
 ) -> Result<Response, Refused> {
-    check_format(&node)?;
     let lines = Body::from_stream(exporter.export(parse_user(&user)?));
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
-}
-
-fn check_format(node: &Node) -> Result<(), Refused> {
-    if node.has_format_2() {
-        let why = "exporting and erasing users need format 3: upgrade every node, then run `roomkeeper upgrade finish`";
-        return Err(Refused::conflict(why));
-    }
-    Ok(())
 }
 
 fn parse_user(text: &str) -> Result<UserId, Refused> {

@@ -181,11 +181,10 @@ impl Worker<'_> {
 
     /// Walks the shard from the jobs' common checkpoint.
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
-        let reaches_unknown_authors =
-            self.owned.has_format_4() && jobs.iter().any(|job| job.reaches_unknown_authors);
+        let reaches_unknown_authors = jobs.iter().any(|job| job.reaches_unknown_authors);
         let mut survey =
             Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors)
-                .reaching_answers(self.rooms.host.has_format_5());
+                .reaching_answers(true);
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {

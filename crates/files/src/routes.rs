@@ -69,12 +69,6 @@ pub(crate) fn routes(node: Node) -> Routes {
 }
 
 async fn status(State(node): State<Node>) -> Result<Json<Status>, Refused> {
-    // Nodes of earlier releases would not understand the question.
-    if !node.has_format_5() {
-        return Err(Refused::conflict(
-            "files need format 5: upgrade every node, then run `roomkeeper upgrade finish`",
-        ));
-    }
     let questions: Vec<_> = node.map().nodes.into_iter().map(|entry| ask(&node, entry)).collect();
     let nodes = join_all(questions).await;
     let cluster = node.identity().cluster;

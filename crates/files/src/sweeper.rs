@@ -43,9 +43,6 @@ impl Sweeper {
         loop {
             let every = self.rooms.config().files.sweep_every;
             sleep((every / self.node.shards().get()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
-            if !self.node.has_format_5() {
-                continue;
-            }
             if let Some(ownership) = self.choose_due(every) {
                 self.sweep_and_record(&ownership).await;
             }

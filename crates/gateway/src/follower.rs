@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, JoinOk, Push, Reply, RoomRef};
-use roomkeeper_rooms::Rooms;
 use roomkeeper_types::{Life, LifeId, Lineage, Offset};
 
 /// The pause after a failed join. It doubles with each further one.
@@ -64,11 +63,6 @@ pub(crate) enum Verdict {
     Skip,
     /// Call [`Follower::join`] after this time.
     Rejoin(Duration),
-}
-
-/// How event ids and Centrifuge's epochs name a position's history. Nodes before format 5 read only the id of a life.
-pub(crate) fn label(lineage: &Lineage, rooms: &Rooms) -> String {
-    if rooms.host.has_format_5() { lineage.to_string() } else { lineage.life().to_string() }
 }
 
 impl Follower {

@@ -179,20 +179,6 @@ pub fn no_app(app: &AppName) -> Error {
     Error::new(ErrorCode::NotFound, format!("app {app} is not deployed here: check its name"))
 }
 
-/// The cluster may still have nodes that know no pages, streams and summaries.
-pub(crate) fn needs_format_4() -> Error {
-    Error::bad_request(
-        "pages, streams and summaries need format 4: an operator has to run `roomkeeper upgrade finish`",
-    )
-}
-
-/// The cluster may still have nodes that know no conversations, search and files.
-pub(crate) fn needs_format_5() -> Error {
-    Error::bad_request(
-        "the commands and fields of conversations, search and files need format 5: an operator has to run `roomkeeper upgrade finish`",
-    )
-}
-
 /// The room was deleted since the client joined it; another one may have its name by now.
 pub fn deleted(room: &RoomName) -> Error {
     let text = format!("room {room} was deleted after this socket joined it: leave it, or join it again");

@@ -56,9 +56,6 @@ impl Rooms {
         identity: &Identity,
         request: Parcel<Request>,
     ) -> Result<Parcel<Answer>, Error> {
-        if !self.host.has_format_5() {
-            return Err(errors::needs_format_5());
-        }
         let continues_download = matches!(request.head.step, Step::Read(Read { range: Some(_), .. }));
         let is_allowed = if continues_download {
             self.access.may_continue(identity)

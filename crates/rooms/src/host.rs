@@ -56,24 +56,9 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
-    /// Whether nodes of format 2 may be in the cluster.
-    fn has_format_2(&self) -> bool {
-        false
-    }
-
-    /// Whether the cluster has format 4.
-    fn has_format_4(&self) -> bool {
-        !self.has_format_2()
-    }
-
-    /// Whether the cluster has format 5.
-    fn has_format_5(&self) -> bool {
-        self.has_format_4()
-    }
-
     /// Whether the cluster has format 6.
     fn has_format_6(&self) -> bool {
-        self.has_format_5()
+        true
     }
 
     /// How full this node's disk is. All zero while that is unknown.
@@ -302,18 +287,6 @@ impl Host for cluster::Node {
 
     fn hears(&self, node: NodeId) -> bool {
         self.hears(node)
-    }
-
-    fn has_format_2(&self) -> bool {
-        self.has_format_2()
-    }
-
-    fn has_format_4(&self) -> bool {
-        self.has_format_4()
-    }
-
-    fn has_format_5(&self) -> bool {
-        self.has_format_5()
     }
 
     fn has_format_6(&self) -> bool {

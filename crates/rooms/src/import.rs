@@ -12,7 +12,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
-use roomkeeper_types::{GrantStart, LifeId, RoomName};
+use roomkeeper_types::{LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -94,9 +94,6 @@ impl Import {
         &self,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
     ) -> Result<Imported, Error> {
-        if self.rooms.host.has_format_2() {
-            return Err(Error::bad_request(roomkeeper_room::transfer::NEEDS_FORMAT_3));
-        }
         let _running = self.rooms.imports.try_acquire().map_err(|_| {
             Error::new(
                 ErrorCode::RateLimited,
@@ -143,15 +140,14 @@ impl Import {
         let staged = &mut Staged { life, records: 0, touched: Instant::now() };
         let files = &mut FileCopier::new(&self.rooms, life.shard);
         let mut batch = Batch::default();
-        if self.rooms.host.has_format_4() {
-            batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
-        }
+
+        batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
         let messages = loop {
             match next_part(reader, input).await? {
                 Part::Record(record) => {
                     if let Some(full) = batch.push((reader.line(), record)) {
                         self.copy(staged, files, removals.filter(full).await?).await?;
-                        if staged.touched.elapsed() >= KEEP_ALIVE && self.rooms.host.has_format_5() {
+                        if staged.touched.elapsed() >= KEEP_ALIVE {
                             // Repeating this record changes nothing.
                             let lineage = Record::Lineage(reader.lineage().to_vec());
                             self.add(staged, vec![(reader.line(), lineage)]).await?;
@@ -168,11 +164,7 @@ impl Import {
         self.add_all(staged, removals.grants().await?.into_iter()).await?;
         self.add_all(staged, removals.settings(&mut catch_up).await?.into_iter()).await?;
         removals.check_erasures()?;
-        let last = match self.rooms.host.has_format_4() {
-            true => Step::CatchUp { life, replace: self.replace, removals: catch_up },
-            false if catch_up.redactions.is_empty() => Step::Finish { life, replace: self.replace },
-            false => return Err(overtaken()),
-        };
+        let last = Step::CatchUp { life, replace: self.replace, removals: catch_up };
         // The sender decides how long its upload takes.
         if self.rooms.access.is_revoked(&self.identity) {
             return Err(Error::new(ErrorCode::Unauthorized, "the token was revoked during the import"));
@@ -187,7 +179,7 @@ impl Import {
             room: self.room.clone(),
             life,
             messages,
-            kept_removals: removals.is_complete,
+            kept_removals: true,
             unsorted_line: reader.unsorted_line(),
         })
     }
@@ -228,14 +220,7 @@ impl Import {
 
     /// Stages records in one step.
     async fn add(&self, staged: &mut Staged, records: Vec<Numbered>) -> Result<(), Error> {
-        let (lines, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
-        if !self.rooms.host.has_format_5() {
-            for record in &mut records {
-                if let Record::Grant { since, .. } = record {
-                    *since = GrantStart::new(since.offset(), None);
-                }
-            }
-        }
+        let (lines, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if !records.is_empty() {
             self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
             staged.touched = Instant::now();

@@ -82,11 +82,6 @@ impl<'a> FileCopier<'a> {
     pub(crate) fn convert(&mut self, (line, record): Numbered) -> Result<Option<Numbered>, Error> {
         let invalid = |reason: &str| Error::bad_request(format!("line {line}: {reason}"));
         let record = match record {
-            Record::Message(item) if item.payload.has_files() && !self.rooms.host.has_format_5() => {
-                return Err(invalid(
-                    "files need format 5: an operator has to run `roomkeeper upgrade finish`",
-                ));
-            }
             Record::File(FileRecord { id, offset, size, .. }) => {
                 let FilePlace { key, folder } = self.rooms.new_file_place(self.shard);
                 self.current = Some(Current {

@@ -59,8 +59,6 @@ pub(crate) struct Removals<'a> {
     keeps_settings: bool,
     /// The export's grants with their lines, held back if `keeps_grants`.
     saved: BTreeMap<UserId, (usize, Grant)>,
-    /// False if an original's owner runs a release that cannot be asked.
-    pub(crate) is_complete: bool,
 }
 
 impl<'a> Removals<'a> {
@@ -80,16 +78,10 @@ impl<'a> Removals<'a> {
             keeps_grants: wants_current && header.options.access == Access::Granted,
             keeps_settings: wants_current && import.rooms.host.has_format_6(),
             saved: BTreeMap::new(),
-            is_complete: true,
         };
         for name in copy.into_iter().chain([exported]) {
-            match removals.find(name).await {
-                Ok(original) => removals.originals.push(original),
-                Err(error) if error.code == ErrorCode::BadRequest && !import.rooms.host.has_format_4() => {
-                    removals.is_complete = false
-                }
-                Err(error) => return Err(error),
-            }
+            let original = removals.find(name).await?;
+            removals.originals.push(original);
         }
         Ok(removals)
     }
@@ -138,12 +130,6 @@ impl<'a> Removals<'a> {
                 }
                 Some(Record::Description { .. } | Record::Notify(..) | Record::Restriction(..))
                     if self.source_of_settings().is_some() => {}
-                Some(Record::Author(_) | Record::Sender(..)) if !self.import.rooms.host.has_format_4() => {}
-                Some(Record::Message(item))
-                    if !self.import.rooms.host.has_format_4() && item.attributes().stream.is_some() =>
-                {
-                    return Err(crate::errors::needs_format_4());
-                }
                 record => left.extend(record.map(|record| (line, record))),
             }
         }

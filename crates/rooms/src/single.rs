@@ -6,7 +6,6 @@ use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
 use roomkeeper_relay::Failure;
-use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
@@ -34,7 +33,7 @@ impl SingleCommand {
         command: Command,
         room: Option<&RoomName>,
     ) -> Result<Self, Error> {
-        rooms.authorise(&identity, &command, room)?;
+        roomkeeper_identity::check(&identity, &command, room)?;
         validate(&command, &rooms.config().limits)?;
         let charge = match command.properties().reply {
             ReplySize::Short => None,
@@ -119,31 +118,5 @@ impl LocalRoom {
         let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
         let admitted = self.rooms.limiter.publish(by, messages, Instant::now()).map_err(Error::from);
         admitted.inspect_err(|error| self.rooms.customers.note_error(identity.user(), error))
-    }
-}
-
-impl Rooms {
-    /// Whether a client may send this command. `bound` is the room of a command that names none. Does not tell whether the room exists.
-    ///
-    /// # Errors
-    /// `forbidden`; `bad_request` if an owner of an earlier format may be in the cluster, and would ignore a part of the command.
-    pub(crate) fn authorise(
-        &self,
-        identity: &Identity,
-        command: &Command,
-        bound: Option<&RoomName>,
-    ) -> Result<(), Error> {
-        roomkeeper_identity::check(identity, command, bound)?;
-        let properties = command.properties();
-        if properties.needs_format_5 && !self.host.has_format_5() {
-            return Err(crate::errors::needs_format_5());
-        }
-        if properties.needs_format_4 && !self.host.has_format_4() {
-            return Err(crate::errors::needs_format_4());
-        }
-        if properties.needs_format_3 && self.host.has_format_2() {
-            return Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3));
-        }
-        Ok(())
     }
 }

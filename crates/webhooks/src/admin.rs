@@ -179,11 +179,8 @@ async fn add(
     if batch.bytes.is_some_and(|bytes| bytes.get() > BatchLimits::BYTES_MAX) {
         return Err(Refused::bad_request("a batch has at most 1 MiB"));
     }
-    if !batch.is_unset() {
-        check_format(&node)?;
-    }
     if let Some(options) = notify {
-        check_notify(options, node.has_format_5())?;
+        options.check().map_err(Refused::bad_request)?;
     }
     if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
         return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
@@ -236,7 +233,6 @@ async fn rotate(
 ) -> Result<StatusCode, Refused> {
     let RotateSecret { secret, overlap_ms } =
         parse(&body, r#"{"secret": "whsec_…", "overlap_ms": 86400000}"#)?;
-    check_format(&node)?;
     let record = existing(&node, &name)?;
     let mut webhook = decode(&name, &record)?;
     webhook.rotate(secret, Timestamp(node.clock().now().millis().saturating_add(overlap_ms)));
@@ -248,7 +244,6 @@ async fn skip(
     Path(name): Path<String>,
     Json(SkipItem { room, offset }): Json<SkipItem>,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
-    check_format(&node)?;
     let record = existing(&node, &name)?;
     let mut webhook = decode(&name, &record)?;
     let nodes = progress_of_all(&node).await;
@@ -271,19 +266,6 @@ fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Refused> 
         let why = error.to_string();
         Refused::bad_request(if why.contains('"') { format!("expected {example}") } else { why })
     })
-}
-
-/// Earlier releases would ignore the newer fields of a record.
-fn check_format(node: &Node) -> Result<(), Refused> {
-    let why = "this needs format 4: upgrade every node, then run `roomkeeper upgrade finish`";
-    node.has_format_4().then_some(()).ok_or_else(|| Refused::conflict(why))
-}
-
-/// An earlier release would ignore `notify` in the record, and post every item.
-fn check_notify(options: NotifyOptions, has_format_5: bool) -> Result<(), Refused> {
-    options.check().map_err(Refused::bad_request)?;
-    let why = "a notifying webhook needs format 5: upgrade every node, then run `roomkeeper upgrade finish`";
-    has_format_5.then_some(()).ok_or_else(|| Refused::conflict(why))
 }
 
 fn decode(name: &str, record: &[u8]) -> Result<Webhook, Refused> {
@@ -333,14 +315,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notifying_webhook_needs_format_5_and_times_within_bounds() {
-        let refusal = |json: &str, has_format_5: bool| {
-            format!("{:?}", check_notify(serde_json::from_str(json).unwrap(), has_format_5).unwrap_err())
+    fn notifying_webhook_needs_times_within_bounds() {
+        let refusal = |json: &str| {
+            format!("{:?}", serde_json::from_str::<NotifyOptions>(json).unwrap().check().unwrap_err())
         };
-        assert!(check_notify(NotifyOptions::default(), true).is_ok());
-        assert!(refusal("{}", false).contains("upgrade finish"));
-        assert!(refusal(r#"{"delay_ms": 999}"#, true).contains("delay"));
-        assert!(refusal(r#"{"delay_ms": 86400001}"#, true).contains("delay"));
-        assert!(refusal(r#"{"repeat_ms": 0}"#, true).contains("repeat"));
+        assert!(NotifyOptions::default().check().is_ok());
+        assert!(refusal(r#"{"delay_ms": 999}"#).contains("delay"));
+        assert!(refusal(r#"{"delay_ms": 86400001}"#).contains("delay"));
+        assert!(refusal(r#"{"repeat_ms": 0}"#).contains("repeat"));
     }
 }

@@ -25,17 +25,12 @@ const RETRY_FOR: Duration = Duration::from_secs(6);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const ATTEMPT_TIMEOUT: Duration = PAUSE_MAX.saturating_mul(2);
 
-pub(super) const NEEDS_FORMAT_3: &str = "backups need format 3: run `roomkeeper upgrade finish` first";
-
 impl Service {
     /// Takes a cut of the cluster. Repeats that for a few seconds if owners change meanwhile.
     ///
     /// # Errors
     /// Why the last attempt failed.
     pub async fn cut(&self) -> Result<Cut, String> {
-        if self.node.has_format_2() {
-            return Err(NEEDS_FORMAT_3.to_owned());
-        }
         let begun = Instant::now();
         loop {
             let (id, mut asked) = (rand::random(), BTreeSet::new());

@@ -75,7 +75,6 @@ impl Service {
             Ok(Request { node, cut, step }) if node == self.node.identity().node => {
                 self.step(cut, step).await
             }
-            Ok(_) if self.node.has_format_2() => Err(cut::NEEDS_FORMAT_3.to_owned()),
             Ok(Request { node, .. }) => match self.node.ask_backup(node, encoded, ASK_TIMEOUT).await {
                 Ok(answer) => return answer,
                 Err(why) => Err(why),

@@ -465,7 +465,7 @@ impl Client {
         }
         let mut who = self.who.lock();
         let identity = who.current_in(command.room().or(bound), &self.rooms.access)?;
-        self.rooms.authorise(&identity, command, bound)?;
+        roomkeeper_identity::check(&identity, command, bound)?;
         // These are carried out at once, so the name may still change.
         if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
             who.settle();

@@ -12,16 +12,24 @@ pub const HEARTBEAT_MS: [u32; 2] = [3_500, 7_000];
 /// The same for a client in the background. The HTTP fallback ends a connection after 30 s without a request.
 pub const BACKGROUND_HEARTBEAT_MS: [u32; 2] = [20_000, 25_000];
 
+const FEATURES: [&str; 10] = [
+    "apps",
+    "views",
+    "grants",
+    "edits",
+    "lineage",
+    "pages",
+    "summaries",
+    CONVERSATIONS_FEATURE,
+    SEARCH_FEATURE,
+    FILES_FEATURE,
+];
+
 /// The reply to a `hello` that was accepted.
 pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let rooms = &client.rooms;
     let principal = client.principal();
     let user = principal.identity().user().clone();
-    // Until format 4, a room's owner may not know these.
-    let newer = ["lineage", "pages", "summaries"].into_iter().filter(|_| rooms.host.has_format_4());
-    let newest = [CONVERSATIONS_FEATURE, SEARCH_FEATURE, FILES_FEATURE]
-        .into_iter()
-        .filter(|_| rooms.host.has_format_5());
     HelloOk {
         node: rooms.host.identity().node,
         cluster: rooms.host.identity().cluster,
@@ -32,14 +40,9 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
         limits: HelloLimits {
             requests: if client.is_relay { rooms.config().limits } else { client.limits() },
-            max_file_bytes: rooms.host.has_format_5().then(|| rooms.max_file_bytes()),
+            max_file_bytes: Some(rooms.max_file_bytes()),
         },
-        features: ["apps", "views", "grants", "edits"]
-            .into_iter()
-            .chain(newer)
-            .chain(newest)
-            .map(str::to_owned)
-            .collect(),
+        features: FEATURES.map(str::to_owned).into(),
         expires: principal.identity().expires(),
     }
 }

@@ -184,24 +184,6 @@ impl Node {
         self.shared.pings.is_alive(node) && !self.shared.pings.is_gone(node)
     }
 
-    /// Whether nodes of format 2 may be in the cluster.
-    #[must_use]
-    pub fn has_format_2(&self) -> bool {
-        self.shared.meta.state().format() == roomkeeper_meta::Format::UNMARKED
-    }
-
-    /// Whether the cluster has format 4, as far as this node knows.
-    #[must_use]
-    pub fn has_format_4(&self) -> bool {
-        self.shared.meta.state().format() >= roomkeeper_meta::Format(4)
-    }
-
-    /// Whether the cluster has format 5, as far as this node knows.
-    #[must_use]
-    pub fn has_format_5(&self) -> bool {
-        self.shared.meta.state().format() >= roomkeeper_meta::Format(5)
-    }
-
     /// Whether the cluster has format 6, as far as this node knows.
     #[must_use]
     pub fn has_format_6(&self) -> bool {

@@ -177,7 +177,7 @@ pub(super) fn connect(
 ) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
     let setup = Setup { principal: Principal::proved(identity), peer: None, scope: Scope::Multiplexed };
     let (connection, mut deliveries) = edge.clients.connect(setup);
-    let (commands, requests) = Commands::new(edge.rooms.clone(), connection.client().limits());
+    let (commands, requests) = Commands::new(connection.client().limits());
     let commands = Arc::new(commands);
     let waiting = commands.clone();
     let answering = async move {

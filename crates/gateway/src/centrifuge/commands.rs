@@ -1,7 +1,6 @@
 //! Sends translated commands to a connection, and finds who waits for each reply.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use futures::channel::{mpsc, oneshot};
 use futures::future::try_join_all;
@@ -10,10 +9,8 @@ use parking_lot::Mutex;
 use roomkeeper_centrifuge::Runner;
 use roomkeeper_client_node::{Received, Refusal};
 use roomkeeper_protocol::{Command, CommandId, DecodeError, Error, Limits, Reply, Request, validate};
-use roomkeeper_rooms::{Rooms, errors};
+use roomkeeper_rooms::errors;
 use roomkeeper_types::{Lineage, RoomName};
-
-use crate::follower::label;
 
 /// A socket is not read while this many commands are unanswered …
 const UNANSWERED_MAX: usize = 256;
@@ -35,7 +32,6 @@ pub(super) enum Waiter {
 pub(super) struct Commands {
     /// Bounded through [`Commands::is_full`].
     queue: mpsc::UnboundedSender<Box<Received>>,
-    rooms: Arc<Rooms>,
     limits: Limits,
     unanswered: Mutex<Unanswered>,
 }
@@ -50,15 +46,9 @@ struct Unanswered {
 
 impl Commands {
     /// The sender, and the requests for its connection.
-    pub(super) fn new(
-        rooms: Arc<Rooms>,
-        limits: Limits,
-    ) -> (Self, impl Stream<Item = Result<Received, Refusal>> + Unpin) {
+    pub(super) fn new(limits: Limits) -> (Self, impl Stream<Item = Result<Received, Refusal>> + Unpin) {
         let (queue, requests) = mpsc::unbounded();
-        (
-            Self { queue, rooms, limits, unanswered: Mutex::default() },
-            requests.map(|received| *received).map(Ok),
-        )
+        (Self { queue, limits, unanswered: Mutex::default() }, requests.map(|received| *received).map(Ok))
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -109,6 +99,6 @@ impl Runner for Commands {
     }
 
     fn epoch(&self, lineage: &Lineage) -> String {
-        label(lineage, &self.rooms)
+        lineage.to_string()
     }
 }

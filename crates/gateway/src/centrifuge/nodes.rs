@@ -44,7 +44,6 @@ pub(crate) fn link_paths() -> Router<Arc<Edge>> {
 /// Has every live node pass an order to its sockets.
 pub(super) async fn order(edge: &Edge, order: Order) -> Result<(), Error> {
     let rooms = &*edge.rooms;
-    check_format(rooms)?;
     let body = serde_json::to_vec(&order).expect("an order has no maps");
     let request = request(ORDERS.to_owned(), body.into());
     let mut others = Vec::new();
@@ -93,7 +92,6 @@ async fn take_order(State(edge): State<Arc<Edge>>, request: Request) -> Result<S
 
 /// Has a room's owner trim all its messages.
 pub(super) async fn trim(rooms: &Arc<Rooms>, room: &RoomName) -> Result<(), Error> {
-    check_format(rooms)?;
     let deadline = Deadline::of_command(&rooms.config(), Instant::now());
     let request = &request(format!("{TRIMS}/{}", room.in_path()), Bytes::new());
     let local = |room: LocalRoom, _| async move { room.trim_all(&identity()).await.map(Ok) };
@@ -124,11 +122,6 @@ fn check_node(caller: &Caller) -> Result<(), Error> {
             Err(Error::new(ErrorCode::Forbidden, "only the nodes of this cluster may use this path"))
         }
     }
-}
-
-fn check_format(rooms: &Rooms) -> Result<(), Error> {
-    let text = "this method needs format 5: an operator has to run `roomkeeper upgrade finish`";
-    if rooms.host.has_format_5() { Ok(()) } else { Err(Error::bad_request(text)) }
 }
 
 fn request(path: String, body: Bytes) -> Forwarded {

@@ -74,7 +74,7 @@ fn serve(
     let (connection, deliveries) =
         edge.clients.connect(Setup { principal: Principal::unknown(), peer, scope: Scope::Multiplexed });
     let client = connection.client().clone();
-    let (commands, requests) = Commands::new(edge.rooms.clone(), client.limits());
+    let (commands, requests) = Commands::new(client.limits());
     let session = Box::new(Session::new(shared, client.clone(), commands, encoding));
     let conn = Arc::new(Conn::new(edge, client));
     let traffic = socket.get_ref().traffic();

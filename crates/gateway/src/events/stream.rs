@@ -14,7 +14,7 @@ use roomkeeper_protocol::{
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::edge::Edge;
-use crate::follower::{Continuity, Follower, Step, Verdict, label};
+use crate::follower::{Continuity, Follower, Step, Verdict};
 use crate::metrics::{ConnectionKind, OpenConnection};
 use crate::sse::{COMMENT, COMMENT_INTERVAL, Events};
 
@@ -77,7 +77,7 @@ impl RoomEvents {
     }
 
     fn label(&self) -> String {
-        label(self.follower.lineage(), &self.edge.rooms)
+        self.follower.lineage().to_string()
     }
 
     fn send(&self, command: Command) {

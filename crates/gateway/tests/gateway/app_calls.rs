@@ -343,23 +343,6 @@ async fn room_begins_at_most_600_calls_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cluster_of_format_2_has_no_services_until_it_is_upgraded() {
-    let (cluster, owner, _other) = with_bot().await;
-    cluster.set_format_2(true);
-    for (count, stream) in [(1, false), (2, true)] {
-        ask(&owner, json!({ "type": "ask", "stream": stream })).await;
-        assert_eq!(results(&owner, count).await[count - 1]["error"], "not_configured");
-    }
-    owner.logged("roomkeeper upgrade finish").await;
-    // Nodes of format 2 could not read a delta.
-    assert!(!owner.has_call() && history(&owner, ROOM).await.iter().all(|data| data["type"] != "delta"));
-    cluster.set_format_2(false);
-    ask(&owner, json!({ "type": "ask" })).await;
-    owner.next_call().await.answer(200, "");
-    assert_eq!(results(&owner, 3).await[2]["ok"], true);
-}
-
-#[tokio::test(start_paused = true)]
 async fn conflict_is_retried_only_if_the_service_may_be_working_on_the_same_call() {
     let (cluster, first, second) = with_bot().await;
     sleep(Duration::from_secs(2)).await;

@@ -255,11 +255,11 @@ async fn answer_is_one_reply_whose_last_part_is_the_result() {
 #[tokio::test(start_paused = true)]
 async fn answer_that_began_before_format_4_stays_plain_messages() {
     let (cluster, first, second) = with_bot().await;
-    cluster.set_format_3(true);
+    cluster.set_streamless(true);
     let (id, body) = open(&first).await;
-    cluster.set_format_3(false);
     body.write(event("a"));
     deltas(&first, &id, "a").await;
+    cluster.set_streamless(false);
     cluster.set_owner(cluster.shard_of(ROOM), Some(second.id()));
     swept(&cluster).await;
     assert_eq!(ending(&second, 1).await, json!(["interrupted", "a"]));

@@ -350,30 +350,6 @@ async fn handler_sees_mentions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cluster_of_format_4_neither_offers_nor_accepts_conversations() {
-    let (cluster, node) = one_node().await;
-    cluster.set_format_4(true);
-    let mut ann = socket(&node, "ann").await;
-    let hello = ann.ok("hello", json!({})).await;
-    assert_eq!(hello["features"].as_array().unwrap().last().unwrap(), "summaries");
-    for (command, fields) in [
-        ("create", in_team(json!({ "if_missing": true }))),
-        ("publish", message("team", mention_of_bob())),
-        ("describe", in_team(json!({ "meta": {} }))),
-        ("notify", in_team(json!({}))),
-        ("restrict", in_team(json!({ "user": "bob", "until": 0 }))),
-        ("page", in_team(json!({ "threads": true }))),
-        ("watch", in_team(json!({ "view": "~cluster:summary", "args": { "seen": true } }))),
-        ("unread", json!({})),
-        ("search", json!({ "q": "lunch" })),
-    ] {
-        let error = ann.call(command, fields).await.unwrap_err();
-        let names_the_cure = error["message"].as_str().unwrap().contains("upgrade finish");
-        assert!(error["code"] == "bad_request" && names_the_cure, "{command}: {error}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn reply_in_a_thread_counts_everywhere_and_outlasts_a_queued_answer() {
     let (_cluster, first, second) = two_nodes().await;
     let mut ann = create_team(&first).await;

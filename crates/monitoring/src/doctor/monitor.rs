@@ -163,7 +163,7 @@ impl Monitor {
         Examination {
             cluster: map.cluster,
             asked: map.node,
-            is_upgrading: self.node.has_format_2(),
+            is_upgrading: false,
             nodes: join_all(answers.into_iter().map(describe)).await,
         }
     }

@@ -21,7 +21,7 @@ pub struct Examination {
     pub cluster: ClusterId,
     /// The node that collected them.
     pub asked: NodeId,
-    /// Whether other nodes are not asked, because they may be too old for the question.
+    /// Whether a node of an earlier release has not asked the others, because they may be too old for the question.
     pub is_upgrading: bool,
     /// In the order of their ids.
     pub nodes: Vec<NodeReport>,

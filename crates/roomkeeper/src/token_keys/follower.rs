@@ -67,7 +67,7 @@ impl KeyFollower for Follower {
     fn catch_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let arrived = Instant::now();
-            if self.freshness.check(arrived) || !self.node.has_format_5() {
+            if self.freshness.check(arrived) {
                 return;
             }
             let mut asked = self.asked.lock().await;
@@ -102,10 +102,8 @@ impl Follower {
         let state = follower.state.subscribe();
         follower.node.serve_progress(RecordTable::TokenKeys, move || state.borrow().ring.encode().into());
         if follower.access.looks_at_tokens() {
-            if follower.node.has_format_5() {
-                // No ping may have arrived yet.
-                follower.ask_others(|_| true).await;
-            }
+            // No ping may have arrived yet.
+            follower.ask_others(|_| true).await;
             tokio::spawn(stop.clone().run_until_cancelled_owned(follower.clone().keep_copy()));
         }
         tokio::spawn(stop.run_until_cancelled_owned(follower.clone().follow()));

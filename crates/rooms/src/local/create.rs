@@ -97,8 +97,6 @@ impl LocalRoom {
         (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
             .then(|| self.own_options())
             .filter(|options| self.may_found(identity, *options))
-            // Format 2 would refuse the publish for these options, also if the room exists.
-            .filter(|options| options.access == Access::Token || !self.rooms.host.has_format_2())
     }
 
     /// The options with which an upload creates the room, if it may. No app sees an upload, so the app's access is asked for here.

@@ -106,9 +106,9 @@ impl LocalRoom {
         self.permitted_in(&self.owned.view(), identity, act, life).await.map(Some)
     }
 
-    /// Whether the log has to treat the client as exempt. Format 2 cannot say so, and has no grants.
+    /// Whether the log has to treat the client as exempt.
     pub(super) fn is_exempt(&self, identity: &Identity) -> bool {
-        identity.is_exempt(&self.name) && !self.rooms.host.has_format_2()
+        identity.is_exempt(&self.name)
     }
 
     /// The access that the operator prescribes for a new room of this name. Private rooms have one user anyway.

@@ -41,7 +41,7 @@ impl LocalRoom {
     /// Changes the room's limits for a client, records that in the audit log, and returns all options.
     ///
     /// # Errors
-    /// `not_found`, `recreated`; `bad_request`: the cluster has format 2; `unavailable`, …
+    /// `not_found`, `recreated`; `unavailable`, …
     pub async fn set_options(
         &self,
         (identity, from): (&Identity, Option<IpAddr>),

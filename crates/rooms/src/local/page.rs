@@ -39,13 +39,8 @@ impl LocalRoom {
             let room = self.visible_in(&view, identity, &[Action::History], page.room.life).await?.info;
             let life = room.life;
             let head = room.next;
-            // Earlier formats cannot store the totals of reactions.
-            let reader = self
-                .rooms
-                .host
-                .has_format_5()
-                .then(|| PageReader { user: identity.user().clone(), threads: page.threads });
-            match self.wait_for_rows(move || read::page(&view, &room, &query, reader.as_ref())).await? {
+            let reader = PageReader { user: identity.user().clone(), threads: page.threads };
+            match self.wait_for_rows(move || read::page(&view, &room, &query, Some(&reader))).await? {
                 Ok(read::Page { messages, previous, next }) => {
                     let items = messages.into_iter().map(current_to_protocol).collect();
                     return Ok(PageOk { items, previous, next, head, life });

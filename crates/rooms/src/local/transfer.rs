@@ -52,8 +52,7 @@ impl LocalRoom {
         let time = self.rooms.host.clock().now();
         let (view, name) = (self.current_view().await?, self.name.clone());
         self.find_in(&view, life).await?;
-        let has_lineage = self.rooms.host.has_format_4();
-        let writer = self.read(&view, move |view| Writer::open(view, &name, has_lineage)).await?;
+        let writer = self.read(&view, move |view| Writer::open(view, &name, true)).await?;
         let mut writer = writer.ok_or_else(|| errors::not_found(&self.name))?;
         // Only then, so that other rooms give the same export until they change.
         if writer.needs_date() {
@@ -99,7 +98,7 @@ impl LocalRoom {
     /// Proposes an encoded [`Step`].
     ///
     /// # Errors
-    /// `already_exists`; `bad_request`: the step is invalid, or the cluster has format 2; `unavailable`, …
+    /// `already_exists`; `bad_request`: the step is invalid; `unavailable`, …
     pub async fn import_step(&self, step: Bytes) -> Result<StepOutcome, Error> {
         self.admit_imported_files(&step).await?;
         match self

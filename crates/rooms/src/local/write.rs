@@ -160,7 +160,6 @@ impl LocalRoom {
                 Some(mut attributes) => {
                     // So `join` and older clients count a worker's stream once.
                     attributes.is_quiet |= attributes.is_part() && identity.via() == Via::Client;
-                    attributes.part_index.take_if(|_| !self.rooms.host.has_format_5());
                     Payload::with(&attributes, content)
                 }
                 None => content,

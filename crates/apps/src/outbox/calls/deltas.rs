@@ -37,11 +37,10 @@ pub(super) struct Deltas<'a> {
 
 impl<'a> Deltas<'a> {
     pub(super) fn new(caller: &'a Caller, intent: &'a Intent) -> Self {
-        let is_stream = intent.stream && caller.outbox.rooms.host.has_format_4();
         Self {
             caller,
             intent,
-            written: Written { text: String::new(), is_stream },
+            written: Written { text: String::new(), is_stream: intent.stream },
             count: 0,
             text: String::new(),
             events: Vec::new(),
@@ -54,7 +53,6 @@ impl<'a> Deltas<'a> {
     pub(super) async fn open(&mut self) -> Result<(), Ending> {
         if self.count == 0 {
             self.store(Some(STORE_TIMEOUT)).await?;
-            // Plain deltas from before format 4 have no stream that a result could end.
             self.caller.is_streaming.store(self.written.is_stream, Ordering::Release);
         }
         Ok(())

@@ -95,11 +95,7 @@ impl<'a> Request<'a> {
     /// Sends the request once. Also returns the least pause before the next attempt, if there may be one.
     async fn attempt(&mut self, app: &AppName, until: Instant) -> Result<(Ending, Option<Duration>), Ending> {
         let Intent { id, service: name, request, stream, .. } = self.intent;
-        let Outbox { calls, rooms, .. } = &*self.caller.outbox;
-        if rooms.host.has_format_2() {
-            let why = "calls need format 3: run `roomkeeper upgrade finish`";
-            return Err(Ending::failed(CallOutcome::NotConfigured, why));
-        }
+        let Outbox { calls, .. } = &*self.caller.outbox;
         let service = self.unless_cancelled(calls.find(app, name)).await??;
         let _slot = self.unless_cancelled(calls.slot(name, until)).await??;
         if *stream {

@@ -164,16 +164,6 @@ async fn history_remove_trims_every_message_and_keeps_the_position_and_the_subsc
 }
 
 #[tokio::test(start_paused = true)]
-async fn methods_that_need_other_nodes_wait_for_format_5() {
-    let (cluster, node, _other) = nodes().await;
-    cluster.set_format_3(true);
-    for method in ["disconnect", "history_remove"] {
-        let answer = call(&node, method, json!({ "user": "ann", "channel": "a" })).await;
-        assert!(answer["error"]["message"].as_str().unwrap().contains("upgrade finish"), "{answer}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn batch_runs_in_order_and_bounds_its_long_results() {
     let (_cluster, _owner, other) = nodes().await;
     let publish = json!({ "publish": { "channel": "a", "data": "x".repeat(60_000) } });

@@ -301,21 +301,3 @@ async fn node_without_the_place_of_a_file_says_so() {
     other.rooms.use_file_store(FileStore::in_memory());
     assert_refused(&User::named(&other.url, "ann").download(&id).await, 500, "internal");
 }
-
-#[tokio::test(start_paused = true)]
-async fn cluster_of_format_4_has_no_files() {
-    let (cluster, node) = one_node().await;
-    let mut socket = node.client("/v1/ws").await;
-    assert_eq!(socket.ok("hello", json!({})).await["limits"]["max_file_bytes"], 25 << 20);
-    cluster.set_format_4(true);
-    assert!(socket.ok("hello", json!({})).await["limits"]["max_file_bytes"].is_null());
-    let ann = User::named(&node.url, "ann");
-    let id = uuid();
-    let links = ann.rest().post(&ann.path("links"), json!({ "files": [id] })).await;
-    for answer in
-        [ann.create(&id, 1).await, ann.attach(&id, photo(&id, 1)).await, ann.download(&id).await, links]
-    {
-        assert_refused(&answer, 400, "bad_request");
-        assert!(answer.body.to_string().contains("upgrade finish"), "{answer:?}");
-    }
-}

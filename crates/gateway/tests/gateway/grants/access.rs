@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{assert_no_grant, column, create_team, grant, rest, socket};
+use super::{assert_no_grant, column, create_team, rest, socket};
 use crate::common::{Way, one_node, one_node_with, two_nodes, uuid};
 
 /// After an owner change, presence is unavailable for less than this.
@@ -170,40 +170,4 @@ async fn operator_can_make_rooms_granted_however_they_are_created() {
     }
     ann.publish(Some("lobby"), json!(1)).await;
     eve.ok("join", json!({ "room": "lobby" })).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn cluster_of_format_2_refuses_grants_and_edits_until_it_is_upgraded() {
-    let (cluster, owner, other) = two_nodes().await;
-    cluster.set_format_2(true);
-    let message = |fields: Value| json!({ "room": "lobby", "messages": [fields] });
-    let table = [
-        ("create", "PUT /team", json!({ "room": "team", "options": { "access": "granted" } })),
-        ("publish", "POST /lobby/messages", message(json!({ "id": uuid(), "data": 1, "ref": uuid() }))),
-        ("publish", "POST /lobby/messages", message(json!({ "id": uuid(), "data": 1, "unread": false }))),
-        ("edit", "POST /lobby/edit", message(json!({ "id": uuid(), "data": 1, "ref": uuid() }))),
-        ("redact", "POST /lobby/redact", message(json!({ "id": uuid(), "ref": uuid() }))),
-        ("grant", "POST /lobby/grant", json!({ "room": "lobby", "user": "bob" })),
-        ("revoke", "POST /lobby/revoke", json!({ "room": "lobby" })),
-        ("grants", "GET /lobby/grants", json!({ "room": "lobby" })),
-        ("rooms", "GET ?granted=true", json!({ "granted": true })),
-        ("rooms", "GET ?consumer=c", json!({ "consumer": "c" })),
-        ("rooms", "GET ?last=true", json!({ "last": true })),
-    ];
-    for node in [&owner, &other] {
-        let mut ann = socket(node, "ann").await;
-        ann.publish(Some("lobby"), json!("plain messages work")).await;
-        for (command, request, fields) in &table {
-            let (method, path) = request.split_once(' ').unwrap();
-            let body = if method == "GET" { String::new() } else { fields.to_string() };
-            let answer =
-                rest(node, "ann").send(method.parse().unwrap(), &format!("/v1/rooms{path}"), &body).await;
-            for error in [&ann.call(command, fields.clone()).await.unwrap_err(), &answer.body["error"]] {
-                assert_eq!(error["code"], "bad_request", "{request}");
-                assert!(error["message"].as_str().unwrap().contains("upgrade finish"), "{request}: {error}");
-            }
-        }
-    }
-    cluster.set_format_2(false);
-    assert_eq!(grant(&mut create_team(&other).await, "bob").await, 1);
 }

@@ -54,19 +54,3 @@ async fn hidden_message_looks_unknown_and_its_parts_have_no_data() {
     assert_eq!(column(items, "parts"), json!([["secret", "secret"]]));
     assert_eq!((column(items, "replies"), column(items, "progress")), (json!([2]), json!(["streaming"])));
 }
-
-#[tokio::test(start_paused = true)]
-async fn mixed_cluster_refuses_pages_streams_and_summaries() {
-    let (cluster, first, _second) = two_nodes().await;
-    cluster.set_format_3(true);
-    let mut ann = create_team(&first).await;
-    for (command, mut fields) in [
-        ("history", json!({ "current": true })),
-        ("watch", json!({ "view": "~cluster:summary" })),
-        ("publish", json!({ "messages": [{ "id": uuid(), "stream": "open", "data": 1 }] })),
-    ] {
-        fields["room"] = "team".into();
-        let error = ann.call(command, fields).await.unwrap_err();
-        assert!(error["message"].as_str().unwrap().contains("upgrade finish"), "{error}");
-    }
-}

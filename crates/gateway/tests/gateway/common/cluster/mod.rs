@@ -18,8 +18,8 @@ use roomkeeper_room::{
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{Completion, Identity, OpenStreams, SubmitError};
 use roomkeeper_types::{
-    AppCode, AppLimits, AppRelease, AppVersion, Apps, ClusterId, Epoch, Handled, LogIndex, LogPosition,
-    MessageId, NodeId, RemovedApps, RoomName, RowWrite, ShardCount, ShardId, Timestamp, Via,
+    AppCode, AppLimits, AppRelease, AppVersion, Apps, Attributes, ClusterId, Epoch, Handled, LogIndex,
+    LogPosition, MessageId, NodeId, RemovedApps, RoomName, RowWrite, ShardCount, ShardId, Timestamp, Via,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -55,6 +55,7 @@ struct Shared {
     changed: watch::Sender<u64>,
     /// The shard with the least to do.
     idle: Mutex<Option<ShardId>>,
+    is_streamless: AtomicBool,
     quotas: Mutex<Quotas>,
     apps: watch::Sender<Arc<Apps>>,
     removed_apps: watch::Sender<Arc<RemovedApps>>,
@@ -64,9 +65,6 @@ struct Shared {
     /// Versions of apps that were deployed.
     deployed: AtomicU64,
     counter: Arc<Mutex<Counter>>,
-    has_format_2: AtomicBool,
-    has_format_3: AtomicBool,
-    has_format_4: AtomicBool,
     /// Those of all nodes.
     streams: OpenStreams,
 }
@@ -132,6 +130,7 @@ impl Cluster {
             nodes: Mutex::default(),
             changed: watch::Sender::new(0),
             idle: Mutex::default(),
+            is_streamless: AtomicBool::new(false),
             quotas: Mutex::default(),
             apps: watch::Sender::default(),
             removed_apps: watch::Sender::default(),
@@ -140,9 +139,6 @@ impl Cluster {
             proof_keys: watch::Sender::default(),
             deployed: AtomicU64::new(0),
             counter: Arc::default(),
-            has_format_2: AtomicBool::new(false),
-            has_format_3: AtomicBool::new(false),
-            has_format_4: AtomicBool::new(false),
             streams: OpenStreams::default(),
         };
         let cluster = Self(Arc::new(shared));
@@ -346,21 +342,6 @@ impl Cluster {
         self.0.proof_keys.send_replace(Arc::new(vec![ProofKey([7; 32])]));
     }
 
-    /// Whether an upgrade from format 2 is unfinished.
-    pub(crate) fn set_format_2(&self, has_format_2: bool) {
-        self.0.has_format_2.store(has_format_2, Ordering::Relaxed);
-    }
-
-    /// Whether nodes of format 3 may be in the cluster.
-    pub(crate) fn set_format_3(&self, has_format_3: bool) {
-        self.0.has_format_3.store(has_format_3, Ordering::Relaxed);
-    }
-
-    /// Whether the cluster stays at format 4.
-    pub(crate) fn set_format_4(&self, has_format_4: bool) {
-        self.0.has_format_4.store(has_format_4, Ordering::Relaxed);
-    }
-
     /// Revokes tokens, those issued before that time or all.
     pub(crate) fn revoke(&self, subject: Subject, issued_before: Option<Timestamp>) {
         let (until, by) = (Timestamp(u64::MAX), "op".to_owned());
@@ -453,7 +434,21 @@ impl Cluster {
         self.0.nodes.lock()[node.0 as usize - 1].0.client_url.clone()
     }
 
-    fn apply(&self, shard: ShardId, command: Command) -> Outcome {
+    /// Whether the log stores the items of streams as plain messages, as formats before 4 did.
+    pub(crate) fn set_streamless(&self, is_streamless: bool) {
+        self.0.is_streamless.store(is_streamless, Ordering::Relaxed);
+    }
+
+    fn apply(&self, shard: ShardId, mut command: Command) -> Outcome {
+        if let Command::Publish(publish) = &mut command
+            && self.0.is_streamless.load(Ordering::Relaxed)
+        {
+            for NewMessage { payload, .. } in &mut publish.messages {
+                if payload.attributes().is_some_and(|attributes| attributes.stream.is_some()) {
+                    *payload = Payload::with(&Attributes::of_message(None, true), payload.split().1);
+                }
+            }
+        }
         let mut effects = Vec::new();
         let outcome = {
             let mut state = self.shard(shard).state.lock();

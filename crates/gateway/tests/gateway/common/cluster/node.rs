@@ -81,18 +81,6 @@ impl Host for FakeNode {
         &self.identity
     }
 
-    fn has_format_2(&self) -> bool {
-        self.cluster.0.has_format_2.load(Ordering::Relaxed)
-    }
-
-    fn has_format_4(&self) -> bool {
-        !self.has_format_2() && !self.cluster.0.has_format_3.load(Ordering::Relaxed)
-    }
-
-    fn has_format_5(&self) -> bool {
-        self.has_format_4() && !self.cluster.0.has_format_4.load(Ordering::Relaxed)
-    }
-
     fn disk_usage(&self) -> DiskUsage {
         *self.disk.lock()
     }
