@@ -56,15 +56,15 @@ impl Arrivals {
     pub async fn run(rooms: Arc<Rooms>, executor: Arc<Executor>) {
         let arrivals = Arc::new(Self { rooms, executor, tasks: Mutex::default() });
         let weak = Arc::downgrade(&arrivals);
-        arrivals.rooms.hub.listen_to_members(Box::new(move |name, life| {
+        arrivals.rooms.hub().listen_to_members(Box::new(move |name, life| {
             if let Some(arrivals) = weak.upgrade()
                 && let Some(app) = name.app().filter(|app| arrivals.executor.wants_arrivals(app))
-                && let Route::Owned(owned) = arrivals.rooms.host.route(life.shard)
+                && let Route::Owned(owned) = arrivals.rooms.host().route(life.shard)
             {
                 arrivals.wake(Room { owned, app, name: name.clone(), life });
             }
         }));
-        let (host, mut scanned) = (&arrivals.rooms.host, HashMap::new());
+        let (host, mut scanned) = (arrivals.rooms.host(), HashMap::new());
         loop {
             let apps: Vec<_> = host.apps().borrow().keys().cloned().collect();
             let mut current = HashMap::new();
@@ -86,7 +86,7 @@ impl Arrivals {
     async fn scan(self: &Arc<Self>, owned: &Owned, app: &AppName) -> bool {
         let mut after: Option<RoomName> = None;
         loop {
-            let (prefix, hub, epoch) = (format!("{app}:"), self.rooms.hub.clone(), owned.epoch());
+            let (prefix, hub, epoch) = (format!("{app}:"), self.rooms.hub().clone(), owned.epoch());
             let read = move |rows: &View| {
                 let range =
                     NameRange { prefix: &prefix, below: None, after: after.as_ref().map(RoomName::as_str) };
@@ -117,7 +117,7 @@ impl Arrivals {
             let is_empty = tokio::select! {
                 biased;
                 () = room.owned.lost() => false,
-                () = arrivals.rooms.stop.cancelled() => false,
+                () = arrivals.rooms.stop().cancelled() => false,
                 is_empty = arrivals.follow(&room, &changed) => is_empty,
             };
             arrivals.tasks.lock().remove(&key);
@@ -165,7 +165,7 @@ impl Arrivals {
     }
 
     fn present(&self, room: &Room) -> BTreeSet<UserId> {
-        self.rooms.hub.users(room.life, room.owned.epoch())
+        self.rooms.hub().users(room.life, room.owned.epoch())
     }
 
     async fn tell(&self, room: &Room, kind: &str, user: &UserId) {
@@ -187,7 +187,7 @@ impl Arrivals {
         rows: &View,
         read: impl Fn(&View) -> Result<T, RowsError> + Send + 'static,
     ) -> Option<T> {
-        let read = self.rooms.reads.read(rows, read).await;
+        let read = self.rooms.reads().read(rows, read).await;
         read.inspect_err(|error| tracing::error!(%error, "rows are unreadable")).ok()
     }
 }

@@ -55,9 +55,9 @@ impl Sessions {
         event: &Bytes,
     ) -> Result<SessionGrant, Error> {
         let session = self.executor.session(app).await?;
-        self.rooms.limiter.begin_session(address, Instant::now())?;
+        self.rooms.limiter().begin_session(address, Instant::now())?;
         let shards = self.shards(app, session.place, event).await;
-        let now = self.rooms.access.now();
+        let now = self.rooms.access().now();
         let expires = Timestamp(now.millis().saturating_add(session.lifetime_ms));
         let token = visitor.as_ref().and_then(Identity::token).cloned();
         let issued = token.as_ref().map_or(Some(now), |token| token.issued);
@@ -77,7 +77,7 @@ impl Sessions {
     fn draw_name(&self, app: &AppName, shards: &[ShardId]) -> Result<RoomName, Error> {
         loop {
             let room: RoomName = name(format!("{app}:{:032x}", rand::random::<u128>()))?;
-            if shards.is_empty() || shards.contains(&self.rooms.host.hash_shard(&room)) {
+            if shards.is_empty() || shards.contains(&self.rooms.host().hash_shard(&room)) {
                 return Ok(room);
             }
         }
@@ -85,7 +85,7 @@ impl Sessions {
 
     /// The shards of the node that is to own a new session. None: any will do.
     async fn shards(&self, app: &AppName, place: SessionPlace, event: &Bytes) -> Vec<ShardId> {
-        let host = self.rooms.host.as_ref();
+        let host = self.rooms.host().as_ref();
         let here = host.identity().node;
         let mut owned: BTreeMap<NodeId, Vec<ShardId>> = BTreeMap::new();
         for shard in host.shards().iter() {
@@ -114,7 +114,7 @@ impl Sessions {
 
     /// The nodes that own shards and are to keep them.
     fn nodes(&self, owned: &BTreeMap<NodeId, Vec<ShardId>>) -> Vec<SessionNode> {
-        let map = self.rooms.host.map();
+        let map = self.rooms.host().map();
         let fit = map
             .nodes
             .into_iter()

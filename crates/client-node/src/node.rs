@@ -27,7 +27,7 @@ impl ClientNode {
     /// A node without clients, which reaches the owners through `rooms`.
     #[must_use]
     pub fn new(rooms: Arc<Rooms>) -> Arc<Self> {
-        let host = rooms.host.clone();
+        let host = rooms.host().clone();
         let isolation = Isolation::new(move || {
             let host = host.clone();
             Box::pin(async move { host.is_isolated().await })
@@ -39,7 +39,7 @@ impl ClientNode {
             isolation,
             mirrors: Mirrors::new(rooms.clone()),
             summaries: Summaries::new(rooms.clone()),
-            tenures: Tenures::new(rooms.host.clone()),
+            tenures: Tenures::new(rooms.host().clone()),
             rooms,
         })
     }

@@ -34,10 +34,12 @@ impl ClientNode {
     /// Reports this node's clients to the others, and sheds some while it is crowded. Never returns.
     pub async fn rebalance_clients(&self) {
         let process = rand::random();
-        let mut rebalancer = Rebalancer::new(self.rooms.host.identity().node);
+        let mut rebalancer = Rebalancer::new(self.rooms.host().identity().node);
         loop {
-            let counts =
-                self.rooms.host.exchange_clients(Clients { count: self.draining.movable_clients(), process });
+            let counts = self
+                .rooms
+                .host()
+                .exchange_clients(Clients { count: self.draining.movable_clients(), process });
             let surplus = rebalancer.round(&counts);
             if self.rooms.config().rebalance_clients && !self.draining.has_begun() {
                 self.draining.shed(surplus);

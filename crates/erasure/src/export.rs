@@ -134,7 +134,7 @@ impl Exporter {
 
     async fn read(&self, Request { user, shard, from }: Request) -> Result<Page, String> {
         let Route::Owned(owned) = self.node.route(shard) else { return Err("it has no owner".to_owned()) };
-        let read = walk::paced_page((&owned, &self.rooms.reads), from, Collector::new(user)).await;
+        let read = walk::paced_page((&owned, self.rooms.reads()), from, Collector::new(user)).await;
         let (Collector { mut lines, objects, .. }, next) = read.map_err(|error| error.to_string())?;
         for (room, piece) in objects {
             let bytes = self.rooms.read_for_export(&piece).await;

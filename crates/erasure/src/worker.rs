@@ -202,7 +202,7 @@ impl Worker<'_> {
                 }
                 save_at = Instant::now() + CHECKPOINT_INTERVAL.max(began.elapsed() * WORK_PER_CHECKPOINT);
             }
-            (survey, next) = walk::paced_page((&self.owned, &self.rooms.reads), from, survey).await?;
+            (survey, next) = walk::paced_page((&self.owned, self.rooms.reads()), from, survey).await?;
             for ((life, room, index), work) in survey.take_work() {
                 self.erase_in_room((&room, life), &jobs[index], work, &mut counts[index]).await?;
             }
@@ -302,7 +302,7 @@ impl Worker<'_> {
         loop {
             let (store, from) = (self.owned.read().await?, after.clone());
             let read = move || read::tells(&store, Timestamp(0)..=now, from.as_ref(), TELL_BYTES_MAX);
-            let tells = self.rooms.reads.wait(read).await?;
+            let tells = self.rooms.reads().wait(read).await?;
             if tells.is_empty() {
                 return Ok(());
             }
@@ -325,7 +325,7 @@ impl Worker<'_> {
             let store = self.owned.read().await?;
             let user = user.clone();
             let read = move || walk::private_rooms(&store.view(), &user, after.as_ref(), STEP_MAX);
-            let names = self.rooms.reads.wait(read).await?;
+            let names = self.rooms.reads().wait(read).await?;
             for (room, life) in names.found {
                 counts.private_rooms += u64::from(self.delete(room, life).await?);
             }

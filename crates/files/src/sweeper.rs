@@ -94,7 +94,7 @@ impl Sweeper {
             let prefix = folder_prefix(cluster, shard);
             let lookup = Lookup {
                 node: self.node.clone(),
-                reads: self.rooms.reads.clone(),
+                reads: self.rooms.reads().clone(),
                 ownership: ownership.clone(),
                 adoption,
             };

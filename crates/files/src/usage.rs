@@ -97,7 +97,7 @@ impl Meter {
         let mut shards = Vec::new();
         for ownership in owned_shards(&self.node) {
             let shard = ownership.shard();
-            match self.rooms.reads.read(ownership.store(), read::embedded_bytes::<ReplicaStore>).await {
+            match self.rooms.reads().read(ownership.store(), read::embedded_bytes::<ReplicaStore>).await {
                 Ok(embedded_bytes) => shards.push(ShardUsage { shard, embedded_bytes }),
                 Err(error) => tracing::warn!(%shard, %error, "cannot measure embedded files"),
             }

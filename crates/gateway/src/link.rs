@@ -74,7 +74,7 @@ fn vouched_for(rooms: &Rooms, parts: &request::Parts) -> Result<Principal, Error
             Err(Error::new(ErrorCode::Forbidden, "only the nodes of this cluster may use this path"))
         }
         caller @ (Caller::Relay(_) | Caller::Untimely) => {
-            credentials::of_handshake(&rooms.access, Credentials { parts, caller: &caller, offered: None })
+            credentials::of_handshake(rooms.access(), Credentials { parts, caller: &caller, offered: None })
         }
     }
 }
@@ -106,7 +106,7 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
         tokio::pin!(connection);
         tokio::select! {
             ended = &mut connection => ended,
-            () = edge.rooms.stop.cancelled() => {
+            () = edge.rooms.stop().cancelled() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
@@ -206,7 +206,7 @@ fn exchange_frames(
 ) -> Result<Response, Error> {
     let (parts, body) = request.into_parts();
     vouched_for(&edge.rooms, &parts)?;
-    let host = edge.rooms.host.as_ref();
+    let host = edge.rooms.host().as_ref();
     if shard.0 >= host.shards().get() {
         return Err(Error::bad_request("shard: the cluster has no such shard"));
     }

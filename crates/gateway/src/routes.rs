@@ -196,7 +196,7 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
     let (mut parts, body) = request.into_parts();
     let is_publish = asked == Asked::Command(CommandKind::Publish);
     let parent = parts.headers.get(TRACEPARENT_HEADER).and_then(|header| header.to_str().ok());
-    let trace = if is_publish { edge.rooms.tracer.begin(taken, parent) } else { Trace::default() };
+    let trace = if is_publish { edge.rooms.tracer().begin(taken, parent) } else { Trace::default() };
     if trace.is_sampled() {
         parts.extensions.insert(trace.clone());
     }
@@ -205,19 +205,19 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
         Err(error) => refused(&error),
     };
     match (response.extensions().get::<Error>(), response.status()) {
-        (Some(error), _) => edge.rooms.metrics.answered(asked, Some(error)),
+        (Some(error), _) => edge.rooms.metrics().answered(asked, Some(error)),
         (None, StatusCode::TEMPORARY_REDIRECT) => {
-            edge.rooms.metrics.answered_as(asked, Outcome::Redirected);
+            edge.rooms.metrics().answered_as(asked, Outcome::Redirected);
             return response;
         }
         (None, status) if status.is_success() || status == StatusCode::NOT_MODIFIED => {
-            edge.rooms.metrics.answered(asked, None);
+            edge.rooms.metrics().answered(asked, None);
         }
-        (None, _) => edge.rooms.metrics.answered_as(asked, Outcome::RefusedThere),
+        (None, _) => edge.rooms.metrics().answered_as(asked, Outcome::RefusedThere),
     }
     if is_publish {
         let served_by = response.extensions().get().copied().unwrap_or(ServedBy::Here);
-        edge.rooms.metrics.publish_took(served_by, taken.elapsed());
+        edge.rooms.metrics().publish_took(served_by, taken.elapsed());
         served_by.note_in(&trace);
         let code = response.extensions().get::<Error>().map(|error| error.code.name().to_owned());
         let status = response.status();
@@ -232,9 +232,11 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
 /// Counts a request against the rates of its connection, unless another node relays it.
 fn admit(edge: &Edge, parts: &request::Parts, now: Instant) -> Result<(), Error> {
     match parts.extensions.get::<Peer>() {
-        Some(peer) if edge.rooms.limiter.limits_commands() && !Caller::of(&edge.rooms, parts).is_relay() => {
-            let admitted = edge.rooms.limiter.command(&peer.meter, 0, now).map_err(Error::from);
-            admitted.inspect_err(|error| edge.rooms.customers.note_error(&peer.address.ip(), error))
+        Some(peer)
+            if edge.rooms.limiter().limits_commands() && !Caller::of(&edge.rooms, parts).is_relay() =>
+        {
+            let admitted = edge.rooms.limiter().command(&peer.meter, 0, now).map_err(Error::from);
+            admitted.inspect_err(|error| edge.rooms.customers().note_error(&peer.address.ip(), error))
         }
         _ => Ok(()),
     }
@@ -324,14 +326,14 @@ fn cors(edge: Arc<Edge>) -> CorsLayer {
 /// parameters.
 async fn check_client(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
     let headers = request.headers();
-    let own = [edge.rooms.host.identity().client_url.as_str()];
-    let near = if edge.rooms.access.is_token_needed() { Ok(()) } else { check_near(headers, &own) };
+    let own = [edge.rooms.host().identity().client_url.as_str()];
+    let near = if edge.rooms.access().is_token_needed() { Ok(()) } else { check_near(headers, &own) };
     let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let known = parameters(request.method(), path);
     let allowed = near.and_then(|()| edge.origins.read().check(headers));
     match allowed.and_then(|()| check_parameters(request.uri(), &[known, OF_CLIENTS])) {
         Ok(()) => {
-            find_key(&edge.rooms.access, headers).await;
+            find_key(edge.rooms.access(), headers).await;
             next.run(request).await
         }
         Err(error) => refused(&error),

@@ -85,7 +85,7 @@ impl Gateway {
         let origins = Origins::new(&config.allowed_origins, access.is_token_needed());
         let rooms = Rooms::new((Arc::new(host), hub), config, access, executor.clone(), reads);
         let metrics = Metrics::default();
-        let clients_max = rooms.connections.limits().parties[Party::Client as usize];
+        let clients_max = rooms.connections().limits().parties[Party::Client as usize];
         metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
         let sessions = Sessions::new(rooms.clone(), executor.clone());
         let edge = Edge {
@@ -137,7 +137,7 @@ impl Gateway {
         let edge = self.edge.clone();
         move |config| {
             *edge.origins.write() =
-                Origins::new(&config.allowed_origins, edge.rooms.access.is_token_needed());
+                Origins::new(&config.allowed_origins, edge.rooms.access().is_token_needed());
             edge.rooms.reconfigure(config);
         }
     }
@@ -152,7 +152,7 @@ impl Gateway {
     pub fn register_metrics(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("roomkeeper_gateway");
         self.edge.metrics.register(registry);
-        self.edge.rooms.metrics.register(registry);
+        self.edge.rooms.metrics().register(registry);
         self.edge.executor.register_metrics(registry);
     }
 
@@ -211,14 +211,10 @@ impl Gateway {
             let router = routes::client(edge.clone())
                 .merge(routes::centrifuge(&edge, centrifuge))
                 .merge(pages.for_clients);
-            accept_until(&edge, (listener, Port::Client), edge.rooms.host.take_relays(), router, shutdown)
+            accept_until(&edge, (listener, Port::Client), edge.rooms.host().take_relays(), router, shutdown)
                 .await;
-            edge.rooms.stop.cancel();
-            edge.rooms.tasks.close();
             let closing = edge.rooms.config().drain_timeout.min(CLOSING_MAX);
-            if tokio::time::timeout(closing, edge.rooms.tasks.wait()).await.is_err() {
-                tracing::warn!(connections = edge.rooms.tasks.len(), "connections are cut off");
-            }
+            edge.rooms.shut_down(closing).await;
             Ok(())
         })
     }
@@ -226,19 +222,18 @@ impl Gateway {
 
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
-    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 8] = [
-        |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
-        |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
-        |edge| Box::pin(async move { edge.rooms.searches.sweep().await }),
-        |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 3] = [
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
         |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),
-        |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
         |edge| Box::pin(async move { edge.clients.rebalance_clients().await }),
     ];
     let outbox: BoxFuture<'_, ()> =
         Box::pin(Outbox::run(edge.rooms.clone(), edge.executor.clone(), services));
-    jobs.into_iter().map(|job| job(edge.clone())).chain([outbox]).collect()
+    jobs.into_iter()
+        .map(|job| job(edge.clone()))
+        .chain([outbox])
+        .chain(edge.rooms.background_jobs())
+        .collect()
 }
 
 /// Leads a planned stop of a gateway that serves.
@@ -275,7 +270,7 @@ async fn accept_until(
 ) {
     let router = router.layer(map_response(routes::word_refusal));
     let write_stall = edge.rooms.config().write_stall;
-    let mut listener = Listener::new(listener, port, edge.rooms.connections.clone(), Some(write_stall));
+    let mut listener = Listener::new(listener, port, edge.rooms.connections().clone(), Some(write_stall));
     // Without a sender it has nothing.
     let mut relays = relays.unwrap_or_else(|| mpsc::channel(1).1);
     loop {
@@ -291,7 +286,7 @@ async fn accept_until(
             },
             () = shutdown.cancelled() => return,
         };
-        let peer = Peer::new(address, &connection, &edge.rooms.connections, &edge.rooms.limiter);
+        let peer = Peer::new(address, &connection, edge.rooms.connections(), edge.rooms.limiter());
         let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
         let serving = serve_connection(edge.clone(), connection, peer, router.clone());
         // An async block would have room for the future twice.
@@ -343,16 +338,16 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
     tokio::pin!(connection);
     let ended = tokio::select! {
         ended = &mut connection => ended,
-        () = edge.rooms.stop.cancelled() => {
+        () = edge.rooms.stop().cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
     };
     if let Err(error) = ended {
         if error.is_timeout() && !timer.is_idle() {
-            edge.rooms.metrics.limited(Limit::HeadTime);
+            edge.rooms.metrics().limited(Limit::HeadTime);
         } else if is_stalled(&error) {
-            edge.rooms.metrics.limited(Limit::WriteTime);
+            edge.rooms.metrics().limited(Limit::WriteTime);
         }
         tracing::debug!(%error, "a connection ended");
     }

@@ -361,14 +361,14 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     if let Some(store) = file_store {
         rooms.use_file_store(store);
     }
-    rooms.searches.configure(SearchConfig {
+    rooms.searches().configure(SearchConfig {
         memory: config.search.memory.into(),
         scrub_interval: config.disk.scrub_interval.into(),
         ..SearchConfig::default()
     });
     if let Some((collector, one_in)) = collector {
         tokio::spawn(export_traces(
-            rooms.tracer.enable(one_in),
+            rooms.tracer().enable(one_in),
             collector,
             (identity.cluster, identity.node),
         ));
@@ -378,7 +378,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
     let checks = roomkeeper_services::checks::start(
         node.clone(),
-        rooms.checks.clone(),
+        rooms.checks().clone(),
         outbound.clone(),
         &mut registry,
         stop.clone(),
@@ -394,8 +394,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         stop.clone(),
     );
     let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
-    rooms.customers.register_metrics(&mut registry);
-    rooms.searches.register_metrics(&mut registry);
+    rooms.customers().register_metrics(&mut registry);
+    rooms.searches().register_metrics(&mut registry);
     let figures = metrics::routes(registry);
     let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))
         .merge(backups::routes(backups, node.clone()))

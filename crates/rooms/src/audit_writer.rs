@@ -19,7 +19,7 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 
 impl Rooms {
     /// Runs for as long as the node does.
-    pub async fn write_audit_log(self: &Arc<Self>) {
+    pub(crate) async fn write_audit_log(self: &Arc<Self>) {
         let (room, identity) = (RoomName::audit(), node_identity(self.host.identity().node));
         loop {
             let mut next = self.audit.next();

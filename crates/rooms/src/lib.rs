@@ -8,6 +8,7 @@
 
 // The operations.
 mod audit_writer;
+mod background;
 mod feeder;
 mod file_steps;
 mod handle;
@@ -23,6 +24,7 @@ mod call;
 mod local;
 
 // The state that all clients of a node share, and its parts.
+mod parts;
 mod rooms;
 
 mod app_runtime;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
@@ -43,45 +44,27 @@ pub(crate) const IMPORTS_MAX: usize = 8;
 
 /// All rooms of the cluster, as the clients of one node reach them.
 pub struct Rooms {
-    /// This node of the cluster.
-    pub host: Arc<dyn Host>,
+    pub(crate) host: Arc<dyn Host>,
     config: ArcSwap<GatewayConfig>,
-    /// Samples publishes.
-    pub tracer: Tracer,
-    /// The counters that all transports share.
-    pub metrics: Metrics,
-    /// The node's connection slots.
-    pub connections: Connections,
-    /// Rate limits and budgets.
-    pub limiter: Limiter,
-    /// The limits of single users and prefixes of rooms.
-    pub customers: Customers,
-    /// The backends that may refuse a message.
-    pub checks: Arc<Checks>,
-    /// The queues in which reads wait for each owner.
-    pub admission: Arc<Admission>,
-    /// Verifies clients.
-    pub access: Arc<Access>,
-    /// The client for other nodes.
-    pub peers: Arc<Peers>,
-    /// Finds a room's shard and owner.
-    pub router: Arc<Router>,
-    /// Records that wait for the audit log.
-    pub audit: Audit,
-    /// Every task that serves a client. The node waits for them when it stops.
-    pub tasks: TaskTracker,
-    /// Cancelled when the node stops.
-    pub stop: CancellationToken,
-    /// Reads rows on threads that may block.
-    pub reads: Reads,
-    /// Fan-out for the rooms that this node owns.
-    pub hub: Arc<Hub>,
-    /// Whether other nodes give signs of life.
-    pub probes: Arc<Probes>,
+    pub(crate) tracer: Tracer,
+    pub(crate) metrics: Metrics,
+    pub(crate) connections: Connections,
+    pub(crate) limiter: Limiter,
+    pub(crate) customers: Customers,
+    pub(crate) checks: Arc<Checks>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) access: Arc<Access>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) audit: Audit,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) stop: CancellationToken,
+    pub(crate) reads: Reads,
+    pub(crate) hub: Arc<Hub>,
+    pub(crate) probes: Arc<Probes>,
     reporters: Arc<Reporters>,
     pub(crate) tails: Tails,
-    /// The filters and the queue of searches.
-    pub searches: Searches,
+    pub(crate) searches: Searches,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
@@ -217,6 +200,15 @@ impl Rooms {
     pub fn reconfigure(&self, config: GatewayConfig) {
         self.limiter.configure(&config);
         self.config.store(Arc::new(config));
+    }
+
+    /// Ends all connections, and waits up to `longest` for the tasks that serve clients.
+    pub async fn shut_down(&self, longest: Duration) {
+        self.stop.cancel();
+        self.tasks.close();
+        if tokio::time::timeout(longest, self.tasks.wait()).await.is_err() {
+            tracing::warn!(connections = self.tasks.len(), "connections are cut off");
+        }
     }
 
     /// Tells a client where a room's owner is.

@@ -59,7 +59,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     let paused = Environment { transport: Arc::new(Paused), ..sending.clone() };
     let mut was_paused = false;
     let listening = running.clone();
-    rooms.hub.listen_to_effects(Box::new(move |shard, effects| {
+    rooms.hub().listen_to_effects(Box::new(move |shard, effects| {
         for handle in listening.0.read().values() {
             handle.applied(shard, effects);
         }
@@ -114,7 +114,7 @@ fn start(
 }
 
 fn environment(rooms: &Rooms, client: Client) -> Environment {
-    let host = rooms.host.clone();
+    let host = rooms.host().clone();
     Environment {
         shards: host.shards(),
         clock: host.clock(),
@@ -122,7 +122,7 @@ fn environment(rooms: &Rooms, client: Client) -> Environment {
             Route::Owned(owned) => Some(owned),
             Route::Elsewhere(_) | Route::Electing(_) => None,
         }),
-        reads: rooms.reads.clone(),
+        reads: rooms.reads().clone(),
         transport: Arc::new(client),
         rooms_max: ROOMS_MAX,
     }

@@ -53,7 +53,7 @@ fn group_of(due: &Due, tell: &TellRow, deployed: &Apps) -> Group {
 pub(super) async fn serve(outbox: &Arc<Outbox>, shard: ShardId) {
     let (mut dispatcher, mut versions) = (Dispatcher::new(None), outbox.executor.versions());
     loop {
-        let pause = match outbox.rooms.host.route(shard) {
+        let pause = match outbox.rooms.host().route(shard) {
             Route::Owned(owned) => {
                 if dispatcher.begun != Some(owned.begun()) {
                     dispatcher = Dispatcher::new(Some(&owned));
@@ -147,7 +147,7 @@ impl Dispatcher {
         let (mut skipped, mut newest_call) = (Skipped::default(), Timestamp(0));
         let (mut pages, started, mut oldest) = (Pages::new(owned, from), Instant::now(), self.oldest_notice);
         let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
-        let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
+        let (apps, mut starting) = (outbox.rooms.host().apps().borrow().clone(), HashSet::new());
         // The group whose event keeps scans from skipping the calls behind it.
         let mut blocking = self.oldest_notice.map(|_| Group::Notices);
         while let Some(page) = pages.next(outbox).await? {
@@ -254,12 +254,12 @@ async fn pass(
     // A pass uses one point in time and one set of apps, so that no pause ends and no room changes its group between an event and those
     // that must not overtake it.
     let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
-    let apps = outbox.rooms.host.apps().borrow().clone();
+    let apps = outbox.rooms.host().apps().borrow().clone();
     while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {
         page.retain(|(due, tell)| !is_call(tell) && group_of(due, tell, &apps) == *group);
         let count = page.len();
         let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
-        outbox.rooms.host.outbox_resumed().await;
+        outbox.rooms.host().outbox_resumed().await;
         if !sweep(owned, &done).await {
             return Err(RETRY);
         }
@@ -306,7 +306,7 @@ impl Pages {
             // Reads from memory never wait, and a backlog may have thousands of pages.
             tokio::task::yield_now().await;
         }
-        let (mut page, next_due) = outbox.rooms.reads.read(&self.view, read).await?;
+        let (mut page, next_due) = outbox.rooms.reads().read(&self.view, read).await?;
         (self.last, self.next_due) = (page.last().map(|(due, _)| due.clone()), next_due);
         if let Some(until) = self.held_until {
             let count = page.len();

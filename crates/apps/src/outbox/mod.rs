@@ -90,7 +90,7 @@ impl Outbox {
     pub async fn run(rooms: Arc<Rooms>, executor: Arc<Executor>, services: Option<Arc<dyn Services>>) {
         let to_room = ToRoom { rooms: rooms.clone(), executor: executor.clone() };
         let outbox = Arc::new(Self { rooms, executor, to_room, calls: Calls::new(services) });
-        let shards = outbox.rooms.host.shards();
+        let shards = outbox.rooms.host().shards();
         let shards: FuturesUnordered<_> =
             shards.iter().map(|shard| dispatch::serve(&outbox, shard)).collect();
         shards.for_each(|()| async {}).await;
@@ -137,7 +137,7 @@ impl Outbox {
         let batches = events.chunk_by(|before, next| destination.may_batch(before, next));
         let mut waiting: VecDeque<&[Pending]> = batches.flat_map(|batch| batch.chunks(BATCH_MAX)).collect();
         while let Some(batch @ [(due, tell), ..]) = waiting.pop_front() {
-            self.rooms.host.outbox_resumed().await;
+            self.rooms.host().outbox_resumed().await;
             let overdue = between(due.time, now);
             let left = self.rooms.config().removed_app_grace.saturating_sub(overdue);
             match destination.deliver(batch, left).await {

@@ -124,13 +124,13 @@ impl Deliveries {
     /// Whether the node's budget for unread bytes has room for so many more of this client's.
     #[must_use]
     pub fn has_room(&self, bytes: usize) -> bool {
-        self.client.rooms.limiter.has_room(&self.client.user(), bytes)
+        self.client.rooms.limiter().has_room(&self.client.user(), bytes)
     }
 
     /// Counts a transport's own copy of pushes against that budget.
     #[must_use]
     pub fn charge(&self, bytes: usize) -> Charge {
-        self.client.rooms.limiter.overdraw(&self.client.user(), bytes)
+        self.client.rooms.limiter().overdraw(&self.client.user(), bytes)
     }
 
     fn apply(&mut self, outgoing: Outgoing) -> Option<Delivery> {
@@ -233,7 +233,7 @@ impl Deliveries {
                 // `moved` ends these too.
                 client.watches.end_lines(&room);
                 client.unserved.notify_one();
-                let route = client.rooms.host.route(life.shard);
+                let route = client.rooms.host().route(life.shard);
                 Some(send_away(client, client.rooms.owner_hint(&room, &route)))
             }),
             Err(gap) => self.end(id, |client, room, _| {

@@ -69,7 +69,7 @@ impl Client {
     pub(crate) fn end_lines(&self, room: &RoomName, shard: ShardId) {
         if self.watches.end_lines(room) {
             self.send(Outgoing::Unsubscribe(room.clone()));
-            self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host.route(shard))));
+            self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host().route(shard))));
             self.unserved.notify_one();
         }
     }

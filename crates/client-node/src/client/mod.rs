@@ -235,7 +235,7 @@ impl Client {
             sends_heartbeats: AtomicBool::new(false),
             is_in_background: AtomicBool::new(false),
             knows_files: AtomicBool::new(false),
-            stop: rooms.stop.child_token(),
+            stop: rooms.stop().child_token(),
             publishes: node.publishes.for_socket(),
             node,
             rooms,
@@ -289,7 +289,7 @@ impl Client {
     /// Names the client to the operator if a limit has refused it. A relay's client is noted at its own node.
     pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
         if !self.is_relay {
-            self.rooms.customers.note_error(&self.user(), error);
+            self.rooms.customers().note_error(&self.user(), error);
             if error.code.is_unknown() {
                 self.unserved.notify_one();
             }
@@ -316,7 +316,7 @@ impl Client {
 
     /// As [`Client::count_command`], for a command whose reply notes the refusal.
     pub(crate) fn check_rates(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
-        self.meter().map_or(Ok(()), |meter| self.rooms.limiter.command(meter, bytes, now))
+        self.meter().map_or(Ok(()), |meter| self.rooms.limiter().command(meter, bytes, now))
     }
 
     /// See [`Principal::offer`].
@@ -347,7 +347,7 @@ impl Client {
     /// `unauthorized`, `bad_request`, `rate_limited`.
     pub(crate) fn hello(&self, hello: &Hello, rights_changed: impl FnOnce()) -> Result<(), Error> {
         let before = self.changes();
-        let greeted = self.who.lock().hello(hello, &self.rooms.access, self.rooms.host.identity().node);
+        let greeted = self.who.lock().hello(hello, self.rooms.access(), self.rooms.host().identity().node);
         greeted.map_err(|refusal| match refusal {
             HelloError::Refused(error) => error,
             HelloError::Invalid(error) if error.code.is_retryable() => {
@@ -394,7 +394,7 @@ impl Client {
         if !self.is_measured_here() {
             return Ok(None);
         }
-        self.rooms.limiter.unread(&self.user(), bytes).map(Some)
+        self.rooms.limiter().unread(&self.user(), bytes).map(Some)
     }
 
     /// The client's address, unless another node relays for it.
@@ -464,7 +464,7 @@ impl Client {
             return Ok(());
         }
         let mut who = self.who.lock();
-        let identity = who.current_in(command.room().or(bound), &self.rooms.access)?;
+        let identity = who.current_in(command.room().or(bound), self.rooms.access())?;
         roomkeeper_identity::check(&identity, command, bound)?;
         // These are carried out at once, so the name may still change.
         if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
@@ -482,20 +482,21 @@ impl Client {
 
     /// Whether the token that opened this one room has ended. The client's transport may not have noticed that yet.
     pub(crate) fn has_lost(&self, room: &RoomName) -> bool {
-        self.who.lock().has_lost(room, &self.rooms.access)
+        self.who.lock().has_lost(room, self.rooms.access())
     }
 
     /// Whether the connection is ending with a revoked token, so that its waiting commands must not reach an owner.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.end_reason.get().is_some() && self.rooms.access.is_revoked(self.who.lock().identity())
+        self.end_reason.get().is_some() && self.rooms.access().is_revoked(self.who.lock().identity())
     }
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
     pub(crate) async fn expired(&self) -> &'static str {
-        let (mut revocations, mut keys) = (self.rooms.access.revocations(), self.rooms.access.key_changes());
+        let (mut revocations, mut keys) =
+            (self.rooms.access().revocations(), self.rooms.access().key_changes());
         loop {
             let renewed = self.renewed.notified();
-            let left = self.who.lock().time_left(&self.rooms.access, self.opened);
+            let left = self.who.lock().time_left(self.rooms.access(), self.opened);
             let changed = async {
                 tokio::select! {
                     () = renewed => {}
@@ -508,9 +509,9 @@ impl Client {
                 Some(left) if left.is_zero() => {
                     let who = self.who.lock();
                     if who.awaits_token() {
-                        self.rooms.metrics.limited(Limit::TokenTime);
+                        self.rooms.metrics().limited(Limit::TokenTime);
                     }
-                    return match self.rooms.access.is_revoked(who.identity()) {
+                    return match self.rooms.access().is_revoked(who.identity()) {
                         true => "the token was revoked: get a new one",
                         false => "the token is missing or no longer valid",
                     };
@@ -586,7 +587,7 @@ impl Client {
 
     /// Tells the client why it is disconnected, and ends the deliveries.
     pub(crate) fn refuse(&self, Refusal { error, code, reason }: Refusal) {
-        self.rooms.metrics.answered(Asked::Unreadable, Some(&error));
+        self.rooms.metrics().answered(Asked::Unreadable, Some(&error));
         self.send(Outgoing::Reply(0, Box::new(Err(error)), Claim::default()));
         self.close_with(code, reason);
     }

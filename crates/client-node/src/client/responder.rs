@@ -48,7 +48,7 @@ impl Responder {
         claim: Claim,
     ) -> Self {
         let is_publish = kind == Some(CommandKind::Publish);
-        let trace = if is_publish { client.rooms.tracer.begin(taken, None) } else { Trace::default() };
+        let trace = if is_publish { client.rooms.tracer().begin(taken, None) } else { Trace::default() };
         Self {
             id,
             kind,
@@ -146,7 +146,7 @@ impl Responder {
         if let Some(done) = self.internal.take() {
             return done(result);
         }
-        let metrics = &self.client.rooms.metrics;
+        let metrics = self.client.rooms.metrics();
         let asked = self.kind.map_or(Asked::Unreadable, Asked::Command);
         metrics.answered(asked, result.as_ref().err());
         if let Err(error) = &result {

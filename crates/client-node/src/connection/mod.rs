@@ -248,7 +248,7 @@ fn authorised_target(client: &Client, command: Command, bound: Option<&RoomName>
 
 /// Runs a `hello`. Calls `rights_changed` before the reply if a new token allows more or less.
 async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_changed: impl FnOnce()) {
-    client.rooms.access.find_key(hello.token.as_ref().map(Token::secret)).await;
+    client.rooms.access().find_key(hello.token.as_ref().map(Token::secret)).await;
     let greeted = client.hello(hello, rights_changed);
     responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
 }

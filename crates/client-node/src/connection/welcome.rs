@@ -31,12 +31,12 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let principal = client.principal();
     let user = principal.identity().user().clone();
     HelloOk {
-        node: rooms.host.identity().node,
-        cluster: rooms.host.identity().cluster,
+        node: rooms.host().identity().node,
+        cluster: rooms.host().identity().cluster,
         hint: if principal.is_unverified() { hint(hello, &user) } else { None },
         user,
         session: format!("{:032x}", client.id),
-        time: rooms.access.now(),
+        time: rooms.access().now(),
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
         limits: HelloLimits {
             requests: if client.is_relay { rooms.config().limits } else { client.limits() },

@@ -56,7 +56,7 @@ impl Source {
         let (identity, life, ticket) = match &self.credential {
             Credential::Client { identity, life } => (identity.clone(), *life, None),
             Credential::Ticket(ticket) => {
-                (node_identity(self.rooms.host.identity().node), None, Some(ticket.clone()))
+                (node_identity(self.rooms.host().identity().node), None, Some(ticket.clone()))
             }
         };
         let request = Request { life, step: Step::Read(Read { file: self.id, ticket, range }) };
@@ -98,7 +98,7 @@ impl Download {
     /// As [`Download::open`], also in the stream; `rate_limited`: too many of the reader's transfers are in progress.
     pub async fn read(self, range: Range<u64>) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let piece_bytes = if self.info.is_embedded { READ_BYTES } else { OBJECT_BYTES_MAX.into() };
-        let limiter = &self.source.rooms.limiter;
+        let limiter = self.source.rooms.limiter();
         let permit = Arc::new(
             limiter
                 .admit_transfer(&self.info.reader, Direction::Down, self.info.size.min(piece_bytes))
@@ -145,7 +145,7 @@ impl Reading {
         }
         let bytes = self.download.read_start(self.range.clone()).await?;
         self.range.start += bytes.len() as u64;
-        self.download.source.rooms.metrics.file_bytes.of(Direction::Down).inc_by(bytes.len() as u64);
+        self.download.source.rooms.metrics().file_bytes.of(Direction::Down).inc_by(bytes.len() as u64);
         Ok(Some((Bytes::from_owner(Unwritten { bytes, _permit: self.permit.clone() }), self)))
     }
 }

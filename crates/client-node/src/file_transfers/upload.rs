@@ -90,11 +90,11 @@ impl Upload {
             u64::from(if state.folder.is_some() { OBJECT_BYTES_MAX } else { SHARD_FLIGHT_BYTES });
         let _permit = self
             .rooms
-            .limiter
+            .limiter()
             .admit_transfer(self.identity.user(), Direction::Up, length.min(2 * piece_bytes))
             .await?;
         let open = state.received..state.received + length;
-        let mut pieces = Pieces::new(body, open, piece_bytes, self.rooms.stop.clone());
+        let mut pieces = Pieces::new(body, open, piece_bytes, self.rooms.stop().clone());
         let mut next = pieces.next().await;
         while let Some(piece) = next {
             // The next piece arrives while this one is stored.
@@ -110,7 +110,7 @@ impl Upload {
         let length = piece.len();
         let position = state.received;
         if let Some(meter) = &self.meter {
-            self.rooms.limiter.pace(meter, length).await;
+            self.rooms.limiter().pace(meter, length).await;
         }
         let (object, bytes) = match &state.folder {
             Some(folder) if folder.is_full => return Err(errors::upload(UploadError::TooManyPieces)),
@@ -131,7 +131,7 @@ impl Upload {
         }
         // A repeated piece stores nothing, and ends at this offset too. Any other offset is the work of a concurrent request.
         let state = expect_offset(state_in(answer?.head)?, position + length as u64)?;
-        self.rooms.metrics.file_bytes.of(Direction::Up).inc_by(length as u64);
+        self.rooms.metrics().file_bytes.of(Direction::Up).inc_by(length as u64);
         Ok(state)
     }
 

@@ -94,9 +94,9 @@ struct Waiting {
 
 impl Follower {
     pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
-        let hub = Hub::counting_subscriptions_with(&rooms.hub);
+        let hub = Hub::counting_subscriptions_with(rooms.hub());
         let state = State {
-            rooms: MirroredRooms::new(hub.clone(), rooms.metrics.resumptions_failed.clone()),
+            rooms: MirroredRooms::new(hub.clone(), rooms.metrics().resumptions_failed.clone()),
             joins: HashMap::new(),
             pings: VecDeque::new(),
             interrupted: CancellationToken::new(),
@@ -105,7 +105,7 @@ impl Follower {
             is_over: false,
         };
         let follower = Arc::new(Self { rooms, shard, state: Mutex::new(state), changed: Notify::new() });
-        follower.rooms.tasks.spawn(follower.clone().run(hub));
+        follower.rooms.tasks().spawn(follower.clone().run(hub));
         follower
     }
 
@@ -154,9 +154,9 @@ impl Follower {
     async fn run(self: Arc<Self>, hub: Arc<Hub>) {
         tokio::select! {
             never = self.follow() => match never {},
-            () = hub.wake_subscribers(self.rooms.host.clock()) => {}
+            () = hub.wake_subscribers(self.rooms.host().clock()) => {}
             () = self.unused(&hub) => {}
-            () = self.rooms.stop.cancelled() => {}
+            () = self.rooms.stop().cancelled() => {}
         }
         self.state.lock().is_over = true;
         self.interrupt();
@@ -180,13 +180,17 @@ impl Follower {
         let mut unserved_since = Instant::now();
         loop {
             let owner_due = unserved_since + self.state.lock().hold;
-            let route = next_route(self.rooms.host.as_ref(), self.shard, stale, owner_due).await;
+            let route = next_route(self.rooms.host().as_ref(), self.shard, stale, owner_due).await;
             stale = Some(route.tenure().epoch);
             let end = match route {
                 Route::Owned(owned) => {
                     let reports = self.rooms.feed_own_mirror(owned.clone(), self.requests());
-                    self.serve(reports, Arc::new(move || owned.is_current()), self.rooms.host.identity().node)
-                        .await
+                    self.serve(
+                        reports,
+                        Arc::new(move || owned.is_current()),
+                        self.rooms.host().identity().node,
+                    )
+                    .await
                 }
                 Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
                 Route::Electing(_) => StreamEnd::Unserved,
@@ -241,7 +245,8 @@ impl Follower {
     ) -> StreamEnd {
         self.state.lock().rooms.begin(is_current);
         self.changed.notify_one();
-        let mut shedder = Shedder::new(self.rooms.admission.reads(owner), self.rooms.metrics.limited.clone());
+        let mut shedder =
+            Shedder::new(self.rooms.admission().reads(owner), self.rooms.metrics().limited.clone());
         let mut end = StreamEnd::Unserved;
         loop {
             tokio::select! {
@@ -263,7 +268,7 @@ impl Follower {
         self.changed.notify_one();
         let mut state = self.state.lock();
         let answer = state.rooms.apply(report);
-        let feeds = if owner == self.rooms.host.identity().node { 0 } else { state.rooms.feeds() };
+        let feeds = if owner == self.rooms.host().identity().node { 0 } else { state.rooms.feeds() };
         self.count_feeds(&mut state, feeds);
         match answer {
             None => {}
@@ -298,7 +303,7 @@ impl Follower {
         let feeds = i64::try_from(feeds).unwrap_or(i64::MAX);
         let former = std::mem::replace(&mut state.counted, feeds);
         if former != feeds {
-            self.rooms.hub.counts.feeds.inc_by(feeds - former);
+            self.rooms.hub().counts.feeds.inc_by(feeds - former);
         }
     }
 }

@@ -75,7 +75,7 @@ impl Mirrors {
                     Ok(reply) => break reply,
                     Err(Unqueued::Ended(returned)) => join = *returned,
                     Err(Unqueued::Full) => {
-                        let error = refuse_mirror_join(&self.rooms.metrics.limited, JOINS_MAX).into();
+                        let error = refuse_mirror_join(&self.rooms.metrics().limited, JOINS_MAX).into();
                         return Err(Refusal { error, has_moved: false });
                     }
                 }

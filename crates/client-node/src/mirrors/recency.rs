@@ -52,7 +52,7 @@ impl Recency {
         outgoing: BoxStream<'static, Bytes>,
         due: Instant,
     ) -> Option<(Arc<Self>, BoxStream<'static, io::Result<Bytes>>)> {
-        let watch = rooms.probes.watch(owner);
+        let watch = rooms.probes().watch(owner);
         let opening = async {
             let frames = open_stream(rooms, owner, path, outgoing).await?;
             // The stream has no report before its first request, which follows this term's beginning.
@@ -62,7 +62,7 @@ impl Recency {
             opened = opening => opened?,
             () = watch.ended() => return None,
             () = sleep_until(due.max(Instant::now() + OPEN_TIMEOUT)) => return None,
-            () = route_after(rooms.host.as_ref(), owner.shard, owner.epoch) => return None,
+            () = route_after(rooms.host().as_ref(), owner.shard, owner.epoch) => return None,
         };
         Some((Arc::new(Self { watch, term: AtomicU64::new(term), lease: Lease::default() }), frames))
     }
@@ -126,18 +126,18 @@ async fn open_stream(
     path: &str,
     outgoing: BoxStream<'static, Bytes>,
 ) -> Option<BoxStream<'static, io::Result<Bytes>>> {
-    let host = rooms.host.clone();
+    let host = rooms.host().clone();
     let Tenure { shard, epoch } = owner.tenure();
     let mut overtaken = Box::pin(async move { route_after(host.as_ref(), shard, epoch).await });
     let path = format!("{path}/{}", shard.0);
     let opened = tokio::select! {
-        opened = timeout(OPEN_TIMEOUT, rooms.peers.exchange_frames(owner, &path, outgoing)) => opened,
+        opened = timeout(OPEN_TIMEOUT, rooms.peers().exchange_frames(owner, &path, outgoing)) => opened,
         () = &mut overtaken => return None,
     };
     match opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned()))) {
         Ok(frames) => Some(frames.take_until(overtaken).boxed()),
         Err(RelayError::Misdirected(OwnerElsewhere { node: Some(node), epoch, .. })) => {
-            rooms.host.learn_owner(shard, node, epoch);
+            rooms.host().learn_owner(shard, node, epoch);
             None
         }
         Err(error) => {

@@ -30,8 +30,8 @@ impl Pipeline {
         let client = self.client.clone();
         let view = ViewId::new(&self.room, watch);
         loop {
-            let shard = client.rooms.router.find(&self.room).await.shard;
-            if let Route::Electing(_) = client.rooms.host.wait_route(shard, None, deadline.owner).await {
+            let shard = client.rooms.router().find(&self.room).await.shard;
+            if let Route::Electing(_) = client.rooms.host().wait_route(shard, None, deadline.owner).await {
                 return responder.answer(Err(errors::no_owner()));
             }
             if let Err(error) = self.add_view(&view) {

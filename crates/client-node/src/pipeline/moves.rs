@@ -55,7 +55,7 @@ impl Pipeline {
                 tokio::select! {
                     relay = relays.relay(&owner) => Ok(Either::Right((relay?, owner.clone()))),
                     // Nothing is sent yet, so there is no reason to wait for a former owner.
-                    () = route_after(rooms.host.as_ref(), owner.shard, owner.epoch) => {
+                    () = route_after(rooms.host().as_ref(), owner.shard, owner.epoch) => {
                         Err(RelayError::Unsent("the room has another owner".to_owned()))
                     }
                 }
@@ -72,7 +72,7 @@ impl Pipeline {
                 CallError::Misdirected(route) => {
                     // The relaying node learns whom to ask.
                     client.push(Push::Moved(rooms.owner_hint(room, &route)));
-                    errors::not_owner(rooms.host.identity().node)
+                    errors::not_owner(rooms.host().identity().node)
                 }
             })?;
             Ok(match found {
@@ -98,7 +98,7 @@ impl Pipeline {
         }
         let rooms = self.client.rooms.clone();
         let placed = match create.placement {
-            Some(Placement::LeastLoaded) => rooms.router.place(&self.room, deadline.owner).await.map(Some),
+            Some(Placement::LeastLoaded) => rooms.router().place(&self.room, deadline.owner).await.map(Some),
             _ => Ok(None),
         };
         let shard = match placed {
@@ -248,8 +248,8 @@ async fn stopped_for(stop: &CancellationToken, time: Duration) {
 
 /// The room's owner as clients are told, waited for until `deadline`.
 async fn find_owner(client: &Client, room: &RoomName, stale: Option<Tenure>, deadline: Instant) -> OwnerHint {
-    let shard = client.rooms.router.find(room).await.shard;
+    let shard = client.rooms.router().find(room).await.shard;
     let stale = stale.filter(|stale| stale.shard == shard).map(|stale| stale.epoch);
-    let route = client.rooms.host.wait_route(shard, stale, deadline).await;
+    let route = client.rooms.host().wait_route(shard, stale, deadline).await;
     client.rooms.owner_hint(room, &route)
 }

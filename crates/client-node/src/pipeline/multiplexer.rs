@@ -120,7 +120,7 @@ impl Multiplexer {
     fn admit_checked(&mut self, room: &RoomName, responder: &mut Responder) -> Result<(), Error> {
         let now = responder.taken();
         let is_paused = self.checked.as_ref().is_some_and(|checked| checked.is_paused(room, now));
-        if is_paused || (self.client.is_measured_here() && self.client.rooms.checks.covers(room)) {
+        if is_paused || (self.client.is_measured_here() && self.client.rooms.checks().covers(room)) {
             let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
             responder.checked = Some(Box::new(units));
         }
@@ -146,7 +146,7 @@ impl Multiplexer {
             self.prune_at = 2 * self.rooms.len();
         }
         if is_full && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
-            self.client.rooms.metrics.limited(Limit::SocketRooms);
+            self.client.rooms.metrics().limited(Limit::SocketRooms);
             let text = "too many rooms on one socket: leave some first";
             if let Work::Command(work) = work {
                 let (_, responder) = *work;

@@ -55,7 +55,7 @@ impl Pipeline {
     /// Checks the rates for `messages` more messages. Not called when publishes go to the next owner: the former one
     /// may have stored them, so a definite refusal would be wrong.
     pub(super) fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
-        let limiter = &self.client.rooms.limiter;
+        let limiter = self.client.rooms.limiter();
         if !limiter.limits_messages() && !limiter.work.is_limited() {
             return Ok(());
         }

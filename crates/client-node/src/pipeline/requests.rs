@@ -94,7 +94,7 @@ impl Pipeline {
     fn links(&self, links: Links, responder: Responder) {
         let rooms = self.client.rooms.clone();
         let room = self.room.clone();
-        let identity = self.client.principal().current_in(Some(&room), &rooms.access).map(Cow::into_owned);
+        let identity = self.client.principal().current_in(Some(&room), rooms.access()).map(Cow::into_owned);
         self.client.rooms.spawn_for_client(async move {
             let made = match identity {
                 Ok(identity) => rooms.links(&room, &identity, links).await,

@@ -105,7 +105,7 @@ impl Pipeline {
                 match *admitted {
                     Ok(_slot) => match self.ask_again().await {
                         Ok(()) => {
-                            self.client.rooms.metrics.resumptions.inc();
+                            self.client.rooms.metrics().resumptions.inc();
                             return;
                         }
                         Err(error) => Failure::Error(error),
@@ -132,7 +132,7 @@ impl Pipeline {
         let due = resuming.resumption.owner_due();
         let wait = match verdict {
             Verdict::FindOwner(until) => self.client.rooms.spawn_for_client(async move {
-                let host = &client.rooms.host;
+                let host = client.rooms.host();
                 Waited::Route(Box::new(match host.wait_route(shard, Some(epoch), until).await {
                     Route::Electing(_) => host.wait_route(shard, None, due).await,
                     newer => newer,
@@ -150,8 +150,8 @@ impl Pipeline {
             Verdict::GiveUp => {
                 self.end_subscriptions();
                 let rooms = &client.rooms;
-                rooms.metrics.resumptions_failed.inc();
-                return client.push(Push::Moved(rooms.owner_hint(&self.room, &rooms.host.route(shard))));
+                rooms.metrics().resumptions_failed.inc();
+                return client.push(Push::Moved(rooms.owner_hint(&self.room, &rooms.host().route(shard))));
             }
         };
         resuming.wait = Some(AbortOnDropHandle::new(wait));

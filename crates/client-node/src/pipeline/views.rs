@@ -49,7 +49,7 @@ impl Pipeline {
             view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
         let charge = padding.map_or(Ok(None), |bytes| self.client.charge(bytes))?;
         self.client.watches.begin(view, most, charge).ok_or_else(|| {
-            self.client.rooms.metrics.limited(Limit::SocketWatches);
+            self.client.rooms.metrics().limited(Limit::SocketWatches);
             let text = format!("too many views on one socket, which has at most {most}: end some first");
             Error::new(ErrorCode::RateLimited, text)
         })

@@ -91,7 +91,7 @@ impl Follower {
     pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
         let state = Mutex::new(State { hold, ..State::default() });
         let follower = Arc::new(Self { rooms, shard, state, changed: Notify::new() });
-        follower.rooms.tasks.spawn(follower.clone().run());
+        follower.rooms.tasks().spawn(follower.clone().run());
         follower
     }
 
@@ -123,7 +123,7 @@ impl Follower {
         tokio::select! {
             never = self.follow() => match never {},
             () = self.unused() => {}
-            () = self.rooms.stop.cancelled() => {}
+            () = self.rooms.stop().cancelled() => {}
         }
         let ended = std::mem::replace(&mut *self.state.lock(), State { is_over: true, ..State::default() });
         // Answers the watches that have no value yet.
@@ -150,7 +150,7 @@ impl Follower {
         let mut stale = None;
         let mut owner_due = self.owner_due();
         loop {
-            let route = next_route(self.rooms.host.as_ref(), self.shard, stale, owner_due).await;
+            let route = next_route(self.rooms.host().as_ref(), self.shard, stale, owner_due).await;
             stale = Some(route.tenure().epoch);
             let end = match route {
                 Route::Owned(owned) => self.follow_own(owned).await,
@@ -183,7 +183,7 @@ impl Follower {
         let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
         let pong = Notify::new();
         let ping = || async {
-            let is_sent = requests.unbounded_send(Request::ping(self.rooms.host.identity().node)).is_ok();
+            let is_sent = requests.unbounded_send(Request::ping(self.rooms.host().identity().node)).is_ok();
             if is_sent {
                 pong.notified().await;
             }
@@ -225,7 +225,7 @@ impl Follower {
             if let Some(report) = report {
                 end = StreamEnd::Served;
                 if let Some(shard) = report.update.as_ref().and_then(|update| update.forward) {
-                    self.rooms.router.learn_forward(&report.room, shard);
+                    self.rooms.router().learn_forward(&report.room, shard);
                 }
                 self.state.lock().apply(report, is_recent.then_some(&mut calls));
             }

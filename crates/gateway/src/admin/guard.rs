@@ -69,7 +69,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
     // `None`: the router answers 404 or 405.
     let route = port.routes.iter().find(|route| route.serves(&parts.method, path));
     let known = route.map_or(&[][..], |route| route.query);
-    find_key(&port.edge.rooms.access, &parts.headers).await;
+    find_key(port.edge.rooms.access(), &parts.headers).await;
     let operator = port.operator(&parts, route);
     let (role, user) = operator.clone().ok().unzip();
     let path = parts.uri.path_and_query().map_or_else(|| parts.uri.path(), |path| path.as_str());
@@ -78,7 +78,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
         (Act { request, user, role, from, status: 0, note: None }, !parts.method.is_safe());
     if operator.as_ref().is_err_and(|error| error.code == ErrorCode::Forbidden) {
         // A valid token without a role still says who asked.
-        act.user = credentials::proved_user(&port.edge.rooms.access, &parts);
+        act.user = credentials::proved_user(port.edge.rooms.access(), &parts);
     }
     let admitted = port.admit(&parts, operator);
     let answer = match admitted.and_then(|operator| check_parameters(&parts.uri, &[known]).map(|()| operator))
@@ -97,7 +97,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
     let changes = changes && extensions.get::<Continuation>().is_none();
     let note = extensions.get::<Note>().map(|note| note.0.clone());
     let note = note.or_else(|| extensions.get::<Error>().map(|error| error.message.clone()));
-    port.edge.rooms.audit.record(Act { status: answer.status().as_u16(), note, ..act }, changes);
+    port.edge.rooms.audit().record(Act { status: answer.status().as_u16(), note, ..act }, changes);
     answer
 }
 
@@ -126,11 +126,11 @@ impl AdminPort {
     fn operator(&self, parts: &request::Parts, route: Option<&Route>) -> Operator {
         let text = "expected a token with a cluster_role, as `Authorization: Bearer …`, or a client certificate with a role";
         let is_private =
-            self.edge.rooms.access.is_token_needed() && route.is_some_and(|route| route.is_private);
+            self.edge.rooms.access().is_token_needed() && route.is_some_and(|route| route.is_private);
         let near = if self.is_on_loopback && !is_private {
             // With keys, the advice to make one would mislead.
-            check_near(&parts.headers, &[&self.edge.rooms.host.identity().client_url]).map_err(|error| {
-                if self.edge.rooms.access.is_token_needed() { Error::new(error.code, text) } else { error }
+            check_near(&parts.headers, &[&self.edge.rooms.host().identity().client_url]).map_err(|error| {
+                if self.edge.rooms.access().is_token_needed() { Error::new(error.code, text) } else { error }
             })
         } else {
             Err(Error::new(ErrorCode::Unauthorized, text))
@@ -138,11 +138,11 @@ impl AdminPort {
         match near {
             Ok(()) => Ok((
                 Role::Admin,
-                credentials::proved_user(&self.edge.rooms.access, parts).map_or_else(|| said(parts), Ok)?,
+                credentials::proved_user(self.edge.rooms.access(), parts).map_or_else(|| said(parts), Ok)?,
             )),
-            Err(error) => match credentials::operator_by_certificate(&self.edge.rooms.access, parts)? {
+            Err(error) => match credentials::operator_by_certificate(self.edge.rooms.access(), parts)? {
                 Some(operator) => Ok(operator),
-                None => credentials::operator_by_token(&self.edge.rooms.access, parts)?.ok_or(error),
+                None => credentials::operator_by_token(self.edge.rooms.access(), parts)?.ok_or(error),
             },
         }
     }

@@ -93,7 +93,7 @@ impl Limits {
     fn load(&self) {
         let records = self.node.records().borrow().clone();
         let limits = records.range((TABLE, String::new())..).take_while(|((table, _), _)| *table == TABLE);
-        self.rooms.customers.set_limits(limits.map(|((_, subject), record)| (subject.as_str(), record)));
+        self.rooms.customers().set_limits(limits.map(|((_, subject), record)| (subject.as_str(), record)));
     }
 
     fn record(&self, subject: &Subject) -> Option<Bytes> {

@@ -94,7 +94,7 @@ async fn run(
         behalf: Behalf::Of(identity.clone()),
     };
     let remote = |owner, _| async move {
-        let (head, body) = rooms.peers.send(&owner, request, deadline.reply).await?.into_parts();
+        let (head, body) = rooms.peers().send(&owner, request, deadline.reply).await?.into_parts();
         let body = to_bytes(Body::new(body), RESPONSE_BYTES).await.map_err(unanswered)?;
         if !head.status.is_success() {
             return decode_error_json(&body).map(Err).map_err(unanswered);

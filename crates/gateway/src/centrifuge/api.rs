@@ -98,7 +98,7 @@ fn admit_long(rooms: &Rooms, bytes: usize, charge: &mut Option<Charge>) -> Resul
         return Err(Error::new(ErrorCode::TooLarge, text));
     }
     if charge.is_none() {
-        *charge = Some(rooms.limiter.reply(&api_sender())?);
+        *charge = Some(rooms.limiter().reply(&api_sender())?);
     }
     Ok(())
 }

@@ -47,8 +47,8 @@ pub(super) async fn order(edge: &Edge, order: Order) -> Result<(), Error> {
     let body = serde_json::to_vec(&order).expect("an order has no maps");
     let request = request(ORDERS.to_owned(), body.into());
     let mut others = Vec::new();
-    for entry in rooms.host.map().nodes {
-        if entry.alive && entry.node != rooms.host.identity().node {
+    for entry in rooms.host().map().nodes {
+        if entry.alive && entry.node != rooms.host().identity().node {
             others.push(order_there(rooms, entry.node, entry.url, &request));
         }
     }
@@ -69,7 +69,7 @@ async fn order_there(rooms: &Rooms, node: NodeId, url: String, request: &Forward
             Ok(result) => return result,
             Err(error) => error,
         };
-        if !rooms.host.map().nodes.iter().any(|entry| entry.node == node && entry.alive) {
+        if !rooms.host().map().nodes.iter().any(|entry| entry.node == node && entry.alive) {
             return Ok(());
         }
         if Instant::now() + RETRY_PAUSE >= deadline {
@@ -135,7 +135,7 @@ async fn ask(
     request: &Forwarded,
     deadline: Instant,
 ) -> Relayed<Result<(), Error>> {
-    let response = rooms.peers.send(to, request, deadline).await?;
+    let response = rooms.peers().send(to, request, deadline).await?;
     if response.status().is_success() {
         return Ok(Ok(()));
     }

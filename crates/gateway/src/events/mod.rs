@@ -39,8 +39,8 @@ pub(crate) async fn ticket(
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
     let identity = request.allow_any(&edge, &[Action::Subscribe])?;
-    let ticket = Ticket::new(&identity, request.room, edge.rooms.access.now());
-    let sealed = edge.rooms.access.seal(&ticket)?;
+    let ticket = Ticket::new(&identity, request.room, edge.rooms.access().now());
+    let sealed = edge.rooms.access().seal(&ticket)?;
     Ok(json(StatusCode::OK, &serde_json::json!({ "ticket": sealed, "expires": ticket.expires() })))
 }
 
@@ -82,7 +82,7 @@ async fn join(edge: Arc<Edge>, request: RoomRequest) -> Result<Response, Error> 
 }
 
 fn holder(edge: &Edge, request: &RoomRequest, ticket: &str) -> Result<Identity, Error> {
-    let access = &edge.rooms.access;
+    let access = edge.rooms.access();
     let holder = access.unseal(ticket).and_then(|ticket: Ticket| ticket.holder(&request.room));
     let holder = holder.filter(|holder| access.is_valid(holder)).ok_or_else(|| {
         Error::new(

@@ -45,7 +45,7 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
     let (parts, unread) = request.into_parts();
     let Query { poll } = query(&parts.uri)?;
     let credentials = Credentials { parts: &parts, caller: &Caller::Client, offered: None };
-    let principal = credentials::of_handshake(&edge.rooms.access, credentials)?;
+    let principal = credentials::of_handshake(edge.rooms.access(), credentials)?;
     let hello = read_hello(body(&edge, HELLO_BYTES, unread).await?, &edge.rooms.limits(false))?;
     let peer = parts.extensions.get().map(Peer::detached);
     let (connection, mut deliveries) =
@@ -73,10 +73,11 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
         Delivery::Close(_, reason) => return Err(Error::new(ErrorCode::Unavailable, reason.clone()).into()),
         Delivery::Push(_) => unreachable!("nothing is pushed before hello is answered"),
     }
-    let slot = edge.rooms.connections.reserve(Party::Client);
+    let slot = edge.rooms.connections().reserve(Party::Client);
     let slot = slot.map_err(|error| Error::new(ErrorCode::Unavailable, error.to_string()))?;
     let id = rand::random();
-    let key = edge.rooms.access.seal(&Key::new(edge.rooms.host.identity().node, id, &client.identity()))?;
+    let key =
+        edge.rooms.access().seal(&Key::new(edge.rooms.host().identity().node, id, &client.identity()))?;
     first.events.field("event", "key").data(key.as_bytes());
     output.add(&mut first, greeting);
 

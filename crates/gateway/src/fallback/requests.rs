@@ -90,12 +90,13 @@ impl FromRequest<Arc<Edge>> for KeyedRequest {
         let key = parts.headers.get(CONNECTION_HEADER);
         let key =
             key.ok_or_else(|| Error::bad_request("Roomkeeper-Connection: expected the connection's key"))?;
-        let key = key.to_str().ok().and_then(|key| rooms.access.unseal(key));
+        let key = key.to_str().ok().and_then(|key| rooms.access().unseal(key));
         let key: Key = key.ok_or_else(|| gone("the key is not valid"))?;
         let caller = Caller::of(rooms, &parts);
-        let is_here = key.node == rooms.host.identity().node;
+        let is_here = key.node == rooms.host().identity().node;
         // A key outlasts its connection and its token. It must not use up its user's connections then.
-        let is_proven = if is_here { edge.fallbacks.has(key.id) } else { key.has_valid_token(&rooms.access) };
+        let is_proven =
+            if is_here { edge.fallbacks.has(key.id) } else { key.has_valid_token(rooms.access()) };
         if is_proven || caller.is_relay() {
             credentials::authenticated(&parts, &caller, &key.user)?;
         }
@@ -119,7 +120,7 @@ impl FromRequest<Arc<Edge>> for KeyedRequest {
 
 async fn relay(rooms: &Rooms, node: NodeId, parts: &request::Parts, body: Bytes) -> Result<Response, Error> {
     let url =
-        rooms.host.client_url(node).ok_or_else(|| gone("the connection's node has left the cluster"))?;
+        rooms.host().client_url(node).ok_or_else(|| gone("the connection's node has left the cluster"))?;
     let path = relay_path(&parts.uri);
     let forwarded = Forwarded {
         method: parts.method.clone(),
@@ -128,12 +129,12 @@ async fn relay(rooms: &Rooms, node: NodeId, parts: &request::Parts, body: Bytes)
         body,
         behalf: Behalf::Client,
     };
-    rooms.metrics.relayed(RelayKind::Http);
+    rooms.metrics().relayed(RelayKind::Http);
     let relaying =
-        rooms.peers.send(Destination { node, url: &url }, &forwarded, Instant::now() + RELAY_TIMEOUT);
+        rooms.peers().send(Destination { node, url: &url }, &forwarded, Instant::now() + RELAY_TIMEOUT);
     // A waiting poll must not hold up this node's stop.
     let relayed =
-        rooms.stop.run_until_cancelled(relaying).await.ok_or_else(|| gone("a node on the way stops"))?;
+        rooms.stop().run_until_cancelled(relaying).await.ok_or_else(|| gone("a node on the way stops"))?;
     relayed.map(passed_on).map_err(|error| {
         tracing::debug!(node = node.0, %error, "cannot relay to a connection's node");
         gone("the connection's node does not answer")

@@ -76,7 +76,7 @@ pub(crate) async fn relayed_step(
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
     let RoomRequest { room, caller, parts, body: unread, .. } = request;
-    let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
+    let identity = credentials::of_request(edge.rooms.access(), &parts, &caller)?;
     // The answer may have a file's key, so it must not be passed on to a client.
     if !matches!(caller, Caller::Relay(Behalf::Of(_))) {
         return Err(
@@ -87,7 +87,7 @@ pub(crate) async fn relayed_step(
     match edge.rooms.serve_file_step(&room, &identity, &step).await {
         Ok(parts) => Ok(Response::new(Body::from_stream(stream::iter(parts.map(Ok::<_, Infallible>))))),
         Err(CallError::Failed(failure)) => Err(failure.error.into()),
-        Err(CallError::Misdirected(route)) => Err(misdirected(edge.rooms.host.as_ref(), &route).into()),
+        Err(CallError::Misdirected(route)) => Err(misdirected(edge.rooms.host().as_ref(), &route).into()),
     }
 }
 

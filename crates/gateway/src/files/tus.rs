@@ -82,7 +82,7 @@ async fn serve(edge: Arc<Edge>, request: RoomRequest, resource: Resource) -> Res
         };
         let Exchange { edge, mut body, .. } = exchange;
         let linger = timeout(LINGER, async move { while let Some(Ok(_)) = body.next().await {} });
-        edge.rooms.spawn_for_client(edge.rooms.stop.clone().run_until_cancelled_owned(linger));
+        edge.rooms.spawn_for_client(edge.rooms.stop().clone().run_until_cancelled_owned(linger));
         answered
     });
     match serving.await.unwrap_or_else(|_| Err(Error::new(ErrorCode::Internal, "the upload's task failed"))) {

@@ -29,7 +29,7 @@ pub(crate) async fn count(
 ) -> Result<Response, Rejection> {
     let (parts, sent) = request.into_parts();
     let caller = Caller::of(&edge.rooms, &parts);
-    let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
+    let identity = credentials::of_request(edge.rooms.access(), &parts, &caller)?;
     let BadgesQuery { shards: numbers } = query(&parts.uri)?;
     let json = body(&edge, edge.rooms.limits(caller.is_relay()).max_frame, sent).await?;
     let ask = decode_unread_json(&json)?;
@@ -39,9 +39,9 @@ pub(crate) async fn count(
         Some(numbers) if caller.is_relay() => {
             let mut owned = Vec::new();
             for shard in shards(&edge, &numbers)? {
-                match edge.rooms.host.route(shard) {
+                match edge.rooms.host().route(shard) {
                     Route::Owned(ownership) => owned.push(ownership),
-                    route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),
+                    route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
                 }
             }
             edge.rooms.badges_owned(&identity, &owned, &ask).await?

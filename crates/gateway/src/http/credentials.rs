@@ -50,8 +50,8 @@ impl Caller {
         }
         let path = parts.uri.path_and_query().map_or_else(|| parts.uri.path(), |path| path.as_str());
         let request = format!("{} {path}", parts.method);
-        match rooms.access.check_voucher(
-            rooms.host.identity().node,
+        match rooms.access().check_voucher(
+            rooms.host().identity().node,
             &request,
             mark.to_str().unwrap_or_default(),
         ) {
@@ -225,7 +225,7 @@ fn timestamp(time: SystemTime) -> Timestamp {
 
 /// The address whose limits a request counts against. `None`: many clients share it, or it is this machine.
 pub(crate) fn counted_address(rooms: &Rooms, parts: &request::Parts) -> Option<IpAddr> {
-    rooms.connections.counted_as(address(parts)?)
+    rooms.connections().counted_as(address(parts)?)
 }
 
 pub(crate) fn address(parts: &request::Parts) -> Option<IpAddr> {

@@ -70,7 +70,7 @@ impl HttpCall {
     pub(crate) async fn place_room(&self) -> Result<(), Error> {
         // The node that relays the request has done so.
         if !self.ask.relayed {
-            self.edge.rooms.router.place(&self.room, self.deadline.owner).await?;
+            self.edge.rooms.router().place(&self.room, self.deadline.owner).await?;
         }
         Ok(())
     }
@@ -91,8 +91,8 @@ impl HttpCall {
         let served_by = &Mutex::new(ServedBy::Nobody);
         let trace = self.parts.extensions.get::<Trace>().cloned().unwrap_or_default();
         trace.set("roomkeeper.room", &self.room);
-        let local = |mut room: LocalRoom, attempt| {
-            room.trace = trace.clone();
+        let local = |room: LocalRoom, attempt| {
+            let room = room.traced(trace.clone());
             *served_by.lock() = ServedBy::Here;
             let running = local(room.clone(), attempt);
             async move { Ok::<_, E>(Ok((room, running.await?))) }
@@ -108,7 +108,7 @@ impl HttpCall {
             Ok(Err(response)) => response,
             Err(CallError::Failed(failure)) => failed(&failure, is_relayed),
             Err(CallError::Misdirected(route)) => {
-                return Err(misdirected(self.edge.rooms.host.as_ref(), &route).into());
+                return Err(misdirected(self.edge.rooms.host().as_ref(), &route).into());
             }
         };
         response.extensions_mut().insert(*served_by.lock());
@@ -122,7 +122,7 @@ impl HttpCall {
             let hint = rooms.owner_hint(&self.room, &Route::Elsewhere(owner));
             return Ok(redirect(&hint, &self.parts.uri, self.ask.hops, false));
         }
-        rooms.metrics.relayed(RelayKind::Http);
+        rooms.metrics().relayed(RelayKind::Http);
         let forwarded = Forwarded {
             method: self.parts.method.clone(),
             path: relay_path(&self.parts.uri),
@@ -130,7 +130,7 @@ impl HttpCall {
             body: self.body.clone(),
             behalf: Behalf::Client,
         };
-        let response = rooms.peers.send(&owner, &forwarded, self.deadline.reply).await?;
+        let response = rooms.peers().send(&owner, &forwarded, self.deadline.reply).await?;
         // This owner's limit says nothing about what the one before did with the request.
         let is_unknown = attempt.may_be_done && response.status() == StatusCode::TOO_MANY_REQUESTS;
         Ok(if is_unknown { refused(&errors::no_owner()) } else { passed_on(response) })

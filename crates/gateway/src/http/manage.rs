@@ -47,7 +47,7 @@ pub(crate) async fn rows(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let identity = request.allow_admin(&edge, Action::History, "reading an app's rows")?;
     let life = life(&request.parts.uri)?;
     let wanted: &RowsQuery = &query(&request.parts.uri)?;
-    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
+    let charge = edge.rooms.limiter().reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
     let (_, page) = call.run(true, |room, _| async move { room.app_rows(life, wanted).await }).await?;
     Ok(long_json(charge, &page))

@@ -31,7 +31,7 @@ pub(crate) async fn checkpoint(
     // It returns only if this node has owned the room all the time: nothing else is signed.
     let read = |room: LocalRoom, _| async move {
         // Before the last check of the ownership: an old tree has an old time.
-        let now = room.owned.now();
+        let now = room.ownership().now();
         Ok::<_, Error>((room.checkpoint(reader, life).await?, now))
     };
     let (_, (checkpoint, now)) = call.run(true, read).await?;
@@ -72,7 +72,7 @@ pub(crate) async fn proofs(
     let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ProofsQuery { from, limit, size } = query(&request.parts.uri)?;
-    let charge = edge.rooms.limiter.reply(reader.user()).map_err(Error::from)?;
+    let charge = edge.rooms.limiter().reply(reader.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
     let read = |room: LocalRoom, _| async move {
         room.proofs(reader, life, Wanted { from: from.map(Offset), limit, size }).await
@@ -120,7 +120,7 @@ struct KeysBody {
 /// `GET /v1/proof-keys`: what checkpoints are signed with, the present key last.
 pub(crate) async fn keys(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, _) = request.into_parts();
-    credentials::of_request(&edge.rooms.access, &parts, &Caller::of(&edge.rooms, &parts))?;
+    credentials::of_request(edge.rooms.access(), &parts, &Caller::of(&edge.rooms, &parts))?;
     let keys = edge.rooms.signers().iter().map(|signer| signer.key().to_string()).collect();
     Ok(json(StatusCode::OK, &KeysBody { keys }))
 }

@@ -79,7 +79,7 @@ fn decide(ask: Ask) -> Way {
 /// The same, for this owner.
 pub(crate) fn way_to(rooms: &Rooms, owner: &Owner, ask: Ask) -> Way {
     // If both nodes advertise a load balancer, a redirect would lead back there.
-    if !ask.unproven && owner.url == rooms.host.identity().client_url { Way::Proxy } else { decide(ask) }
+    if !ask.unproven && owner.url == rooms.host().identity().client_url { Way::Proxy } else { decide(ask) }
 }
 
 /// The query parameters that concern a request's way.

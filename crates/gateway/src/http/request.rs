@@ -44,7 +44,7 @@ impl RoomRequest {
     /// `unauthorized`, `forbidden`.
     pub(crate) fn allow_admin(&self, edge: &Edge, action: Action, what: &str) -> Result<Identity, Error> {
         let identity = self.allow_any(edge, &[action])?;
-        if edge.rooms.access.is_token_needed() && identity.role() != Some(Role::Admin) {
+        if edge.rooms.access().is_token_needed() && identity.role() != Some(Role::Admin) {
             return Err(Error::new(ErrorCode::Forbidden, format!("{what} requires the role admin")));
         }
         Ok(identity)
@@ -59,7 +59,7 @@ impl RoomRequest {
     }
 
     fn allow_if(&self, edge: &Edge, may: impl FnOnce(&Identity) -> bool) -> Result<Identity, Error> {
-        let identity = credentials::of_request(&edge.rooms.access, &self.parts, &self.caller)?;
+        let identity = credentials::of_request(edge.rooms.access(), &self.parts, &self.caller)?;
         if may(&identity) { Ok(identity) } else { Err(forbidden(&self.room)) }
     }
 }

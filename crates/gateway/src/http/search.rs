@@ -30,7 +30,7 @@ pub(crate) async fn across_rooms(
     let (parts, unread) = request.into_parts();
     let caller = Caller::of(&edge.rooms, &parts);
     let is_relayed = ask(&parts, &caller)?.relayed;
-    let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
+    let identity = credentials::of_request(edge.rooms.access(), &parts, &caller)?;
     let SearchQuery { shards: numbers } = query(&parts.uri)?;
     let json = body(&edge, edge.rooms.limits(is_relayed).max_frame, unread).await?;
     let search = decode_search_json(&json)?;
@@ -42,9 +42,9 @@ pub(crate) async fn across_rooms(
     let reply = if is_relayed {
         let mut owned = Vec::new();
         for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
-            match edge.rooms.host.route(shard) {
+            match edge.rooms.host().route(shard) {
                 Route::Owned(ownership) => owned.push(ownership),
-                route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),
+                route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
             }
         }
         edge.rooms.search_owned(&identity, &owned, &search).await?.encode()

@@ -79,11 +79,11 @@ pub(crate) async fn begin(State(edge): State<Arc<Edge>>, request: Request) -> Ha
         // A former session's, perhaps.
         Some(token) => edge
             .rooms
-            .access
+            .access()
             .open_session(token)
             .ok()
-            .and_then(|grant| grant.visitor(&app, edge.rooms.access.now())),
-        None => credentials::visitor(&edge.rooms.access, &parts, &caller)?
+            .and_then(|grant| grant.visitor(&app, edge.rooms.access().now())),
+        None => credentials::visitor(edge.rooms.access(), &parts, &caller)?
             .filter(|visitor| !visitor.is_of_session()),
     };
     let event = read_event(&edge, event).await?;
@@ -107,7 +107,7 @@ pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: Request) -> 
                 && !request.caller.is_relay()
                 && is_lost(response.status()) =>
         {
-            let now = request.edge.rooms.access.now();
+            let now = request.edge.rooms.access().now();
             match grant.room.app().and_then(|app| Some((grant.visitor(&app, now)?, app))) {
                 Some((visitor, app)) => request.begin(&app, Some(visitor)).await,
                 None => Err(Rejection(response)),
@@ -136,7 +136,7 @@ fn granted(edge: &Edge, parts: &request::Parts) -> Result<SessionGrant, Error> {
         let text = "expected the session's token, as `Authorization: Bearer rks_…`: POST /v1/sessions/{kind} answers with one";
         Error::new(ErrorCode::Unauthorized, text)
     })?;
-    edge.rooms.access.open_session(token)
+    edge.rooms.access().open_session(token)
 }
 
 /// Reads a request's body: one event, which must be valid as a message's data.
@@ -201,7 +201,8 @@ impl SessionRequest {
         let begun = match grant.begins {
             false => None,
             true => {
-                let token = self.edge.rooms.access.seal(&SessionGrant { begins: false, ..grant.clone() })?;
+                let token =
+                    self.edge.rooms.access().seal(&SessionGrant { begins: false, ..grant.clone() })?;
                 Some(Begun { room: grant.room.clone(), token, expires: grant.expires })
             }
         };
@@ -222,7 +223,7 @@ impl SessionRequest {
     /// gets it does the same.
     async fn call(&self, grant: &SessionGrant, id: MessageId) -> Result<HttpCall, Rejection> {
         let edge = &self.edge;
-        if edge.rooms.access.now() >= grant.expires {
+        if edge.rooms.access().now() >= grant.expires {
             return Err(session_over().into());
         }
         let mut parts = self.parts.clone();
@@ -232,7 +233,7 @@ impl SessionRequest {
         };
         let path = format!("/v1/session?id={id}");
         parts.uri = path.parse().map_err(|error: http::uri::InvalidUri| unusable(&error))?;
-        let token = HeaderValue::from_str(&format!("Bearer {}", edge.rooms.access.seal(grant)?));
+        let token = HeaderValue::from_str(&format!("Bearer {}", edge.rooms.access().seal(grant)?));
         parts.headers.insert(AUTHORIZATION, token.map_err(|error| unusable(&error))?);
         let ask = Ask { mode: Some(RouteMode::Proxy), ..ask(&self.parts, &self.caller)? };
         if ask.unproven {

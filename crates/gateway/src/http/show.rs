@@ -61,13 +61,13 @@ pub(crate) async fn map_for_clients(
     request: Request,
 ) -> Result<Response, Rejection> {
     let (parts, _) = request.into_parts();
-    let identity = credentials::of_request(&edge.rooms.access, &parts, &Caller::of(&edge.rooms, &parts))?;
-    let mut map = edge.rooms.host.map();
+    let identity = credentials::of_request(edge.rooms.access(), &parts, &Caller::of(&edge.rooms, &parts))?;
+    let mut map = edge.rooms.host().map();
     let NodeQuery { node } = query(&parts.uri)?;
     if let Some(node) = node.filter(|node| *node != map.node) {
         return Ok(relay_to(&edge, node, "/v1/cluster".to_owned(), parts.headers).await?);
     }
-    if edge.rooms.access.is_token_needed() && identity.role().is_none() {
+    if edge.rooms.access().is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
             (node.peer, node.admin) = (None, None);
         }
@@ -81,14 +81,14 @@ pub(crate) async fn map_for_clients(
 
 /// Relays a `GET` to the node that `?node=` names.
 async fn relay_to(edge: &Edge, node: NodeId, path: String, headers: HeaderMap) -> Result<Response, Error> {
-    let map = edge.rooms.host.map();
+    let map = edge.rooms.host().map();
     let entry = map.nodes.iter().find(|entry| entry.node == node);
     let entry =
         entry.ok_or_else(|| Error::new(ErrorCode::NotFound, format!("{} knows no node {node}", map.node)))?;
     let to = Owner { shard: ShardId(0), node, url: entry.url.clone(), epoch: Epoch::default() };
     let request =
         Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf: Behalf::Client };
-    let why = match edge.rooms.peers.send(&to, &request, Instant::now() + RELAY_TIMEOUT).await {
+    let why = match edge.rooms.peers().send(&to, &request, Instant::now() + RELAY_TIMEOUT).await {
         Ok(response) => return Ok(passed_on(response)),
         Err(error) => error,
     };
@@ -96,17 +96,17 @@ async fn relay_to(edge: &Edge, node: NodeId, path: String, headers: HeaderMap) -
 }
 
 fn readiness(edge: &Edge) -> Result<(), String> {
-    check_running(edge).and_then(|()| edge.rooms.host.ready())
+    check_running(edge).and_then(|()| edge.rooms.host().ready())
 }
 
 fn check_running(edge: &Edge) -> Result<(), String> {
-    let stops = edge.clients.draining().has_begun() || edge.rooms.stop.is_cancelled();
+    let stops = edge.clients.draining().has_begun() || edge.rooms.stop().is_cancelled();
     if stops { Err("draining".to_owned()) } else { Ok(()) }
 }
 
 /// `GET /v1/cluster`: nodes and shards, enough for a client to find rooms by itself.
 pub(crate) async fn map(State(edge): State<Arc<Edge>>) -> Response {
-    json(StatusCode::OK, &edge.rooms.host.map())
+    json(StatusCode::OK, &edge.rooms.host().map())
 }
 
 /// Which process runs: other nodes look here whether they meet the one that they expect.
@@ -120,7 +120,7 @@ struct Alive<'a> {
 
 /// `GET /healthz`: the process runs.
 pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
-    let (identity, process) = (edge.rooms.host.identity(), process_id());
+    let (identity, process) = (edge.rooms.host().identity(), process_id());
     json(StatusCode::OK, &Alive { status: "ok", cluster: identity.cluster, node: identity.node, process })
 }
 
@@ -131,7 +131,7 @@ pub(crate) async fn ready(State(edge): State<Arc<Edge>>) -> Response {
 
 /// `GET /routez`: balancers should send clients here. Shards without an owner do not fail it.
 pub(crate) async fn routable(State(edge): State<Arc<Edge>>) -> Response {
-    probe_response(check_running(&edge).and_then(|()| edge.rooms.host.routable()))
+    probe_response(check_running(&edge).and_then(|()| edge.rooms.host().routable()))
 }
 
 fn probe_response(verdict: Result<(), String>) -> Response {
@@ -233,7 +233,7 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let NodeQuery { node } = query(&request.parts.uri)?;
     match (replica.as_deref(), node) {
         (None, None) => {}
-        (Some("local"), Some(node)) if node != edge.rooms.host.identity().node => {
+        (Some("local"), Some(node)) if node != edge.rooms.host().identity().node => {
             let path = format!("/v1/rooms/{}?replica=local", request.room.in_path());
             return Ok(relay_to(&edge, node, path, request.parts.headers).await?);
         }
@@ -248,9 +248,9 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let body = RoomBody {
         room: info.room,
         life: info.life.to_string(),
-        owner: edge.rooms.host.identity().node,
-        epoch: room.owned.epoch(),
-        shard: room.owned.shard(),
+        owner: edge.rooms.host().identity().node,
+        epoch: room.ownership().epoch(),
+        shard: room.ownership().shard(),
         placed: room.is_placed(),
         first: info.first,
         next: info.next,
@@ -266,32 +266,33 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
 }
 
 fn replicas(edge: &Edge, room: &LocalRoom) -> Vec<ReplicaBody> {
-    let shard = room.owned.shard();
-    let entry = edge.rooms.host.map().shards.into_iter().find(|entry| entry.shard == shard);
+    let shard = room.ownership().shard();
+    let entry = edge.rooms.host().map().shards.into_iter().find(|entry| entry.shard == shard);
     let replicas = entry.map(|entry| entry.replicas).unwrap_or_default();
     replicas.into_iter().map(|replica| ReplicaBody { node: replica.node, lag: replica.lag }).collect()
 }
 
 /// This node's own copy, regardless of the room's owner.
 async fn local_copy(edge: &Edge, reader: &Identity, room: &RoomName) -> Result<Response, Rejection> {
-    let missing =
-        |what| Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.rooms.host.identity().node.0));
-    let shard = edge.rooms.router.locate(room, Instant::now() + edge.rooms.config().hold).await;
-    let copy = edge.rooms.host.local(shard).ok_or_else(|| missing("has no replica of the room"))?;
+    let missing = |what| {
+        Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.rooms.host().identity().node.0))
+    };
+    let shard = edge.rooms.router().locate(room, Instant::now() + edge.rooms.config().hold).await;
+    let copy = edge.rooms.host().local(shard).ok_or_else(|| missing("has no replica of the room"))?;
     let name = room.clone();
-    let info = edge.rooms.reads.read(&copy.view, move |view| read::room(view, &name)).await;
+    let info = edge.rooms.reads().read(&copy.view, move |view| read::room(view, &name)).await;
     let info = info.map_err(|error| errors::unreadable(&error))?;
     let info = info.ok_or_else(|| missing("does not have the room in its replica"))?;
     // The hash covers messages that a grant may hide, and this copy may not have heard of a revocation.
     if info.options.access == Access::Granted
         && !reader.is_exempt(room)
-        && edge.rooms.access.is_token_needed()
+        && edge.rooms.access().is_token_needed()
     {
         let text = "the replicas of a room with grants are shown only to a token with manage";
         return Err(Error::new(ErrorCode::Forbidden, text).into());
     }
     let body = LocalCopyBody {
-        node: edge.rooms.host.identity().node,
+        node: edge.rooms.host().identity().node,
         replica: copy.replica,
         applied: copy.applied.map_or(0, |applied| applied.index.get()),
         next: info.next,
@@ -364,7 +365,7 @@ pub(crate) async fn list(
     let (parts, _) = request.into_parts();
     let caller = Caller::of(&edge.rooms, &parts);
     let ask = ask(&parts, &caller)?;
-    let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
+    let identity = credentials::of_request(edge.rooms.access(), &parts, &caller)?;
     let ListQuery { prefix, after, limit, page, granted, consumer, last, partial, shards: numbers } =
         query(&parts.uri)?;
     let rooms = Rooms { prefix, after, limit, page, granted, consumer, last, partial };
@@ -377,9 +378,9 @@ pub(crate) async fn list(
     }
     let mut owned = Vec::new();
     for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
-        match edge.rooms.host.route(shard) {
+        match edge.rooms.host().route(shard) {
             Route::Owned(ownership) => owned.push(ownership),
-            route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),
+            route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
         }
     }
     Ok(respond(edge.rooms.list_owned(&identity, &owned, &rooms).await?))
@@ -387,7 +388,7 @@ pub(crate) async fn list(
 
 pub(super) fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {
     let expected = || Error::bad_request("shards: expected numbers of shards, separated by commas");
-    let count = edge.rooms.host.shards().get();
+    let count = edge.rooms.host().shards().get();
     let numbers = numbers.split(',').map(|number| number.parse().ok().filter(|number| *number < count));
     numbers.map(|number| number.map(ShardId).ok_or_else(expected)).collect()
 }

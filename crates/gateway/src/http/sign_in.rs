@@ -28,7 +28,7 @@ struct SignIns {
 
 /// `GET /v1/sign-in`: where people get tokens.
 pub(crate) async fn list(State(edge): State<Arc<Edge>>) -> Response {
-    json(StatusCode::OK, &SignIns { providers: edge.rooms.access.sign_ins().await })
+    json(StatusCode::OK, &SignIns { providers: edge.rooms.access().sign_ins().await })
 }
 
 /// `POST /v1/sign-in/{provider}/token`: exchanges a code or a refresh token of a browser for tokens.
@@ -52,21 +52,21 @@ async fn exchange(edge: &Arc<Edge>, request: Request, client: ClientChoice) -> R
     let expected = "body: expected JSON with a grant_type, and what belongs to it";
     let grant = serde_json::from_slice(&request).map_err(|_| Error::bad_request(expected))?;
     edge.rooms
-        .limiter
+        .limiter()
         .sign_in(credentials::counted_address(&edge.rooms, &parts), Instant::now())
         .map_err(Error::from)?;
-    Ok(answer(&edge.rooms.access.get_tokens(&provider, client, &grant).await?))
+    Ok(answer(&edge.rooms.access().get_tokens(&provider, client, &grant).await?))
 }
 
 /// `POST /v1/sign-in/{provider}/device`: begins to sign in a program without a browser.
 pub(crate) async fn device(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (mut parts, _) = request.into_parts();
     edge.rooms
-        .limiter
+        .limiter()
         .sign_in(credentials::counted_address(&edge.rooms, &parts), Instant::now())
         .map_err(Error::from)?;
     let provider = param(&mut parts, &edge, "provider").await?;
-    Ok(answer(&edge.rooms.access.begin_device(&provider).await?))
+    Ok(answer(&edge.rooms.access().begin_device(&provider).await?))
 }
 
 /// What a provider has answered, as it would have answered the client (RFC 6749, section 5).

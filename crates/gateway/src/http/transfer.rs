@@ -38,7 +38,7 @@ pub(crate) async fn export(
     // An export has all users' cursors, and what the room's app hides from its readers.
     let identity = request.allow_admin(&edge, Action::History, "exporting a room")?;
     let life = life(&request.parts.uri)?;
-    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
+    let charge = edge.rooms.limiter().reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
     let (_, pages) = call.run(true, |room, _| async move { room.export(life).await }).await?;
     let pages = pages.flat_map(move |page| {
@@ -93,7 +93,7 @@ pub(crate) async fn import(
             Err(error) => Err(error),
         };
         let linger = timeout(LINGER, async move { while let Some(Ok(_)) = body.next().await {} });
-        rooms.spawn_for_client(rooms.stop.clone().run_until_cancelled_owned(linger));
+        rooms.spawn_for_client(rooms.stop().clone().run_until_cancelled_owned(linger));
         imported
     });
     let imported =

@@ -80,7 +80,7 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
             return Ok(accepting.serve(who, Scope::Bound { room, here: Some(here.into()) }, Purpose::Serve));
         }
         Ok(Err(owner)) => owner,
-        Err(CallError::Misdirected(route)) => return Ok(misdirected(rooms.host.as_ref(), &route)),
+        Err(CallError::Misdirected(route)) => return Ok(misdirected(rooms.host().as_ref(), &route)),
         Err(CallError::Failed(failure)) => return Err(failure.error.into()),
     };
     let way = way_to(rooms, &owner, ask);
@@ -141,7 +141,7 @@ impl Accepting {
     fn who(&self, caller: &Caller, room: Option<&RoomName>) -> Result<Principal, Error> {
         let credentials =
             Credentials { parts: &self.parts, caller, offered: self.handshake.token.as_deref() };
-        let who = credentials::of_handshake(&self.edge.rooms.access, credentials)?;
+        let who = credentials::of_handshake(self.edge.rooms.access(), credentials)?;
         match room {
             Some(room) if !who.may_do_something_in(room) => Err(forbidden(room)),
             _ => Ok(who),

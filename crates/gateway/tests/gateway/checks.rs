@@ -231,7 +231,7 @@ async fn every_failure_means_what_the_check_says_and_is_reported() {
     ] {
         let definition =
             json!({ "rooms": ["a"], "service": "fake", "timeout_ms": 100, "on_failure": policy });
-        owner.rooms.checks.replace(vec![moderator.check(definition)]);
+        owner.rooms.checks().replace(vec![moderator.check(definition)]);
         let serving = async {
             let request = moderator.request().await;
             // The request hangs for as long as it is kept.
@@ -359,15 +359,15 @@ async fn nothing_passes_before_the_checks_are_known_or_without_their_service() {
     let (_cluster, node) = one_node().await;
     let mut moderator = Moderator::new();
     let mut socket = node.client("/v1/ws?user=ann").await;
-    node.rooms.checks.suspend();
+    node.rooms.checks().suspend();
     socket.send("publish", publish("a", "rude")).await;
     sleep(PAUSE).await;
-    node.rooms.checks.replace(vec![moderator.check(json!({ "rooms": ["a"], "service": "fake" }))]);
+    node.rooms.checks().replace(vec![moderator.check(json!({ "rooms": ["a"], "service": "fake" }))]);
     judge(moderator.request().await);
     assert_eq!(results(&mut socket, 1).await, json!(["invalid"]));
 
     let missing = json!({ "rooms": ["a"], "service": "missing", "on_failure": "accept" });
-    node.rooms.checks.replace(vec![moderator.check(missing)]);
+    node.rooms.checks().replace(vec![moderator.check(missing)]);
     assert_eq!(post(&node, "hello").await, "unavailable");
 }
 
@@ -377,7 +377,7 @@ async fn every_matching_check_must_accept_and_their_removal_lets_nothing_overtak
     let mut lenient = Moderator::new();
     let mut strict = Moderator::new();
     let definition = |rooms: &str| json!({ "rooms": [rooms], "service": "fake" });
-    node.rooms.checks.replace(vec![lenient.check(definition("*")), strict.check(definition("a"))]);
+    node.rooms.checks().replace(vec![lenient.check(definition("*")), strict.check(definition("a"))]);
     let mut socket = node.client("/v1/ws?user=ann").await;
     socket.send("publish", publish("a", "rude")).await;
     lenient.request().await.answer(200, r#"{"results": [{"ok": true}]}"#);
@@ -386,7 +386,7 @@ async fn every_matching_check_must_accept_and_their_removal_lets_nothing_overtak
 
     socket.send("publish", publish("a", "one")).await;
     let requests = [lenient.request().await, strict.request().await];
-    node.rooms.checks.replace(Vec::new());
+    node.rooms.checks().replace(Vec::new());
     socket.send("publish", publish("a", "two")).await;
     sleep(PAUSE).await;
     for request in requests {

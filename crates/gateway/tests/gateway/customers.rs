@@ -79,7 +79,7 @@ impl Limited {
         let encode = |limit: &Value| serde_json::from_value::<Limit>(limit.clone()).unwrap().encode();
         let records: Vec<_> = limits.iter().map(|(subject, limit)| (*subject, encode(limit))).collect();
         for node in [&self.owner, &self.other] {
-            node.rooms.customers.set_limits(records.iter().map(|(subject, record)| (*subject, record)));
+            node.rooms.customers().set_limits(records.iter().map(|(subject, record)| (*subject, record)));
         }
     }
 

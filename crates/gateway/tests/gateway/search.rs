@@ -79,7 +79,7 @@ async fn snippets(node: &Served, user: &str, search: Value) -> Vec<String> {
 
 /// Makes each page one step: one span that is read, or a run of spans that the filters rule out.
 fn take_single_steps(node: &Served) {
-    node.rooms.searches.configure(SearchConfig { page_bytes: 1, ..SearchConfig::default() });
+    node.rooms.searches().configure(SearchConfig { page_bytes: 1, ..SearchConfig::default() });
 }
 
 /// The name of a room that `other` owns, on another shard than `team`.
@@ -244,7 +244,7 @@ async fn pages_give_no_hint_of_hidden_or_redacted_words() {
 async fn gauge_shows_the_memory_of_filters() {
     let (_cluster, node) = one_node().await;
     let mut registry = Registry::default();
-    node.rooms.searches.register_metrics(&mut registry);
+    node.rooms.searches().register_metrics(&mut registry);
     let filter_bytes = || -> u64 {
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
@@ -264,7 +264,7 @@ async fn gauge_shows_the_memory_of_filters() {
 #[tokio::test(start_paused = true)]
 async fn full_cache_evicts_only_rooms_that_are_not_being_searched() {
     let (_cluster, node) = one_node().await;
-    node.rooms.searches.configure(SearchConfig { memory: 2_100, page_bytes: 1, ..SearchConfig::default() });
+    node.rooms.searches().configure(SearchConfig { memory: 2_100, page_bytes: 1, ..SearchConfig::default() });
     let mut ann = socket(&node, "ann").await;
     fill(&mut ann, "a", 639).await;
     fill(&mut ann, "b", 639).await;
@@ -315,7 +315,7 @@ async fn hits_of_several_nodes_merge_by_time_and_a_cursor_outlasts_a_failover() 
 async fn short_terms_across_rooms_read_little_beyond_the_end_of_each_page() {
     let (_cluster, node) = one_node().await;
     // A page reads about 70 of the 240 messages. In whole spans, that would not reach each of the rooms.
-    node.rooms.searches.configure(SearchConfig { page_bytes: 80_000, ..SearchConfig::default() });
+    node.rooms.searches().configure(SearchConfig { page_bytes: 80_000, ..SearchConfig::default() });
     let mut ann = socket(&node, "ann").await;
     for _ in 0..30 {
         for room in 0..8 {
@@ -503,7 +503,7 @@ async fn cold_and_warm_searches_equal_a_naive_search_through_pages() {
     let random = &mut StdRng::seed_from_u64(68);
     let (cluster, owner, other) = two_nodes().await;
     for node in [&owner, &other] {
-        node.rooms.searches.configure(SearchConfig { page_bytes: 16 << 10, ..SearchConfig::default() });
+        node.rooms.searches().configure(SearchConfig { page_bytes: 16 << 10, ..SearchConfig::default() });
     }
     let far = far_room(&cluster, &other);
     let mut ann = socket(&owner, "ann").await;

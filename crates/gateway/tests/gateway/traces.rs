@@ -9,7 +9,8 @@ use crate::common::*;
 #[tokio::test(start_paused = true)]
 async fn relayed_publish_is_traced_at_both_nodes_below_the_callers_span() {
     let (_cluster, owner, other) = two_nodes().await;
-    let [mut at_owner, mut at_other] = [&owner, &other].map(|node| node.rooms.tracer.enable(NonZeroU32::MIN));
+    let [mut at_owner, mut at_other] =
+        [&owner, &other].map(|node| node.rooms.tracer().enable(NonZeroU32::MIN));
     let parent = "00-000000000000000000000000000000ab-00000000000000cd-01";
     let body = json!({ "messages": [{ "id": uuid(), "data": 1 }] });
     other.rest().with("traceparent", parent).post("/v1/rooms/a/messages?route=proxy", body).await;

@@ -46,7 +46,7 @@ fn sample(size: usize) -> String {
 
 fn find(owner: &Served, room: &str) -> (View, LifeId) {
     let name: RoomName = room.parse().unwrap();
-    let host = &owner.rooms.host;
+    let host = owner.rooms.host();
     let Route::Owned(owned) = host.route(host.hash_shard(&name)) else { panic!("another node owns {room}") };
     let view = owned.view();
     let life = read::room(&view, &name).unwrap().unwrap().life;

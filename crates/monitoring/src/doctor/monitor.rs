@@ -79,7 +79,7 @@ impl Monitor {
     }
 
     fn read(&self) -> Reading {
-        (self.rooms.metrics.publish_times(), self.node.stage_times())
+        (self.rooms.metrics().publish_times(), self.node.stage_times())
     }
 
     fn keep_reading(&self) {

@@ -54,7 +54,7 @@ impl Reloader {
         let (quotas, filter, tokens) =
             (config.validate()?.tuning.quotas, config.log_filter()?, config.auth.load()?);
         ensure!(
-            tokens.is_some() == self.rooms.access.looks_at_tokens(),
+            tokens.is_some() == self.rooms.access().looks_at_tokens(),
             "auth.keys: adding the first key or removing the last one needs a restart"
         );
         // The follower describes the node, and must be able to.

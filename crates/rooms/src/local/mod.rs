@@ -67,7 +67,7 @@ pub struct LocalRoom {
     /// The room's name.
     pub name: RoomName,
     /// Records the stages of the command of a single request.
-    pub trace: Trace,
+    pub(crate) trace: Trace,
     learned: Arc<Learned>,
     /// Counts the rows that a client's command reads.
     bill: Option<Arc<Bill>>,
@@ -110,6 +110,17 @@ impl LocalRoom {
 
     fn arrival(&self) -> Instant {
         self.arrived.unwrap_or_else(Instant::now)
+    }
+
+    /// Records the stages of a single request in `trace`.
+    #[must_use]
+    pub fn traced(self, trace: Trace) -> Self {
+        Self { trace, ..self }
+    }
+
+    /// The ownership of the room's shard.
+    pub fn ownership(&self) -> &Owned {
+        &self.owned
     }
 
     pub(crate) fn holding(self, turn: Option<Turn>) -> Self {

@@ -148,7 +148,7 @@ impl Caller {
     ) -> T {
         loop {
             if let Ok(view) = self.owned.read().await {
-                match self.outbox.rooms.reads.read(&view, query).await {
+                match self.outbox.rooms.reads().read(&view, query).await {
                     Ok(found) => return found,
                     Err(error) => tracing::error!(room = %self.room, %error, "rows are unreadable"),
                 }

@@ -124,7 +124,7 @@ impl Schedule {
         rows.retain(|(due, _)| !self.tasks.contains_key(due));
         let ids: Vec<_> = rows.iter().map(|(due, tell)| (due.life, tell.id)).collect();
         let read = move |view: &View| ids.iter().map(|(life, id)| Origin::read(view, *life, *id)).collect();
-        let origins: Vec<_> = outbox.rooms.reads.read(view, read).await?;
+        let origins: Vec<_> = outbox.rooms.reads().read(view, read).await?;
         for (row, origin) in rows.into_iter().zip(origins) {
             self.start((outbox, owned), row, origin, skipped);
         }
@@ -196,7 +196,7 @@ impl Schedule {
                 biased;
                 () = work => {}
                 () = caller.abandoned() => {}
-                () = caller.outbox.rooms.stop.cancelled() => {}
+                () = caller.outbox.rooms.stop().cancelled() => {}
             }
             due
         });
@@ -258,7 +258,7 @@ async fn run(
     refusal: Option<String>,
     (cancelled, has_ended): (&CancellationToken, &AtomicBool),
 ) {
-    let host = &caller.outbox.rooms.host;
+    let host = caller.outbox.rooms.host();
     let mut stored = caller.stored().await;
     if matches!(stored, Stored::Begun(_)) {
         // A former owner may still read the answer.

@@ -120,9 +120,9 @@ impl Relay {
         let user = Some(identity.user().clone());
         let hello =
             Hello { user, device: client.device(), session: client.resumed_connection(), ..Hello::default() };
-        let peers = &client.rooms.peers;
+        let peers = client.rooms.peers();
         let channel = Channel::open(peers, owner, behalf, hello, rooms.clone()).await?;
-        client.rooms.metrics.relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
+        client.rooms.metrics().relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
         Ok(Arc::new(Self {
             client: client.clone(),
             node: owner.node,
@@ -163,8 +163,8 @@ impl Relay {
             return;
         }
         let identity = self.client.identity();
-        let hop = Hop { from: self.client.rooms.host.identity().node, to: self.node };
-        let token = self.client.rooms.access.vouch_hello(hop, identity);
+        let hop = Hop { from: self.client.rooms.host().identity().node, to: self.node };
+        let token = self.client.rooms.access().vouch_hello(hop, identity);
         self.channel.call(Command::Hello(Hello { token, ..Hello::default() }), Box::new(drop)).await;
         self.vouched.store(changes, Ordering::Release);
     }
@@ -262,7 +262,7 @@ impl Listener for RelayedRooms {
         }
         let room = match &push {
             Push::Moved(hint) => {
-                self.client.rooms.router.learn_hint(hint);
+                self.client.rooms.router().learn_hint(hint);
                 return self.set(&hint.room, RelayState::Moved(Box::new(hint.clone())));
             }
             Push::Deleted { room, life } => {

@@ -103,7 +103,7 @@ impl Session {
     }
 
     pub(super) fn access(&self) -> &Arc<Access> {
-        &self.shared.edge.rooms.access
+        self.shared.edge.rooms.access()
     }
 
     pub(super) fn takes_commands(&self) -> bool {

@@ -121,7 +121,7 @@ impl Session {
 
     /// Ends the subscriptions whose token has ended.
     pub(super) fn check_tokens(&mut self) {
-        let rooms = self.rights.drop_invalid(&self.shared.edge.rooms.access);
+        let rooms = self.rights.drop_invalid(self.shared.edge.rooms.access());
         for room in &rooms {
             let Some(subscription) = self.remove(room) else { continue };
             let error = wire::Error::token_expired();
@@ -206,7 +206,7 @@ impl Session {
         let Some(change) = change else { return };
         if let Change::Refused(error) | Change::Ended(error) = &change {
             self.remove(room);
-            if error.code.is_unknown() && self.shared.edge.rooms.host.routable().is_err() {
+            if error.code.is_unknown() && self.shared.edge.rooms.host().routable().is_err() {
                 return self.close(Disconnect::Shutdown, "this node does not reach the cluster");
             }
         }

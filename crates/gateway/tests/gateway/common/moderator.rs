@@ -31,7 +31,9 @@ impl Moderator {
     pub(crate) fn of(nodes: &[&Served], rooms: &str) -> Self {
         let moderator = Self::new();
         for node in nodes {
-            node.rooms.checks.replace(vec![moderator.check(json!({ "rooms": [rooms], "service": "fake" }))]);
+            node.rooms
+                .checks()
+                .replace(vec![moderator.check(json!({ "rooms": [rooms], "service": "fake" }))]);
         }
         moderator
     }

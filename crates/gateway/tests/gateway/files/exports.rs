@@ -48,7 +48,7 @@ async fn export_encodes_an_object_while_all_readers_wait_for_the_disk() {
     tokio::time::resume();
     let (_releases, gates): (Vec<_>, Vec<_>) = (0..READERS).map(|_| mpsc::channel::<()>()).unzip();
     for gate in gates {
-        let reading = node.rooms.reads.wait(move || Ok(gate.recv().is_ok()));
+        let reading = node.rooms.reads().wait(move || Ok(gate.recv().is_ok()));
         assert!(unconstrained(reading).now_or_never().is_none());
     }
     let rest: Vec<Bytes> = pages.try_collect().await.unwrap();

@@ -91,7 +91,7 @@ async fn refused_object_is_deleted_unless_a_former_owner_may_have_committed_it()
         let (_, patched, ()) = tokio::join!(ann.ask(Method::DELETE, &id), patching, resuming);
         assert_eq!(patched.status.as_u16(), status, "{patched:?}");
 
-        let prefix = folder_prefix(owner.rooms.host.identity().cluster, shard);
+        let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
         let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
         let swept = store.sweep(&prefix, Duration::MAX, SystemTime::UNIX_EPOCH, find_named).await.unwrap();
         assert_eq!(swept.marked, folders);
@@ -127,7 +127,7 @@ async fn concurrent_and_repeated_pieces_leave_only_the_objects_of_their_file() {
     assert_eq!(ann.download(&id).await.body, "xz");
 
     // The first sweep marks the folder, and the second one counts its objects.
-    let prefix = folder_prefix(owner.rooms.host.identity().cluster, shard);
+    let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
     for objects in [0, 2] {
         let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
         let swept = store.sweep(&prefix, Duration::ZERO, SystemTime::UNIX_EPOCH, find_named).await.unwrap();
