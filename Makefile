@@ -37,7 +37,7 @@ NAME :=
 demo:
 	@exec scripts/demo.sh $(DEV)
 
-# Clippy for one crate and its tests: make check CRATE=rooms
+# Clippy for one crate and its tests: make check CRATE=owner
 check:
 	@scripts/crate.sh check "$(CRATE)"
 

@@ -10,7 +10,7 @@ crate=$2
 folder=crates/$crate
 [ -f "$folder/Cargo.toml" ] || folder=$crate
 if [ ! -f "$folder/Cargo.toml" ]; then
-    echo "CRATE: \"$crate\" is not a crate; name its folder, such as CRATE=rooms or CRATE=chaos-tests" >&2
+    echo "CRATE: \"$crate\" is not a crate; name its folder, such as CRATE=owner or CRATE=chaos-tests" >&2
     exit 2
 fi
 package=$(sed -n '0,/^name = /s/^name = "\(.*\)"/\1/p' "$folder/Cargo.toml")

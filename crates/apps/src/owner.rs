@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_owner::host::Owned;
+use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms, errors};
 use roomkeeper_protocol::Publish;
-use roomkeeper_rooms::host::Owned;
-use roomkeeper_rooms::{Call, Deadline, Failure, LocalRoom, Rooms, errors};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 
 use crate::draining::Draining;
 use crate::isolation::Isolation;

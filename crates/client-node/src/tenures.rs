@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_rooms::host::{Host, Tenure};
-use roomkeeper_rooms::router::route_after;
+use roomkeeper_owner::host::{Host, Tenure};
+use roomkeeper_owner::router::route_after;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, stream};
 use roomkeeper_cluster::{BackupHandler, Node, Route};
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use roomkeeper_types::{ShardId, UserId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -39,7 +39,7 @@ mod files_test;
 use std::sync::Arc;
 
 use roomkeeper_cluster::Node;
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
 pub use download::Download;

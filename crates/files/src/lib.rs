@@ -14,7 +14,7 @@ use std::sync::Arc;
 use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_cluster::Node;
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
 pub use routes::{NodeUsage, PATH, Status, adoption_path};

@@ -9,8 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route};
 use roomkeeper_objects::{Error, FileStore, Swept};
+use roomkeeper_owner::{Rooms, folder_prefix};
 use roomkeeper_room::read;
-use roomkeeper_rooms::{Rooms, folder_prefix};
 use tokio::time::sleep;
 
 use crate::adoption::{self, Adoption};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use roomkeeper_apps::{Executor, Sessions};
 use roomkeeper_client_node::ClientNode;
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 
 use crate::centrifuge_table::CentrifugeTable;
 use crate::fallback_table::FallbackTable;

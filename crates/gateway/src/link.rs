@@ -23,12 +23,12 @@ use hyper_util::service::TowerToHyperService;
 use roomkeeper_client_node::{Deliveries, Delivery, Ended, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_net::Progress;
+use roomkeeper_owner::Rooms;
+use roomkeeper_owner::host::{Owned, Route};
+use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
-use roomkeeper_rooms::Rooms;
-use roomkeeper_rooms::host::{Owned, Route};
-use roomkeeper_rooms::limits::Peer;
 use roomkeeper_types::ShardId;
 use tokio_util::sync::CancellationToken;
 

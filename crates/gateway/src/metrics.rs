@@ -1,11 +1,11 @@
-//! Metrics of connections and sockets. Those of commands, limits and fan-out are in the crate `rooms`.
+//! Metrics of connections and sockets. Those of commands, limits and fan-out are in the crate `owner`.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
+use roomkeeper_owner::label;
+use roomkeeper_owner::metrics::Table;
 use roomkeeper_protocol::CloseCode;
-use roomkeeper_rooms::label;
-use roomkeeper_rooms::metrics::Table;
 
 label! {
     /// What a connection is.

@@ -14,11 +14,11 @@ use http::header::{
 };
 use http::{HeaderName, Method, StatusCode, request};
 use roomkeeper_admin::Routes;
+use roomkeeper_owner::limits::Peer;
+use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use roomkeeper_relay::link::{CHANNEL_PATH, FILES_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
-use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};

@@ -27,7 +27,7 @@ use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_monitoring::doctor::Monitor;
 use roomkeeper_monitoring::{Log, export_traces, metrics};
 use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
-use roomkeeper_rooms::{Hub, SearchConfig};
+use roomkeeper_owner::{Hub, SearchConfig};
 use roomkeeper_sandbox::Program;
 use roomkeeper_types::{AppLimits, AppLine};
 use tokio::io::AsyncReadExt;

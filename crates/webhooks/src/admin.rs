@@ -12,7 +12,7 @@ use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_outbound::{Endpoint, Secret};
-use roomkeeper_rooms::audit;
+use roomkeeper_owner::audit;
 use roomkeeper_types::{NodeId, Offset, RoomName, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

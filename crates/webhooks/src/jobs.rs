@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
+use roomkeeper_owner::host::{Completion, Owned, SubmitError, View};
 use roomkeeper_room::{Command, DeletedRoom, Outcome, Refusal, RowsError};
-use roomkeeper_rooms::host::{Completion, Owned, SubmitError, View};
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::timeout;

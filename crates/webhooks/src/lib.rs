@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
 use roomkeeper_cluster::Node;
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
 pub use admin::{AddWebhook, Listed, Listing, PATH, RotateSecret, SkipItem};

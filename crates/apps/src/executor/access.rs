@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use roomkeeper_owner::host::{SubmitError, View};
+use roomkeeper_owner::{Reader, errors};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_rooms::host::{SubmitError, View};
-use roomkeeper_rooms::{Reader, errors};
 use roomkeeper_types::{Access, Action, AppName, AppVersion, LifeId};
 use tokio::time::timeout;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use roomkeeper_owner::host::{Owned, View};
+use roomkeeper_owner::{AppRuntime, errors};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read;
-use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::{AppRuntime, errors};
 use roomkeeper_sandbox::{Page, Range, Rows, Seen, Session, SessionPlace, View as Task};
 use roomkeeper_types::{AppLimits, AppName, AppVersion, NodeId, RoomName, UserId};
 use serde::Serialize;

@@ -6,9 +6,9 @@
 //! An app whose first deploy failed counts as removed at [`NEVER_RAN`]. Its new rooms refuse events until it is deployed.
 
 use roomkeeper_cluster::NEVER_RAN;
+use roomkeeper_owner::AppRuntime;
+use roomkeeper_owner::host::Owned;
 use roomkeeper_room::read;
-use roomkeeper_rooms::AppRuntime;
-use roomkeeper_rooms::host::Owned;
 use roomkeeper_types::{AppName, RefusalCause, RoomName, Timestamp};
 
 use super::Executor;

@@ -15,13 +15,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_rooms::errors;
-use roomkeeper_rooms::host::{Owned, Tenure, View};
-use roomkeeper_rooms::{
+use roomkeeper_owner::errors;
+use roomkeeper_owner::host::{Owned, Tenure, View};
+use roomkeeper_owner::{
     AppRuntime, ChangedRows, CurrentReader, FirstValue, NextValue, Reader, RowWatch, ViewId, Viewer,
 };
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_types::{Action, AppName, AppVersion, RoomName, UserId};
 use tokio::time::{sleep, timeout};

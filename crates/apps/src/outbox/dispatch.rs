@@ -9,9 +9,9 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_owner::host::{Owned, Route, View};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Due, RowsError, read};
-use roomkeeper_rooms::host::{Owned, Route, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Apps, ShardId, Timestamp, Via};
 use tokio::task::JoinSet;

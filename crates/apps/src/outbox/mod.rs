@@ -23,11 +23,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt, iter};
+use roomkeeper_owner::host::{Completion, Owned};
+use roomkeeper_owner::{AppRuntime, Rooms};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Command as Entry, Due, DueKind};
-use roomkeeper_rooms::host::{Completion, Owned};
-use roomkeeper_rooms::{AppRuntime, Rooms};
 use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::Instant;

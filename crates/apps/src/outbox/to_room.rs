@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
+use roomkeeper_owner::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::transfer::is_erasure_timer;
-use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, ReservedName, Via};
 use tokio::time::Instant;

@@ -11,10 +11,10 @@ use std::sync::atomic::Ordering;
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver};
 use roomkeeper_identity::Principal;
+use roomkeeper_owner::fanout::{SharedPush, SubscriptionId};
+use roomkeeper_owner::limits::{Charge, Peer};
+use roomkeeper_owner::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
-use roomkeeper_rooms::fanout::{SharedPush, SubscriptionId};
-use roomkeeper_rooms::limits::{Charge, Peer};
-use roomkeeper_rooms::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::sleep;
 

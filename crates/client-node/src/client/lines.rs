@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use roomkeeper_owner::fanout::SharedPush;
+use roomkeeper_owner::host::Owned;
+use roomkeeper_owner::limits::Payer;
+use roomkeeper_owner::{CurrentReader, FirstValue, Reader, ViewId, Viewer};
 use roomkeeper_protocol::{Push, decode_summary_args_json};
-use roomkeeper_rooms::fanout::SharedPush;
-use roomkeeper_rooms::host::Owned;
-use roomkeeper_rooms::limits::Payer;
-use roomkeeper_rooms::{CurrentReader, FirstValue, Reader, ViewId, Viewer};
 use roomkeeper_types::{LifeId, RoomName, ShardId, UserId};
 
 use super::{Client, NewValue, Outgoing};

@@ -24,15 +24,15 @@ use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
+use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
+use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
+use roomkeeper_owner::metrics::{Asked, Limit};
+use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
+use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
     CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
     Reply, ReplySize, Seen,
 };
-use roomkeeper_rooms::fanout::{MemberId, Ready, SharedPush};
-use roomkeeper_rooms::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
-use roomkeeper_rooms::metrics::{Asked, Limit};
-use roomkeeper_rooms::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_rooms::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use roomkeeper_owner::ViewId;
+use roomkeeper_owner::limits::{Slot, reply_size};
+use roomkeeper_owner::metrics::{Asked, ServedBy};
+use roomkeeper_owner::subscription::Grant;
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Reply};
-use roomkeeper_rooms::ViewId;
-use roomkeeper_rooms::limits::{Slot, reply_size};
-use roomkeeper_rooms::metrics::{Asked, ServedBy};
-use roomkeeper_rooms::subscription::Grant;
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
 use tokio::sync::OwnedSemaphorePermit;

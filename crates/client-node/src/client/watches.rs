@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_owner::fanout::SharedPush;
+use roomkeeper_owner::host::Owned;
+use roomkeeper_owner::limits::{Charge, Exceeded};
+use roomkeeper_owner::{ViewId, WatchGuard};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::fanout::SharedPush;
-use roomkeeper_rooms::host::Owned;
-use roomkeeper_rooms::limits::{Charge, Exceeded};
-use roomkeeper_rooms::{ViewId, WatchGuard};
 use roomkeeper_types::RoomName;
 
 use crate::summaries::LineGuard;

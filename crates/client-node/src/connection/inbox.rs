@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use roomkeeper_owner::limits::REPLY_BYTES;
 use roomkeeper_protocol::{Command, ReplySize, Request};
-use roomkeeper_rooms::limits::REPLY_BYTES;
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};

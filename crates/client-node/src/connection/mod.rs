@@ -1,7 +1,7 @@
 //! The way in for every transport: authorises, limits and runs a client's commands.
 //!
 //! A transport decodes requests for [`Connection::serve`], and encodes what the [`Deliveries`] return. A transport without a lasting
-//! connection uses [`SingleCommand`](roomkeeper_rooms::SingleCommand).
+//! connection uses [`SingleCommand`](roomkeeper_owner::SingleCommand).
 //!
 //! - `inbox`: backpressure and the connection's rates.
 //! - `summaries`: one command that watches many rooms.
@@ -20,8 +20,8 @@ use std::sync::Arc;
 use futures::Stream;
 use futures::future::BoxFuture;
 use roomkeeper_identity::Principal;
+use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
-use roomkeeper_rooms::limits::Peer;
 use roomkeeper_types::{RoomName, Token};
 
 use crate::client::{Client, Deliveries, Refusal, Responder, Scope};

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_owner::ViewId;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, FailedRoom, Reply, SUMMARY_UNCHANGED, Summaries, SummariesOk, WatchOk,
 };
-use roomkeeper_rooms::ViewId;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 

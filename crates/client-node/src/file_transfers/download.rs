@@ -8,12 +8,12 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::node_identity;
+use roomkeeper_owner::files::{Answer, FileInfo, Parcel, READ_BYTES, Read, Request, Step, StoredObject};
+use roomkeeper_owner::limits::FilePermit;
+use roomkeeper_owner::metrics::Direction;
+use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::OBJECT_BYTES_MAX;
-use roomkeeper_rooms::files::{Answer, FileInfo, Parcel, READ_BYTES, Read, Request, Step, StoredObject};
-use roomkeeper_rooms::limits::FilePermit;
-use roomkeeper_rooms::metrics::Direction;
-use roomkeeper_rooms::{Rooms, errors};
 use roomkeeper_types::{FileId, LifeId, RoomName};
 
 use super::{required_file_store, storage_failed};

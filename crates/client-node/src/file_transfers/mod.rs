@@ -10,8 +10,8 @@ mod pieces;
 mod upload;
 
 use roomkeeper_objects::FileStore;
+use roomkeeper_owner::Rooms;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::Rooms;
 
 pub use download::{Credential, Download};
 pub use upload::Upload;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
+use roomkeeper_owner::errors;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{PIECE_BYTES, UploadError};
-use roomkeeper_rooms::errors;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 

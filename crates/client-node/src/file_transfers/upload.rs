@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{FutureExt, Stream};
 use roomkeeper_auth::Identity;
+use roomkeeper_owner::files::{Answer, NewObject, Parcel, Request, Step, UploadState};
+use roomkeeper_owner::limits::{Meter, SHARD_FLIGHT_BYTES};
+use roomkeeper_owner::metrics::Direction;
+use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{OBJECT_BYTES_MAX, UploadError};
-use roomkeeper_rooms::files::{Answer, NewObject, Parcel, Request, Step, UploadState};
-use roomkeeper_rooms::limits::{Meter, SHARD_FLIGHT_BYTES};
-use roomkeeper_rooms::metrics::Direction;
-use roomkeeper_rooms::{Rooms, errors};
 use roomkeeper_types::{FileId, LifeId, RoomName};
 
 use super::pieces::Pieces;

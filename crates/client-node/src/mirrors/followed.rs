@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use roomkeeper_owner::fanout::{Newcomer, SharedPush, Told, Waiter};
+use roomkeeper_owner::mirror_wire::{End, JoinId, PageAsk};
+use roomkeeper_owner::subscription::{MirroredFeed, Page, Readiness, Source};
 use roomkeeper_protocol::Error;
-use roomkeeper_rooms::fanout::{Newcomer, SharedPush, Told, Waiter};
-use roomkeeper_rooms::mirror_wire::{End, JoinId, PageAsk};
-use roomkeeper_rooms::subscription::{MirroredFeed, Page, Readiness, Source};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 

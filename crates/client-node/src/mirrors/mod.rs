@@ -26,10 +26,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_rooms::Rooms;
-use roomkeeper_rooms::fanout::Waiter;
-use roomkeeper_rooms::limits::refuse_mirror_join;
-use roomkeeper_rooms::mirror_wire::{JoinAsk, Refusal};
+use roomkeeper_owner::Rooms;
+use roomkeeper_owner::fanout::Waiter;
+use roomkeeper_owner::limits::refuse_mirror_join;
+use roomkeeper_owner::mirror_wire::{JoinAsk, Refusal};
 use roomkeeper_types::ShardId;
 
 use follower::{Follower, Unqueued};

@@ -4,10 +4,10 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use roomkeeper_owner::fanout::{Batch, Waiter};
+use roomkeeper_owner::mirror_wire::PageAsk;
+use roomkeeper_owner::subscription::Page;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::fanout::{Batch, Waiter};
-use roomkeeper_rooms::mirror_wire::PageAsk;
-use roomkeeper_rooms::subscription::Page;
 use roomkeeper_types::{LifeId, Offset};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -137,7 +137,7 @@ impl Pages {
 mod tests {
     use roomkeeper_types::ShardId;
 
-    use roomkeeper_rooms::fanout::Ready;
+    use roomkeeper_owner::fanout::Ready;
 
     use super::*;
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use roomkeeper_owner::Rooms;
+use roomkeeper_owner::host::{Owner, Tenure};
+use roomkeeper_owner::probes::{Lease, Watch};
+use roomkeeper_owner::router::route_after;
 use roomkeeper_relay::{OwnerElsewhere, RelayError};
-use roomkeeper_rooms::Rooms;
-use roomkeeper_rooms::host::{Owner, Tenure};
-use roomkeeper_rooms::probes::{Lease, Watch};
-use roomkeeper_rooms::router::route_after;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// A node of the cluster accepts a stream at once or is not there.

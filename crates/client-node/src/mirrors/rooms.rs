@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
+use roomkeeper_owner::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes};
+use roomkeeper_owner::mirror_wire::{Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
 use roomkeeper_protocol::{JoinOk, Push};
-use roomkeeper_rooms::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes};
-use roomkeeper_rooms::mirror_wire::{Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
 use roomkeeper_types::{Action, LifeId, Offset, RoomName, UserId};
 
 use super::pages::{PageRequest, Pages};

@@ -8,11 +8,11 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_owner::fanout::SHOWN_MAX;
+use roomkeeper_owner::limits::Queue;
+use roomkeeper_owner::metrics::{Limit, Limited};
+use roomkeeper_owner::mirror_wire::{FeedId, Report};
 use roomkeeper_protocol::Push;
-use roomkeeper_rooms::fanout::SHOWN_MAX;
-use roomkeeper_rooms::limits::Queue;
-use roomkeeper_rooms::metrics::{Limit, Limited};
-use roomkeeper_rooms::mirror_wire::{FeedId, Report};
 use tokio::time::{Instant, sleep_until};
 
 /// A room with up to this many subscribers at this node keeps all its events.

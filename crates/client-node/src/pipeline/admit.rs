@@ -1,4 +1,4 @@
-//! How the reads of a connection wait for [admission](roomkeeper_rooms::limits::Admission).
+//! How the reads of a connection wait for [admission](roomkeeper_owner::limits::Admission).
 //!
 //! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
 //! a join, or a bound client, whose connection is not read meanwhile.
@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::future::OptionFuture;
+use roomkeeper_owner::limits::{Priority, Slot};
+use roomkeeper_owner::{Deadline, errors};
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
-use roomkeeper_rooms::limits::{Priority, Slot};
-use roomkeeper_rooms::{Deadline, errors};
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};

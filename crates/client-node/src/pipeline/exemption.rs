@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use roomkeeper_owner::Deadline;
 use roomkeeper_protocol::{CloseCode, Command, Grants, Reply, RoomRef};
-use roomkeeper_rooms::Deadline;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 

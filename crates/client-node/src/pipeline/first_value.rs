@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use roomkeeper_owner::{FirstValue, ViewId};
 use roomkeeper_protocol::{Error, ErrorCode, Reply, WatchOk};
-use roomkeeper_rooms::{FirstValue, ViewId};
 use tokio::sync::oneshot;
 
 use crate::client::{Client, Responder};

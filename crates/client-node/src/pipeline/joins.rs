@@ -5,12 +5,12 @@
 
 use std::sync::{Arc, Weak};
 
+use roomkeeper_owner::host::Route;
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::mirror_wire::JoinAsk;
+use roomkeeper_owner::subscription::{DeliveredFrom, Grant, Subscription};
+use roomkeeper_owner::{Call, Deadline, errors};
 use roomkeeper_protocol::{Command, Credit, Error, Heartbeat, Join, Reply, RoomRef, Seen};
-use roomkeeper_rooms::host::Route;
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::mirror_wire::JoinAsk;
-use roomkeeper_rooms::subscription::{DeliveredFrom, Grant, Subscription};
-use roomkeeper_rooms::{Call, Deadline, errors};
 use roomkeeper_types::ShardId;
 use tokio::time::{Instant, timeout, timeout_at};
 

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use roomkeeper_owner::host::Route;
+use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::Watch;
-use roomkeeper_rooms::host::Route;
-use roomkeeper_rooms::{Deadline, ViewId, errors};
 use tokio::time::{sleep, timeout_at};
 
 use super::Pipeline;

@@ -34,12 +34,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use roomkeeper_owner::customers::Denial;
+use roomkeeper_owner::errors::{self, Outage};
+use roomkeeper_owner::limits::Exceeded;
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::{RoomHandle, ViewId};
 use roomkeeper_protocol::{CloseCode, Command, OwnerHint, Push};
-use roomkeeper_rooms::customers::Denial;
-use roomkeeper_rooms::errors::{self, Outage};
-use roomkeeper_rooms::limits::Exceeded;
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::{RoomHandle, ViewId};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 

@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use futures::future::Either;
+use roomkeeper_owner::host::{Owner, Tenure};
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::router::{OWNERSHIP_ENDS, route_after};
+use roomkeeper_owner::{Call, CallError, Deadline, RoomHandle, errors};
 use roomkeeper_protocol::{Command, Create, Error, OwnerHint, Placement, Push};
 use roomkeeper_relay::RelayError;
-use roomkeeper_rooms::host::{Owner, Tenure};
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::router::{OWNERSHIP_ENDS, route_after};
-use roomkeeper_rooms::{Call, CallError, Deadline, RoomHandle, errors};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;

@@ -2,11 +2,11 @@
 
 use std::future::pending;
 
+use roomkeeper_owner::customers::Denial;
+use roomkeeper_owner::limits::{Exceeded, Publisher};
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::{Admitted, Deadline, Unadmitted};
 use roomkeeper_protocol::{Error, OwnerHint, Publish, Push, RoomRef};
-use roomkeeper_rooms::customers::Denial;
-use roomkeeper_rooms::limits::{Exceeded, Publisher};
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::{Admitted, Deadline, Unadmitted};
 use tokio::time::Instant;
 
 use super::Pipeline;

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use roomkeeper_identity::is_of_another;
+use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::{Command, Effect, Error, Links, Reply, RoomRef};
-use roomkeeper_rooms::{Deadline, ViewId, errors};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_owner::host::{Route, Tenure};
+use roomkeeper_owner::limits::Slot;
+use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::{Command, Error, Push, Reply, RoomRef, Watch};
-use roomkeeper_rooms::host::{Route, Tenure};
-use roomkeeper_rooms::limits::Slot;
-use roomkeeper_rooms::{Deadline, ViewId, errors};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use roomkeeper_owner::ViewId;
+use roomkeeper_owner::metrics::Limit;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, Watch};
-use roomkeeper_rooms::ViewId;
-use roomkeeper_rooms::metrics::Limit;
 
 use super::Pipeline;
 use super::upstream::{Notice, Unanswered};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_owner::{Admitted, Proposal, errors};
 use roomkeeper_protocol::{Error, Publish, Reply};
-use roomkeeper_rooms::{Admitted, Proposal, errors};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

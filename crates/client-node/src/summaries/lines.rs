@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use roomkeeper_protocol::{Error, SummaryArgs};
-use roomkeeper_rooms::limits::Payer;
-use roomkeeper_rooms::summaries::schedule::Due;
-use roomkeeper_rooms::summaries::value::{LineArgs, Shared};
-use roomkeeper_rooms::summaries::wire::{
+use roomkeeper_owner::limits::Payer;
+use roomkeeper_owner::summaries::schedule::Due;
+use roomkeeper_owner::summaries::value::{LineArgs, Shared};
+use roomkeeper_owner::summaries::wire::{
     Answer, Ask, Conversation, Counts, FirstAsk, Interest, Position, Update,
 };
-use roomkeeper_rooms::{CurrentReader, FirstValue, NextValue, Reader, ViewId, Viewer, errors};
+use roomkeeper_owner::{CurrentReader, FirstValue, NextValue, Reader, ViewId, Viewer, errors};
+use roomkeeper_protocol::{Error, SummaryArgs};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, UserId};
 use tokio::time::Instant;

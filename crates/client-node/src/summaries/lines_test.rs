@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_owner::limits::Payer;
+use roomkeeper_owner::summaries::wire::{Ask, Counts, Position, Preview, RoomState, Update};
+use roomkeeper_owner::{Reader, ViewId, Viewer, errors};
 use roomkeeper_protocol::{ErrorCode, Push, SUMMARY_VIEW, SummaryArgs};
-use roomkeeper_rooms::limits::Payer;
-use roomkeeper_rooms::summaries::wire::{Ask, Counts, Position, Preview, RoomState, Update};
-use roomkeeper_rooms::{Reader, ViewId, Viewer, errors};
 use roomkeeper_types::{Action, Actions, LifeId, Offset, ShardId};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
 //! The summaries that this node's clients watch. Each is a **line**, which the node advances from the
-//! [owner's reports](roomkeeper_rooms::summaries).
+//! [owner's reports](roomkeeper_owner::summaries).
 //!
 //! `follower` keeps the stream of one shard, and `lines` decides for one room.
 
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use roomkeeper_types::ShardId;
 
 use follower::Follower;

@@ -11,8 +11,8 @@ use http::request;
 use roomkeeper_admin::Method::Get;
 use roomkeeper_admin::{Continuation, Note, Route, Routes, require_role};
 use roomkeeper_auth::Role;
+use roomkeeper_owner::audit::Act;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::audit::Act;
 use roomkeeper_types::UserId;
 
 use crate::edge::Edge;

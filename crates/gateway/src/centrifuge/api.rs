@@ -15,9 +15,9 @@ use roomkeeper_centrifuge::wire::{self, Empty};
 use roomkeeper_centrifuge::{Encoding, channel, history, presence};
 use roomkeeper_client_node::{Delivery, Scope, Setup};
 use roomkeeper_identity::Principal;
+use roomkeeper_owner::Rooms;
+use roomkeeper_owner::limits::Charge;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::Rooms;
-use roomkeeper_rooms::limits::Charge;
 use roomkeeper_types::{MessageId, Token};
 use subtle::ConstantTimeEq;
 

@@ -8,8 +8,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use roomkeeper_centrifuge::wire::{Empty, HistoryRequest, Reply, RpcResult};
 use roomkeeper_centrifuge::{Encoding, Runner, history, presence};
+use roomkeeper_owner::errors;
 use roomkeeper_protocol::{Command, Error, encode_reply_json};
-use roomkeeper_rooms::errors;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 

@@ -12,7 +12,7 @@ use roomkeeper_centrifuge::Encoding;
 use roomkeeper_client_node::{Deliveries, Scope, Setup, with_own_waker};
 use roomkeeper_identity::{Access, Principal};
 use roomkeeper_net::Progress;
-use roomkeeper_rooms::limits::Peer;
+use roomkeeper_owner::limits::Peer;
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;

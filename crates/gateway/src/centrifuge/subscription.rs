@@ -10,10 +10,10 @@ use roomkeeper_centrifuge::presence::Roster;
 use roomkeeper_centrifuge::publication::{self, Content};
 use roomkeeper_centrifuge::wire::{self, OVERHEAD_BYTES, SubscribeRequest, SubscribeResult};
 use roomkeeper_centrifuge::{Encoding, Runner, channel};
+use roomkeeper_owner::{SharedPush, errors};
 use roomkeeper_protocol::{
     Command, CommandId, Error, ErrorCode, Frame, From, Item, Join, JoinOk, Push, Reply, RoomRef,
 };
-use roomkeeper_rooms::{SharedPush, errors};
 use roomkeeper_types::{Offset, RoomName};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;

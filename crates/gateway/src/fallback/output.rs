@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_client_node::{Claim, Deliveries, Delivery};
+use roomkeeper_owner::limits::Charge;
 use roomkeeper_protocol::{CloseCode, Codec};
-use roomkeeper_rooms::limits::Charge;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 

@@ -19,8 +19,8 @@ use futures::stream;
 use http::header::ACCESS_CONTROL_EXPOSE_HEADERS;
 use http::{HeaderName, HeaderValue, Method, StatusCode, request};
 use roomkeeper_auth::Behalf;
+use roomkeeper_owner::CallError;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::CallError;
 use roomkeeper_types::FileId;
 
 use crate::edge::Edge;

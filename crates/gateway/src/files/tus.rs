@@ -13,9 +13,9 @@ use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_client_node::Upload;
+use roomkeeper_owner::UploadState;
+use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::UploadState;
-use roomkeeper_rooms::limits::Peer;
 use roomkeeper_types::{FileId, MessageId, RoomName};
 use tokio::time::timeout;
 

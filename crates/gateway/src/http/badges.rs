@@ -6,9 +6,9 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use http::StatusCode;
+use roomkeeper_owner::SingleCommand;
+use roomkeeper_owner::host::Route;
 use roomkeeper_protocol::{Command, Error, Reply, decode_unread_json, encode_reply_json};
-use roomkeeper_rooms::SingleCommand;
-use roomkeeper_rooms::host::Route;
 use serde::Deserialize;
 
 use super::credentials::{self, Caller};

@@ -9,6 +9,7 @@ use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
 use roomkeeper_identity::required_actions;
+use roomkeeper_owner::SingleCommand;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, Grants, Limits, Placement, Presence, Reply, RoomRef, SUMMARY_VIEW, Watch,
     decode_commit_json, decode_create_json, decode_describe_json, decode_edit_json, decode_grant_json,
@@ -16,7 +17,6 @@ use roomkeeper_protocol::{
     decode_restrict_json, decode_revoke_json, decode_search_json, decode_signal_json,
     decode_summary_args_json, encode_reply_json,
 };
-use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, RoomName, UserId};
 use serde::Deserialize;
 

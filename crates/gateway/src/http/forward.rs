@@ -9,11 +9,11 @@ use bytes::Bytes;
 use http::{StatusCode, request};
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
+use roomkeeper_owner::host::{Owner, Route};
+use roomkeeper_owner::metrics::{RelayKind, ServedBy};
+use roomkeeper_owner::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, errors};
 use roomkeeper_protocol::Error;
 use roomkeeper_relay::{Forwarded, Relayed, TIMEOUT_HEADER};
-use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::metrics::{RelayKind, ServedBy};
-use roomkeeper_rooms::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, errors};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
@@ -75,7 +75,7 @@ impl HttpCall {
         Ok(())
     }
 
-    /// Runs `local` if this node owns the room, as [`Rooms::call`](roomkeeper_rooms::Rooms::call) does.
+    /// Runs `local` if this node owns the room, as [`Rooms::call`](roomkeeper_owner::Rooms::call) does.
     ///
     /// # Errors
     /// The response, if `local` failed or another node is the owner: a redirect, that node's own response, `421`, `503`.

@@ -7,8 +7,8 @@ use axum::response::Response;
 use http::StatusCode;
 use roomkeeper_auth::Action;
 use roomkeeper_identity::forbidden;
+use roomkeeper_owner::{LocalRoom, RowsQuery};
 use roomkeeper_protocol::{Error, decode_options_json};
-use roomkeeper_rooms::{LocalRoom, RowsQuery};
 use serde::Serialize;
 
 use super::forward::HttpCall;

@@ -8,9 +8,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use roomkeeper_auth::Action;
+use roomkeeper_owner::{LocalRoom, Proven, Wanted};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::TreeHash;
-use roomkeeper_rooms::{LocalRoom, Proven, Wanted};
 use roomkeeper_types::Offset;
 use serde::{Deserialize, Serialize};
 

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use http::Uri;
+use roomkeeper_owner::Rooms;
+use roomkeeper_owner::host::Owner;
 use roomkeeper_protocol::Error;
-use roomkeeper_rooms::Rooms;
-use roomkeeper_rooms::host::Owner;
 
 /// What the client asked for with `?route=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

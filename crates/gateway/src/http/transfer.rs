@@ -12,8 +12,8 @@ use http::header::CONTENT_TYPE;
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_export::removals::Query;
 use roomkeeper_export::{MEDIA_TYPE, error_line};
+use roomkeeper_owner::{GrantSource, Import, LocalRoom};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::{GrantSource, Import, LocalRoom};
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 

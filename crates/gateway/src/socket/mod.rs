@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! frames → reader → connection ─┐
-//!                               │ the crate `rooms`
+//!                               │ the crate `owner`
 //! frames ← writer ← deliveries ─┘
 //! ```
 //!

@@ -12,7 +12,7 @@ use roomkeeper_admin::{Note, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_gateway::Gateway;
 use roomkeeper_identity::Access;
-use roomkeeper_rooms::{Hub, is_in_client_task};
+use roomkeeper_owner::{Hub, is_in_client_task};
 use roomkeeper_types::NodeId;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_rooms::RateLimits;
+use roomkeeper_owner::RateLimits;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use roomkeeper_owner::RateLimits;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_rooms::RateLimits;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

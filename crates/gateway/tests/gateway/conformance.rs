@@ -1,8 +1,8 @@
 //! Every command means the same on every transport. `auth/matrix.rs` has the permissions of tokens.
 
 use http::Method;
+use roomkeeper_owner::{GatewayConfig, RateLimits};
 use roomkeeper_protocol::CommandKind;
-use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
 
 use crate::common::{Centrifuge, Client, Cluster, Events, Fallback, Rest, Served, Way, config};

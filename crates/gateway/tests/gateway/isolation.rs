@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use roomkeeper_owner::GatewayConfig;
 use roomkeeper_protocol::SUMMARY_VIEW;
-use roomkeeper_rooms::GatewayConfig;
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::SinkExt;
+use roomkeeper_owner::GatewayConfig;
 use roomkeeper_protocol::Limits;
-use roomkeeper_rooms::GatewayConfig;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -150,7 +150,7 @@ async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
 /// A load balancer keeps its connections for 60 to 90 s.
 #[tokio::test(start_paused = true)]
 async fn connection_waits_long_for_its_next_request_but_not_for_the_rest_of_a_head() {
-    assert!(roomkeeper_rooms::GatewayConfig::default().keep_alive > Duration::from_secs(90));
+    assert!(roomkeeper_owner::GatewayConfig::default().keep_alive > Duration::from_secs(90));
     let ms = Duration::from_millis;
     let (_cluster, node) =
         one_node_with(|config| (config.head_timeout, config.keep_alive) = (ms(200), ms(600))).await;

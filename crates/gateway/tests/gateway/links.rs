@@ -176,7 +176,7 @@ async fn members_of_a_node_that_is_cut_off_leave() {
     let (_cluster, owner, gate, relay) = relayed(Gate::before).await;
     owner
         .rooms
-        .reconfigure(roomkeeper_rooms::GatewayConfig { ping_interval: Duration::from_secs(2), ..config() });
+        .reconfigure(roomkeeper_owner::GatewayConfig { ping_interval: Duration::from_secs(2), ..config() });
     let _bob = joined(&relay, "bob").await;
     let members = async || owner.rest().get("/v1/rooms/a").await.body["members"].clone();
     sleep(Duration::from_secs(20)).await;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Method;
+use roomkeeper_owner::GatewayConfig;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use roomkeeper_rooms::SearchConfig;
+use roomkeeper_owner::SearchConfig;
 use serde_json::{Value, json};
 use tokio::time::{advance, sleep};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_owner::RateLimits;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_rooms::RateLimits;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_rooms::{GatewayConfig, Hub};
+use roomkeeper_owner::{GatewayConfig, Hub};
 use roomkeeper_types::{NodeId, ShardId};
 use serde_json::json;
 use tokio::net::TcpListener;

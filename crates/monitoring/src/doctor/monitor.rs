@@ -17,7 +17,7 @@ use roomkeeper_admin::{Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_backup::Metrics as BackupMetrics;
 use roomkeeper_cluster::{EventKind, Node, Reporter, StageTimes};
-use roomkeeper_rooms::Rooms;
+use roomkeeper_owner::Rooms;
 use roomkeeper_telemetry::Times;
 use roomkeeper_types::NodeId;
 use tokio::net::TcpStream;

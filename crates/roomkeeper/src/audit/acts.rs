@@ -8,7 +8,7 @@ use futures::StreamExt;
 use roomkeeper_client::protocol::{ErrorCode, From, Item};
 use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Event, Room};
-use roomkeeper_rooms::audit::{Act, AuditEvent, AuditRecord, LeftOut};
+use roomkeeper_owner::audit::{Act, AuditEvent, AuditRecord, LeftOut};
 
 use crate::cli::trouble::FINE;
 use crate::cli::{ConnectArgs, print};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roomkeeper_files::FixedSettings;
 use roomkeeper_objects::{FileStore, S3Place};
-use roomkeeper_rooms::{FileSettings, GatewayConfig};
+use roomkeeper_owner::{FileSettings, GatewayConfig};
 use roomkeeper_tls::Roots;
 
 use super::values::Size;

@@ -25,7 +25,7 @@ use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
 use roomkeeper_net::{AddressLimits, Encryption};
-use roomkeeper_rooms::{FileSettings, GatewayConfig, SearchConfig};
+use roomkeeper_owner::{FileSettings, GatewayConfig, SearchConfig};
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use roomkeeper_client::{Connection, ConnectionState, Error, Room};
 use roomkeeper_cluster::SubmitError;
-use roomkeeper_rooms::errors::is_disk_full;
+use roomkeeper_owner::errors::is_disk_full;
 use tokio::time::sleep;
 
 /// How long a full owner may take to hand the room to a node with space.

@@ -9,7 +9,7 @@ use std::backtrace::Backtrace;
 pub(crate) fn on_panic(stop: impl Fn() + Send + Sync + 'static) {
     std::panic::set_hook(Box::new(move |panic| {
         let backtrace = Backtrace::force_capture();
-        if roomkeeper_rooms::is_in_client_task() {
+        if roomkeeper_owner::is_in_client_task() {
             tracing::error!(%backtrace, "a client's task ends, because it {panic}");
         } else {
             tracing::error!(%backtrace, "the node stops, because a task {panic}");

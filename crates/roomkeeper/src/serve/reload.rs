@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use roomkeeper_cluster::Node;
 use roomkeeper_monitoring::Log;
 use roomkeeper_monitoring::doctor::Monitor;
-use roomkeeper_rooms::{GatewayConfig, Rooms};
+use roomkeeper_owner::{GatewayConfig, Rooms};
 use tokio::signal::unix::Signal;
 
 use super::ServeArgs;

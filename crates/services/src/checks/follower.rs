@@ -9,7 +9,7 @@ use roomkeeper_admin::Routes;
 use roomkeeper_apps::Service;
 use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records, pause};
 use roomkeeper_outbound::Client;
-use roomkeeper_rooms::{Check, Checks};
+use roomkeeper_owner::{Check, Checks};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

@@ -1,9 +1,9 @@
 //! Encodes the events `room.unread` and `room.cleared`.
 
 use ring::digest::{SHA256, digest};
+use roomkeeper_owner::to_protocol;
 use roomkeeper_protocol::{CurrentMessage, Relations, encode_message_json};
 use roomkeeper_room::read;
-use roomkeeper_rooms::to_protocol;
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp, UserId};
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Clock, JobKind, JobRegistry, Reads};
+use roomkeeper_owner::host::{Completion, Owned, Ownership, SubmitError, View};
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{
     Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas,
     RoomOptions, Rows, RowsError, Rules, Visitor, Write,
 };
-use roomkeeper_rooms::host::{Completion, Owned, Ownership, SubmitError, View};
 use roomkeeper_types::{
     ClusterId, Epoch, LogIndex, LogPosition, MessageId, ShardCount, ShardId, Timestamp, Via,
 };

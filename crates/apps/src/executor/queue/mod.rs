@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use roomkeeper_owner::host::{Completion, Owned, SubmitError};
 use roomkeeper_room::{Outcome, Publish, Refusal};
-use roomkeeper_rooms::host::{Completion, Owned, SubmitError};
 use roomkeeper_types::{AppName, LifeId, MessageId, RoomName, UserId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};

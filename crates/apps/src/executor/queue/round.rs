@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use roomkeeper_owner::AppRuntime;
+use roomkeeper_owner::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, GrantChange, Outcome, Publish, Ran, Refusal, RowsError};
-use roomkeeper_rooms::AppRuntime;
-use roomkeeper_rooms::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_sandbox::{Accepted, Error as RunError, Outcome as Handling, Refusal as AppRefusal, Run};
 use roomkeeper_types::{

@@ -5,10 +5,10 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use roomkeeper_owner::host::View;
 use roomkeeper_room::{
     Act, Authority, Item, NewMessage, PayloadKind, Publish, Rights, RowsError, Sender, Target as Stored, read,
 };
-use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
 use roomkeeper_types::{
     Access, Actions, Attributes, ItemKind, LifeId, MessageId, RefusalCause, RoomName, Timestamp, UserId, Via,

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::Identity;
+use roomkeeper_owner::host::{Owned, View};
+use roomkeeper_owner::{Failure, publish_of};
 use roomkeeper_protocol::{ErrorCode, Publish};
 use roomkeeper_room::{RowsError, read};
-use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::{Failure, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, StreamStep, Via};
 use serde::{Deserialize, Serialize};

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use roomkeeper_owner::host::{Owned, View};
+use roomkeeper_owner::metrics::Label;
 use roomkeeper_room::{Due, RowsError, read};
-use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::metrics::Label;
 use roomkeeper_types::{AppName, LifeId, MessageId, Timestamp};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
+use roomkeeper_owner::errors::{self, Outage};
+use roomkeeper_owner::host::Sequence;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::errors::{self, Outage};
-use roomkeeper_rooms::host::Sequence;
 use tokio::time::Instant;
 
 /// The state of a window. `T` is a publish with whoever gets its answer, and leaves exactly once.

@@ -6,8 +6,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_owner::ViewId;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::ViewId;
 use tokio::time::Instant;
 
 /// The longest wait for a newer owner. After it the former one is asked again, as only the link to it may have failed.

@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 
+use roomkeeper_owner::errors::Outage;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::errors::Outage;
 
 use super::order::{Completed, Entered, Failed, Order, Ticket};
 use super::*;

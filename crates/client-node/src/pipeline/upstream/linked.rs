@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, OptionFuture};
+use roomkeeper_owner::customers::Denial;
+use roomkeeper_owner::host::Owner;
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::subscription::DeliveredFrom;
+use roomkeeper_owner::{Admitted, Deadline, Unadmitted, ViewId, errors};
 use roomkeeper_protocol::{Command, Error, ErrorCode, Join, Publish, Reply, RoomRef, Watch};
 use roomkeeper_relay::Done;
-use roomkeeper_rooms::customers::Denial;
-use roomkeeper_rooms::host::Owner;
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::subscription::DeliveredFrom;
-use roomkeeper_rooms::{Admitted, Deadline, Unadmitted, ViewId, errors};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use roomkeeper_protocol::{Command, Effect, Error, Join, Publish, Reply, Watch};
-use roomkeeper_rooms::customers::Denial;
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::subscription::DeliveredFrom;
-use roomkeeper_rooms::{
+use roomkeeper_owner::customers::Denial;
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::subscription::DeliveredFrom;
+use roomkeeper_owner::{
     Admitted, Deadline, RoomHandle, SharedPush, Unadmitted, ViewId, Viewer, WatchGuard, errors,
 };
+use roomkeeper_protocol::{Command, Effect, Error, Join, Publish, Reply, Watch};
 use tokio::time::{Instant, timeout};
 
 use super::{Joining, Notice, Status, Unanswered, Upstream};

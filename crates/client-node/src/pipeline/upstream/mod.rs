@@ -10,12 +10,12 @@ mod relays;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use roomkeeper_owner::customers::Denial;
+use roomkeeper_owner::host::Tenure;
+use roomkeeper_owner::metrics::ServedBy;
+use roomkeeper_owner::subscription::DeliveredFrom;
+use roomkeeper_owner::{Admitted, Deadline, Unadmitted, ViewId};
 use roomkeeper_protocol::{Command, Join, OwnerHint, Publish, Watch};
-use roomkeeper_rooms::customers::Denial;
-use roomkeeper_rooms::host::Tenure;
-use roomkeeper_rooms::metrics::ServedBy;
-use roomkeeper_rooms::subscription::DeliveredFrom;
-use roomkeeper_rooms::{Admitted, Deadline, Unadmitted, ViewId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

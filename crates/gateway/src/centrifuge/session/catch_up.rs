@@ -7,8 +7,8 @@ use futures::FutureExt;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_centrifuge::backlog;
 use roomkeeper_centrifuge::codes::unrecoverable;
+use roomkeeper_owner::errors;
 use roomkeeper_protocol::{Error, ErrorCode, Item, RoomRef};
-use roomkeeper_rooms::errors;
 use tokio::time::timeout;
 
 use super::Session;

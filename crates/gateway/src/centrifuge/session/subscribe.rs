@@ -6,8 +6,8 @@ use roomkeeper_centrifuge::wire::{
     self, Empty, Reply, SubRefreshRequest, SubscribeRequest, SubscribeResult, Unsubscribe,
 };
 use roomkeeper_centrifuge::{backlog, channel};
+use roomkeeper_owner::SharedPush;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Push, RoomRef};
-use roomkeeper_rooms::SharedPush;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roomkeeper_admin::{Method, Routes};
 use roomkeeper_gateway::Gateway;
-use roomkeeper_rooms::Hub;
+use roomkeeper_owner::Hub;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::sleep;

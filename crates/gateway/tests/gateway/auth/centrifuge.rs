@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roomkeeper_auth::Subject;
-use roomkeeper_rooms::GatewayConfig;
+use roomkeeper_owner::GatewayConfig;
 use serde_json::{Value, json};
 
 use super::{master, nodes, nodes_asking_within, nodes_with, now, open, rest};

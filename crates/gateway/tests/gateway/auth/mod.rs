@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, SigningKey, Verifier, VerifyingKey, Vouching};
 use roomkeeper_identity::Access;
-use roomkeeper_rooms::GatewayConfig;
+use roomkeeper_owner::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Rest, Served, config};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use roomkeeper_auth::{SigningKey, Subject};
-use roomkeeper_rooms::GatewayConfig;
+use roomkeeper_owner::GatewayConfig;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};

@@ -24,7 +24,7 @@ use roomkeeper_auth::{Behalf, Vouching};
 use roomkeeper_client_node::ClientNode;
 use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_identity::Access;
-use roomkeeper_rooms::{GatewayConfig, Hub, Rooms};
+use roomkeeper_owner::{GatewayConfig, Hub, Rooms};
 use roomkeeper_sandbox::{Line, Options, Program};
 use roomkeeper_types::{AppLimits, NodeId};
 use tokio::net::TcpListener;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::channel::mpsc;
 use futures::{FutureExt, StreamExt};
 use roomkeeper_apps::Service;
-use roomkeeper_rooms::Check;
+use roomkeeper_owner::Check;
 use roomkeeper_services::checks::{CheckMetrics, ServiceCheck};
 use roomkeeper_telemetry::{JobKind, JobRegistry};
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ mod writer;
 
 use std::time::Duration;
 
+use roomkeeper_owner::{GatewayConfig, RateLimits};
 use roomkeeper_protocol::CommandKind;
-use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::json;
 
 use crate::common::{Centrifuge, Log, Served, config, one_node_with, two_nodes, uuid};

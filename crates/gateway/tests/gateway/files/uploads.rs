@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use http::Method;
 use roomkeeper_objects::FileStore;
-use roomkeeper_rooms::folder_prefix;
-use roomkeeper_rooms::host::DiskUsage;
+use roomkeeper_owner::folder_prefix;
+use roomkeeper_owner::host::DiskUsage;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
 use roomkeeper_cluster::{Clock, Observer, ProofKey, SessionSecret};
+use roomkeeper_owner::Hub;
+use roomkeeper_owner::host::{Completion, Identity, OpenStreams, SubmitError};
 use roomkeeper_room::row::NameRow;
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Forward, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish,
     Quotas, Ran, RoomOptions, Rules, read,
 };
-use roomkeeper_rooms::Hub;
-use roomkeeper_rooms::host::{Completion, Identity, OpenStreams, SubmitError};
 use roomkeeper_types::{
     AppCode, AppLimits, AppRelease, AppVersion, Apps, Attributes, ClusterId, Epoch, Handled, LogIndex,
     LogPosition, MessageId, NodeId, RemovedApps, RoomName, RowWrite, ShardCount, ShardId, Timestamp, Via,

@@ -8,12 +8,12 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
-use roomkeeper_room::Command;
-use roomkeeper_rooms::Hub;
-use roomkeeper_rooms::host::{
+use roomkeeper_owner::Hub;
+use roomkeeper_owner::host::{
     ClusterMap, Completion, DiskUsage, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner,
     Ownership, Route, SubmitError, Tenure, View,
 };
+use roomkeeper_room::Command;
 use roomkeeper_types::{
     Apps, Epoch, LogIndex, LogPosition, MessageId, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount,
     ShardId, Timestamp,
