@@ -1,6 +1,6 @@
 //! The transports of a node: HTTP and WebSocket for clients, and the admin API for operators.
 //!
-//! Each transport turns its requests into operations of the crate `owner`, and their results into responses or frames. Absent here:
+//! Each transport turns its requests into operations of the crates `client-node` and `owner`, and their results into responses or frames. Absent here:
 //! where a room is, the order of publishes, fan-out.
 //!
 //! - `serve`: accepts connections. `routes`: every path of the client port.

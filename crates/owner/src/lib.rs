@@ -23,7 +23,7 @@ mod call;
 // Commands on the rooms that this node owns.
 mod local;
 
-// The state that all clients of a node share, and its parts.
+// The state that all rooms of a node share, and its parts.
 mod parts;
 mod rooms;
 

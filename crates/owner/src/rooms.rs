@@ -1,4 +1,4 @@
-//! The state that all clients of a node share.
+//! The state that all of a node's rooms share, and its way to the other owners.
 
 use std::io;
 use std::sync::{Arc, OnceLock};

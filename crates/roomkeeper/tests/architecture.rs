@@ -237,6 +237,48 @@ fn no_folder_is_part_of_an_import_cycle() {
     assert!(cycles.is_empty(), "{cycles:#?}");
 }
 
+/// The lines of code below this path of `crates` that contain one of the texts.
+fn lines_with(path: &str, texts: &[&str]) -> Vec<String> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
+    let mut found = Vec::new();
+    for file in if path.is_dir() { sources(&path) } else { vec![path] } {
+        if file.to_str().unwrap().ends_with("_test.rs") {
+            continue;
+        }
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code = text.lines().take_while(|line| *line != "mod tests {");
+        let code = code.filter(|line| !line.trim_start().starts_with("//"));
+        let named = code.filter(|line| texts.iter().any(|text| line.contains(text)));
+        found.extend(named.map(|line| format!("{}: {line}", file.display())));
+    }
+    found
+}
+
+/// `MAY_USE` holds the other direction.
+#[test]
+fn clients_node_reaches_a_room_only_through_its_upstream() {
+    let mut found = lines_with("client-node/src", &["LocalRoom", "roomkeeper_room::read", ".view()"]);
+    let concrete = lines_with("client-node/src", &["LocalUpstream::", "LinkedUpstream::"]);
+    found.extend(concrete.into_iter().filter(|line| !line.contains("Upstream::boxed(")));
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn neither_side_has_public_fields() {
+    for file in ["owner/src/rooms.rs", "client-node/src/node.rs"] {
+        let mut found = lines_with(file, &["    pub "]);
+        found.retain(|line| !line.contains(" fn "));
+        assert!(found.is_empty(), "{found:#?}");
+    }
+}
+
+#[test]
+fn pipeline_decides_without_io() {
+    let impure = ["async", "::now()", ".elapsed()", ".lock()", "tokio::sync", "spawn", "crate::"];
+    let found = lines_with("client-node/src/pipeline/machine", &impure);
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 fn is_portable(line: &str) -> bool {
     let line = line.replace("unix::", "");
     let paths = line.split("nix::").skip(1).map(|rest| rest.split(['(', ';']).next().unwrap());
