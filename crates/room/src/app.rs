@@ -13,6 +13,7 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{
     Access, AppLimitError, Attributes, GrantStart, Offset, ReservedName, RoomName, RowWrite, UserId, Via,
 };
+use smallvec::smallvec;
 
 use crate::apply::{Applier, Stop};
 use crate::grants::{GRANTS_MAX, Granter, NOT_GRANTED};
@@ -93,8 +94,8 @@ impl<R: Rows> Applier<'_, R> {
         let trimmed = room.retain(run, items.len() + sent.len() + ran.grants.len(), stamp.time)?;
 
         let (life, epoch) = (room.life, stamp.epoch);
-        let (offsets, duplicates) =
-            (items.iter().map(|item| item.offset).collect(), vec![false; items.len()]);
+        let offsets = items.iter().map(|item| item.offset).collect();
+        let duplicates = smallvec![false; items.len()];
         effects.push(Effect::Appended { room: name.clone(), life, items });
         if !sent.is_empty() {
             effects.push(Effect::Appended { room: name.clone(), life, items: sent.into() });

@@ -10,6 +10,7 @@ use roomkeeper_types::{
 };
 
 pub use crate::outcome::{Effect, Outcome, Refusal};
+use smallvec::smallvec;
 
 use crate::PayloadKind;
 use crate::app::answers;
@@ -348,7 +349,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         let trimmed = room.retain(run, items.len(), stamp.time)?;
         let (life, epoch) = (room.life, stamp.epoch);
         let offsets = items.iter().map(|item| item.offset).collect();
-        let duplicates = vec![false; items.len()];
+        let duplicates = smallvec![false; items.len()];
         effects.push(Effect::Appended { room: name, life, items });
         effects.extend(redacted.into_iter().chain(trimmed));
         Ok(Outcome::Published { life, epoch, offsets, duplicates, answers: Vec::new() })
@@ -485,9 +486,9 @@ pub(crate) fn stored(known: &[KnownId]) -> Result<(Epoch, Vec<Offset>), usize> {
 
 /// The outcome of publishing what stands in the log already.
 pub(crate) fn stored_before(life: LifeId, epoch: Epoch, offsets: Vec<Offset>, known: &[KnownId]) -> Outcome {
-    let duplicates = vec![true; offsets.len()];
+    let duplicates = smallvec![true; offsets.len()];
     let answers = answers(known.iter().map(|row| &row.answer));
-    Outcome::Published { life, epoch, offsets, duplicates, answers }
+    Outcome::Published { life, epoch, offsets: offsets.into(), duplicates, answers }
 }
 
 impl Scratch {

@@ -8,6 +8,7 @@ use roomkeeper_types::{
     Action, AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, NotifySetting, Offset, RoomName,
     SMALL_ROOM_GRANTS, ShardId, Timestamp, UserId,
 };
+use smallvec::SmallVec;
 
 use crate::row::FileRow;
 use crate::{
@@ -74,10 +75,10 @@ pub enum Outcome {
         life: LifeId,
         /// Epoch of the entry that stored them (of the newest one, where several did).
         epoch: Epoch,
-        /// One per message.
-        offsets: Vec<Offset>,
+        /// One per message. Short lists are inline, because every replica makes this outcome and only the owner reads it.
+        offsets: SmallVec<[Offset; 2]>,
         /// One per message: whether it was stored before.
-        duplicates: Vec<bool>,
+        duplicates: SmallVec<[bool; 8]>,
         /// One per message: what the room's app answered its sender, when it was stored. Empty: it answered none.
         answers: Vec<Option<Bytes>>,
     },

@@ -127,8 +127,13 @@ fn trimmed_room_keeps_its_offsets_ids_holds_and_tree_in_a_shard_with_a_lower_epo
     let life = new.room("copy").unwrap().life;
     for n in [1, 7] {
         let (offsets, duplicates) = (vec![Offset(n.into())], vec![true]);
-        let duplicate =
-            Outcome::Published { life, epoch: Epoch(1), offsets, duplicates, answers: Vec::new() };
+        let duplicate = Outcome::Published {
+            life,
+            epoch: Epoch(1),
+            offsets: offsets.into(),
+            duplicates: duplicates.into(),
+            answers: Vec::new(),
+        };
         assert_eq!(new.apply(publish("copy", n)), duplicate);
     }
     let (room, from) = ("copy".parse().unwrap(), "ann".parse().unwrap());

@@ -194,6 +194,8 @@ impl LocalRoom {
             Outcome::Published { epoch, offsets, duplicates, answers, .. } => {
                 let answer = |answer: Option<_>| answer.unwrap_or(Bytes::from_static(b"null"));
                 let answers = answers.into_iter().map(answer).collect();
+                let offsets = offsets.into_vec();
+                let duplicates = duplicates.into_vec();
                 PublishOk { epoch, offsets, duplicates, held: false, expires: None, answers }
             }
             Outcome::Held { epoch, expires, duplicate, .. } => PublishOk {

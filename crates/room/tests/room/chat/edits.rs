@@ -30,7 +30,7 @@ fn redaction_removes_a_message_and_its_edits_and_keeps_order_dedupe_and_proofs()
     assert_eq!((&shard.items()[2], root(&shard)), (&before[2], root_before));
 
     for retry in [say("ann", 1, "first"), edit("ann", 2, 1, "second"), redact("ann", 4, 1)] {
-        assert!(matches!(shard.ok(retry), Outcome::Published { duplicates, .. } if duplicates == [true]));
+        assert!(matches!(shard.ok(retry), Outcome::Published { duplicates, .. } if duplicates[..] == [true]));
     }
     assert!(!shard.stores("first") && !shard.stores("second"));
     assert!(matches!(shard.refusal(say("bob", 1, "first")), Refusal::IdReused(_)));

@@ -380,7 +380,7 @@ fn edit_keeps_the_files_and_a_retry_is_a_duplicate_even_without_them() {
     let mut shard = shard_with_file();
     let is_duplicate = |shard: &mut Shard| {
         let outcome = shard.ok(send("ann", 1, vec![with_thumbnail(1, 2)]));
-        matches!(outcome, Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(outcome, Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     };
     shard.ok(edit("ann", 2, 1, "changed"));
     let last = read::last_message(&shard.rows, &shard.info()).unwrap().unwrap();

@@ -24,7 +24,7 @@ fn only_users_with_a_grant_publish_and_a_stored_publish_stays_a_duplicate() {
     assert_eq!(kinds, [ItemKind::Grant, ItemKind::Message, ItemKind::Revocation, ItemKind::Message]);
 
     assert!(
-        matches!(shard.ok(say("bob", 1, "hi")), Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(shard.ok(say("bob", 1, "hi")), Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     );
     // It does not learn which ids are in use.
     assert_eq!(shard.refusal(say("bob", 5, "guess")), Refusal::NoGrant(Action::Publish));

@@ -73,7 +73,7 @@ fn publish_to_a_former_life_is_a_duplicate_only_in_the_shared_history() {
     let mut shard = restored(&original, 1);
     shard.ok(message(2, None));
     assert!(
-        matches!(shard.ok(message(1, former)), Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(shard.ok(message(1, former)), Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     );
     for command in [message(2, former), message(3, former), message(1, Some(LifeId::NONE))] {
         assert!(matches!(shard.refusal(command), Refusal::Recreated { .. }));

@@ -27,7 +27,7 @@ fn shard_with(options: RoomOptions) -> Shard {
 }
 
 fn is_duplicate(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Published { duplicates, .. } if *duplicates == [true])
+    matches!(outcome, Outcome::Published { duplicates, .. } if duplicates[..] == [true])
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn restricted_user_only_retries_and_redacts() {
         assert!(refusal.starts_with("restricted until 1000000 "), "{refusal}");
     }
     assert!(
-        matches!(shard.ok(say("bob", 1, "rude")), Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(shard.ok(say("bob", 1, "rude")), Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     );
     shard.ok(redact("bob", 3, 1));
     shard.ok(say("backend", 4, "exempt"));

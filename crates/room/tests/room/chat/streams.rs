@@ -33,7 +33,7 @@ fn only_its_sender_continues_a_stream_and_only_until_its_end() {
     assert_eq!(error(&mut shard, together([end.clone(), late.clone()])), TargetError::StreamOver);
     assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Streaming));
     shard.ok(end.clone());
-    assert!(matches!(shard.ok(end), Outcome::Published { duplicates, .. } if duplicates == [true]));
+    assert!(matches!(shard.ok(end), Outcome::Published { duplicates, .. } if duplicates[..] == [true]));
     assert_eq!(error(&mut shard, late), TargetError::StreamOver);
     assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Ended));
 }
@@ -52,7 +52,7 @@ fn part_is_refused_after_a_gap_and_its_index_is_not_stored() {
     plain.ok(part("ann", 3, 1, Part, "x"));
     assert_eq!(shard.rows, plain.rows);
     assert!(
-        matches!(plain.ok(indexed(3, Part, 1)), Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(plain.ok(indexed(3, Part, 1)), Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     );
     assert_eq!(error(&mut shard, indexed(4, End, 3)), TargetError::StreamGap);
     assert_eq!(

@@ -122,6 +122,12 @@ impl Room {
             answers.clear();
         }
         let duplicates = vec![false; offsets.len()];
-        Ok(Outcome::Published { life: self.life, epoch: moment.epoch, offsets, duplicates, answers })
+        Ok(Outcome::Published {
+            life: self.life,
+            epoch: moment.epoch,
+            offsets: offsets.into(),
+            duplicates: duplicates.into(),
+            answers,
+        })
     }
 }

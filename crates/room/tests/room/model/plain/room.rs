@@ -182,7 +182,13 @@ impl Room {
         }
         let offsets = self.append(moment, sender, &publish.messages, dues, effects);
         let (duplicates, answers) = (vec![false; offsets.len()], vec![]);
-        Ok(Outcome::Published { life: self.life, epoch: moment.epoch, offsets, duplicates, answers })
+        Ok(Outcome::Published {
+            life: self.life,
+            epoch: moment.epoch,
+            offsets: offsets.into(),
+            duplicates: duplicates.into(),
+            answers,
+        })
     }
 
     pub(crate) fn hold(
@@ -254,7 +260,7 @@ impl Room {
         let Outcome::Published { life, epoch, offsets, .. } = self.published(&states, &[]) else {
             unreachable!()
         };
-        Ok(Outcome::Confirmed { life, epoch, offsets })
+        Ok(Outcome::Confirmed { life, epoch, offsets: offsets.into_vec() })
     }
 
     pub(crate) fn roll_back(
@@ -491,7 +497,13 @@ impl Room {
         if answers.iter().all(Option::is_none) {
             answers.clear();
         }
-        Outcome::Published { life: self.life, epoch, offsets, duplicates, answers }
+        Outcome::Published {
+            life: self.life,
+            epoch,
+            offsets: offsets.into(),
+            duplicates: duplicates.into(),
+            answers,
+        }
     }
 
     fn asked_for(&self, asked: &HoldRef, states: &[State]) -> Result<HoldId, Refusal> {
