@@ -6,6 +6,7 @@
 
 mod admin;
 mod admission;
+mod allocations;
 mod app_arrivals;
 mod app_calls;
 mod app_edits;

@@ -1,0 +1,78 @@
+//! Holds the allocations of a plain message, so that a new feature does not slow down the rooms that do not use it.
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
+
+use serde_json::json;
+
+use crate::common::{Way, two_nodes};
+
+const MESSAGES: u64 = 200;
+
+thread_local! {
+    // Each test has its own thread, which also runs its nodes.
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+}
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+struct Counting;
+
+#[allow(unsafe_code, reason = "an allocator cannot be written without")]
+// SAFETY: each call goes unchanged to an allocator with the same contract.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        ALLOCATIONS.set(ALLOCATIONS.get() + 1);
+        // SAFETY: the caller keeps the contract.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller keeps the contract.
+        unsafe { System.dealloc(block, layout) }
+    }
+}
+
+/// The allocations of the nodes while `client` runs, without the client's own.
+async fn allocations_of_nodes(client: impl Future<Output = ()>) -> u64 {
+    let mut client = pin!(client);
+    let start = ALLOCATIONS.get();
+    poll_fn(|context| {
+        let before = ALLOCATIONS.get();
+        let polled = client.as_mut().poll(context);
+        ALLOCATIONS.set(before);
+        polled
+    })
+    .await;
+    ALLOCATIONS.get() - start
+}
+
+/// The allocations of one message's publish, ack and delivery.
+async fn allocations_per_message(way: Way) -> u64 {
+    let (_cluster, owner, other) = two_nodes().await;
+    let (mut ann, _) = way.join((&owner, &other), "a", "ann", json!({})).await;
+    let mut chat = async || {
+        for _ in 0..MESSAGES {
+            ann.publish(Some("a"), json!("hello")).await;
+            ann.messages(1).await;
+        }
+    };
+    // Opens the link, and grows the buffers.
+    chat().await;
+    allocations_of_nodes(chat()).await / MESSAGES
+}
+
+#[tokio::test(start_paused = true)]
+async fn plain_message_at_the_owner() {
+    let allocations = allocations_per_message(Way::Session).await;
+    assert!((1..=2).contains(&allocations), "{allocations} allocations");
+}
+
+#[tokio::test(start_paused = true)]
+async fn plain_message_through_another_node() {
+    let allocations = allocations_per_message(Way::FarSession).await;
+    assert!((1..=2).contains(&allocations), "{allocations} allocations");
+}
