@@ -13,6 +13,7 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
+use roomkeeper_relay::link::frames::BATCH_BYTES;
 use roomkeeper_types::{Access, LifeId, RoomName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -53,13 +54,8 @@ impl Rooms {
         let stop = self.stop.clone();
         let (sender, mut receiver) = mpsc::channel(FRAMES_MAX);
         let serving = async move {
-            let sending = async {
-                while let Some(report) = feeder.next().await
-                    && sender.send(report.encode()).await.is_ok()
-                {}
-            };
             tokio::select! {
-                () = sending => {}
+                _closed = feeder.send_reports(&sender) => {}
                 () = sender.closed() => {}
             }
             drop(sender);
@@ -185,6 +181,22 @@ impl Feeder {
             }
         }
         (self.feeds, self.subscriptions)
+    }
+
+    /// Runs at most one chunk ahead of the link, so that a quiet room's turn does not queue behind many turns of a busy one.
+    async fn send_reports(&mut self, frames: &mpsc::Sender<Bytes>) -> Result<(), mpsc::error::SendError<()>> {
+        let mut queued_bytes = 0;
+        while let Some(report) = self.next().await {
+            let frame = report.encode();
+            queued_bytes += frame.len();
+            frames.reserve().await?.send(frame);
+            if queued_bytes >= BATCH_BYTES {
+                // All places are free once the link has taken the frames.
+                drop(frames.reserve_many(FRAMES_MAX).await?);
+                queued_bytes = 0;
+            }
+        }
+        Ok(())
     }
 
     /// The next report. Inputs and the turns of feeds alternate. `None` ends the stream.

@@ -44,7 +44,8 @@ pub trait Listener: Send + Sync + 'static {
 pub enum Lane {
     /// The channels of clients, and single requests.
     Clients,
-    /// The node's own channel for the messages of all rooms. Apart, so that replies never queue behind them in TCP.
+    /// The node's own channel for the messages of all rooms. Apart, so that replies never queue behind them in TCP. Its streams
+    /// share a small window, so each must always be read.
     Feeds,
 }
 

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use h2::client::SendRequest;
 use h2::{Ping, PingPong};
 use http::header::{CONNECTION, HOST, UPGRADE};
@@ -17,11 +19,12 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
 use roomkeeper_identity::node_identity;
-use roomkeeper_net::{Connection, Progress};
+use roomkeeper_net::{Connection, Progress, Traffic};
 use roomkeeper_types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::stalls::Stalls;
+use super::window::{self, Window};
 use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
 use crate::connect::{Connector, Destination};
 use crate::outcome::{RelayError, Relayed, reason, unsent};
@@ -92,12 +95,17 @@ impl Links {
     async fn dial(&self, to: Destination<'_>, lane: Lane) -> Result<SendRequest<Bytes>, String> {
         let uri: Uri = format!("{}{LINK_PATH}", to.url).parse().map_err(|error| reason(&error))?;
         let connection = self.connector.connect(to.node, &uri).await.map_err(|error| reason(&error))?;
-        let progress = Progress::new(connection.traffic());
+        let traffic = connection.traffic();
+        let progress = Progress::new(traffic.clone());
         let upgraded = self.upgrade(to.node, &uri, connection).await?;
         let handshake = h2::client::Builder::new()
             .initial_window_size(lane.window())
-            .initial_connection_window_size(LINK_WINDOW)
-            // A guard against attackers, which thousands of clients that leave at once would set off.
+            .initial_connection_window_size(match lane {
+                Lane::Clients => LINK_WINDOW,
+                Lane::Feeds => window::BYTES_MIN,
+            })
+            // Guards against attackers, which many small frames, or thousands of clients that leave at once, would set off.
+            .data_frame_budget(LINK_WINDOW as usize)
             .max_local_error_reset_streams(None)
             .enable_push(false)
             .handshake(TokioIo::new(upgraded));
@@ -106,10 +114,17 @@ impl Links {
         let node = to.node;
         let directory = self.connector.directory.clone();
         tokio::spawn(async move {
+            let window = Mutex::new(Window::new(Instant::now()));
+            let running = poll_fn(|context| {
+                if lane == Lane::Feeds {
+                    connection.set_target_window_size(window.lock().size(traffic.read(), Instant::now()));
+                }
+                connection.poll_unpin(context)
+            });
             let ended = tokio::select! {
                 biased;
-                ended = connection => ended.err().map(|error| error.to_string()),
-                never = keep_pinging(pings) => match never {},
+                ended = running => ended.err().map(|error| error.to_string()),
+                never = keep_pinging(pings, &traffic, &window) => match never {},
                 () = silence(progress, |silent| is_lost(&directory, node, silent)) => {
                     Some("the node gives no sign of life".to_owned())
                 }
@@ -143,8 +158,14 @@ impl Links {
 }
 
 /// Makes both ends hear from each other, also while the link is idle.
-async fn keep_pinging(mut pings: PingPong) -> Infallible {
-    while pings.ping(Ping::opaque()).await.is_ok() {
+async fn keep_pinging(mut pings: PingPong, traffic: &Traffic, window: &Mutex<Window>) -> Infallible {
+    loop {
+        let sent = Instant::now();
+        let received = traffic.read();
+        if pings.ping(Ping::opaque()).await.is_err() {
+            break;
+        }
+        window.lock().note_ping(sent.elapsed(), traffic.read() - received);
         sleep(CHECK_EVERY).await;
     }
     // The connection reports the error.

@@ -9,6 +9,7 @@ pub mod frames;
 mod liveness;
 mod stalls;
 mod streams;
+mod window;
 
 pub use crate::exchange::Lane;
 pub(crate) use dial::Links;
@@ -29,5 +30,6 @@ pub const SUMMARIES_PATH: &str = "/v1/summaries";
 /// Where a node sends a step of an upload or a download, in the room of the next segment. On a link only.
 pub const FILES_PATH: &str = "/v1/files";
 
-/// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.
+/// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them. Only feeds arrive
+/// under a smaller one, which `window` sizes.
 pub const LINK_WINDOW: u32 = (1 << 31) - 1;
