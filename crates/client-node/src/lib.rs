@@ -13,6 +13,7 @@ mod pipeline;
 
 // What all clients of a node share.
 mod draining;
+mod following;
 mod isolation;
 mod limits;
 mod mirrors;

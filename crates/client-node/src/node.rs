@@ -18,8 +18,8 @@ pub struct ClientNode {
     pub(crate) draining: Draining,
     pub(crate) isolation: Isolation,
     /// Fan-out for the subscriptions that outlast an owner.
-    pub(crate) mirrors: Mirrors,
-    pub(crate) summaries: Summaries,
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) summaries: Arc<Summaries>,
     pub(crate) tenures: Tenures,
 }
 

@@ -1,7 +1,6 @@
-//! Keeps one mirror current, whichever node owns its shard. One task does so, over one stream at a time.
+//! Connects one mirror's rooms to its stream and to its clients.
 
 use std::collections::{HashMap, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -11,25 +10,21 @@ use futures::stream::{self, BoxStream};
 use parking_lot::Mutex;
 use roomkeeper_owner::Rooms;
 use roomkeeper_owner::fanout::{Hub, Subscriber};
-use roomkeeper_owner::host::{Owner, Route};
+use roomkeeper_owner::host::{Owned, Owner};
+use roomkeeper_owner::limits::refuse_mirror_join;
 use roomkeeper_owner::mirror_wire::{self, JoinId, Refusal, Report, Request};
-use roomkeeper_owner::router::next_route;
-use roomkeeper_protocol::JoinOk;
+use roomkeeper_protocol::{Error, JoinOk};
 use roomkeeper_relay::link::MIRRORS_PATH;
-use roomkeeper_types::{NodeId, ShardId};
+use roomkeeper_types::NodeId;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::rooms::{Accepted, Answer, IsCurrent, MirroredRooms};
+use super::rooms::{Accepted, Answer, IsCurrent, JOINS_MAX, MirroredRooms};
 use super::shedding::Shedder;
-use super::{Followed, NewJoin, Recency, StreamEnd};
-
-/// How often the task checks whether it still has subscribers.
-const UNUSED_CHECK: Duration = Duration::from_secs(10);
-/// Pause after an attempt that brought no report.
-const RETRY: Duration = Duration::from_millis(20);
+use super::{Followed, NewJoin};
+use crate::following::{Recency, ShardFollower, StreamEnd};
 
 /// The result of a join.
 pub(crate) struct Joined {
@@ -41,18 +36,11 @@ pub(crate) struct Joined {
 
 type JoinReply = Result<Joined, Refusal>;
 
-/// Why a join was not queued.
-pub(super) enum Unqueued {
-    /// The task has ended, so the join needs a new mirror.
-    Ended(Box<NewJoin>),
-    /// Too many joins wait for the owner.
-    Full,
-}
-
 /// This node's mirror of one shard.
-pub(super) struct Follower {
+pub(crate) struct Follower {
     rooms: Arc<Rooms>,
-    shard: ShardId,
+    hub: Arc<Hub>,
+    closed: CancellationToken,
     state: Mutex<State>,
     /// Notified when there may be a request for the owner.
     changed: Notify,
@@ -64,12 +52,8 @@ struct State {
     pings: VecDeque<oneshot::Sender<()>>,
     /// Cancelled and replaced at the end of each stream.
     interrupted: CancellationToken,
-    /// How long subscriptions wait for an owner.
-    hold: Duration,
     /// Its share of the node's count of feeds. The node's own hub counts those of owned shards.
     counted: i64,
-    /// The task has ended, or is about to.
-    is_over: bool,
 }
 
 impl State {
@@ -92,37 +76,76 @@ struct Waiting {
     is_bound: bool,
 }
 
-impl Follower {
-    pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
+impl ShardFollower for Follower {
+    fn new(rooms: Arc<Rooms>) -> Self {
         let hub = Hub::counting_subscriptions_with(rooms.hub());
         let state = State {
             rooms: MirroredRooms::new(hub.clone(), rooms.metrics().resumptions_failed.clone()),
             joins: HashMap::new(),
             pings: VecDeque::new(),
             interrupted: CancellationToken::new(),
-            hold,
             counted: 0,
-            is_over: false,
         };
-        let follower = Arc::new(Self { rooms, shard, state: Mutex::new(state), changed: Notify::new() });
-        follower.rooms.tasks().spawn(follower.clone().run(hub));
-        follower
+        let closed = CancellationToken::new();
+        let woken = hub.clone();
+        let clock = rooms.host().clock();
+        let waking = async move { woken.wake_subscribers(clock).await };
+        rooms.tasks().spawn(closed.clone().run_until_cancelled_owned(waking));
+        Self { rooms, hub, closed, state: Mutex::new(state), changed: Notify::new() }
     }
 
-    /// Queues a join. The reply is dropped if the stream ends first.
-    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Unqueued> {
+    async fn follow_own(self: &Arc<Self>, owned: Owned) -> StreamEnd {
+        let reports = self.rooms.feed_own_mirror(owned.clone(), self.requests());
+        self.serve(reports, Arc::new(move || owned.is_current()), self.rooms.host().identity().node).await
+    }
+
+    async fn follow_other(self: &Arc<Self>, owner: &Owner, due: Instant, hold: Duration) -> StreamEnd {
+        let requests = self.requests().map(Request::encode).boxed();
+        let opened = Recency::open(&self.rooms, owner, MIRRORS_PATH, requests, due).await;
+        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
+        let reports =
+            mirror_wire::decode(frames, Report::decode).take_until(recency.confirm(|| self.ping())).boxed();
+        let shared = recency.clone();
+        let serving = self.serve(reports, Arc::new(move || shared.is_recent()), owner.node);
+        recency.unless_stalled(hold, serving).await
+    }
+
+    fn interrupt(&self) {
         let mut state = self.state.lock();
-        if state.is_over {
-            return Err(Unqueued::Ended(Box::new(join)));
-        }
+        std::mem::take(&mut state.interrupted).cancel();
+        state.rooms.interrupt();
+        state.joins.clear();
+        state.pings.clear();
+        self.count_feeds(&mut state, 0);
+    }
+
+    fn orphan(&self) {
+        self.state.lock().rooms.orphan();
+    }
+
+    fn is_unused(&self) -> bool {
+        let state = self.state.lock();
+        // The subscribers of a feed that has ended may have yet to be woken.
+        state.rooms.feeds() == 0 && state.joins.is_empty() && self.hub.counts.feeds.get() == 0
+    }
+
+    fn close(&self) {
+        self.closed.cancel();
+        self.interrupt();
+    }
+}
+
+impl Follower {
+    /// Queues a join, unless too many wait. The reply is dropped if the stream ends first.
+    pub(super) fn join(&self, join: NewJoin) -> Result<oneshot::Receiver<JoinReply>, Error> {
+        let mut state = self.state.lock();
         if state.rooms.is_full() {
-            return Err(Unqueued::Full);
+            return Err(refuse_mirror_join(&self.rooms.metrics().limited, JOINS_MAX).into());
         }
-        let NewJoin { ask, waiter, is_bound, hold } = join;
+        let NewJoin { ask, waiter, is_bound, .. } = join;
         let (reply, receiver) = oneshot::channel();
         let join = state.rooms.join(ask, waiter);
         state.joins.insert(join, Waiting { reply, is_bound });
-        state.hold = hold;
         self.changed.notify_one();
         Ok(receiver)
     }
@@ -141,7 +164,7 @@ impl Follower {
         let (sender, pong) = oneshot::channel();
         {
             let mut state = self.state.lock();
-            if state.is_over {
+            if self.closed.is_cancelled() {
                 return false;
             }
             state.rooms.ping();
@@ -149,77 +172,6 @@ impl Follower {
         }
         self.changed.notify_one();
         pong.await.is_ok()
-    }
-
-    async fn run(self: Arc<Self>, hub: Arc<Hub>) {
-        tokio::select! {
-            never = self.follow() => match never {},
-            () = hub.wake_subscribers(self.rooms.host().clock()) => {}
-            () = self.unused(&hub) => {}
-            () = self.rooms.stop().cancelled() => {}
-        }
-        self.state.lock().is_over = true;
-        self.interrupt();
-    }
-
-    async fn unused(&self, hub: &Hub) {
-        loop {
-            sleep(UNUSED_CHECK).await;
-            let mut state = self.state.lock();
-            // The subscribers of a feed that has ended may have yet to be woken.
-            state.is_over = state.rooms.feeds() == 0 && state.joins.is_empty() && hub.counts.feeds.get() == 0;
-            if state.is_over {
-                return;
-            }
-        }
-    }
-
-    /// Opens a stream to each owner in turn.
-    async fn follow(self: &Arc<Self>) -> Infallible {
-        let mut stale = None;
-        let mut unserved_since = Instant::now();
-        loop {
-            let owner_due = unserved_since + self.state.lock().hold;
-            let route = next_route(self.rooms.host().as_ref(), self.shard, stale, owner_due).await;
-            stale = Some(route.tenure().epoch);
-            let end = match route {
-                Route::Owned(owned) => {
-                    let reports = self.rooms.feed_own_mirror(owned.clone(), self.requests());
-                    self.serve(
-                        reports,
-                        Arc::new(move || owned.is_current()),
-                        self.rooms.host().identity().node,
-                    )
-                    .await
-                }
-                Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
-                Route::Electing(_) => StreamEnd::Unserved,
-            };
-            self.interrupt();
-            if end == StreamEnd::Served {
-                unserved_since = Instant::now();
-                continue;
-            }
-            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
-                self.state.lock().rooms.orphan();
-                unserved_since = Instant::now();
-            }
-            sleep(RETRY).await;
-        }
-    }
-
-    /// Runs until the stream to another node ends.
-    async fn follow_other(self: &Arc<Self>, owner: &Owner, due: Instant) -> StreamEnd {
-        let requests = self.requests().map(Request::encode).boxed();
-        let opened = Recency::open(&self.rooms, owner, MIRRORS_PATH, requests, due).await;
-        let Some((recency, frames)) = opened else { return StreamEnd::Unserved };
-        let reports =
-            mirror_wire::decode(frames, Report::decode).take_until(recency.confirm(|| self.ping())).boxed();
-        let shared = recency.clone();
-        let hold = self.state.lock().hold;
-        recency
-            .unless_stalled(hold, self.serve(reports, Arc::new(move || shared.is_recent()), owner.node))
-            .await
     }
 
     /// Takes the next request only when the stream can carry it, so that changes merge meanwhile.
@@ -288,15 +240,6 @@ impl Follower {
                 })));
             }
         }
-    }
-
-    fn interrupt(&self) {
-        let mut state = self.state.lock();
-        std::mem::take(&mut state.interrupted).cancel();
-        state.rooms.interrupt();
-        state.joins.clear();
-        state.pings.clear();
-        self.count_feeds(&mut state, 0);
     }
 
     fn count_feeds(&self, state: &mut State, feeds: usize) {

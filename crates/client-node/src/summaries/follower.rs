@@ -1,7 +1,6 @@
-//! Keeps this node's lines in one shard current, whichever node owns the shard. One task does so, over one stream at a time.
+//! Connects this node's lines in one shard to their stream.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,32 +9,26 @@ use futures::channel::mpsc::{self, UnboundedSender};
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::{Owned, Owner, Route};
-use roomkeeper_owner::router::next_route;
+use roomkeeper_owner::host::{Owned, Owner};
 use roomkeeper_owner::summaries::schedule::{Due, Schedule};
 use roomkeeper_owner::summaries::wire::{self, Interest, Report, Request};
 use roomkeeper_relay::link::SUMMARIES_PATH;
-use roomkeeper_types::{RoomName, ShardId};
+use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::lines::{Calls, LineId, Lines, NewLine};
-use crate::mirrors::{DOUBT_CHECK, Recency, StreamEnd};
+use crate::following::{DOUBT_CHECK, Recency, ShardFollower, StreamEnd};
 
-/// How often the task checks whether it still has lines.
-const UNUSED_CHECK: Duration = Duration::from_secs(10);
-/// Pause after an attempt that brought no report.
-const RETRY: Duration = Duration::from_millis(20);
 /// Most rooms that get a round while the lock is held.
 const STEP_ROOMS: usize = 16;
 /// No further room gets one after this many values, because each is in memory until it is passed to its client.
 const STEP_VALUES: usize = 128;
 
 /// This node's lines in one shard.
-pub(super) struct Follower {
+pub(crate) struct Follower {
     rooms: Arc<Rooms>,
-    shard: ShardId,
     state: Mutex<State>,
     changed: Notify,
 }
@@ -45,10 +38,6 @@ struct State {
     rooms: HashMap<RoomName, Box<Room>>,
     schedule: Schedule,
     added: u64,
-    /// How long lines wait for an owner.
-    hold: Duration,
-    /// The task has ended, or is about to.
-    is_over: bool,
 }
 
 #[derive(Default)]
@@ -87,96 +76,18 @@ struct Stream<'a> {
     recency: Option<&'a Recency>,
 }
 
-impl Follower {
-    pub(super) fn start(rooms: Arc<Rooms>, shard: ShardId, hold: Duration) -> Arc<Self> {
-        let state = Mutex::new(State { hold, ..State::default() });
-        let follower = Arc::new(Self { rooms, shard, state, changed: Notify::new() });
-        follower.rooms.tasks().spawn(follower.clone().run());
-        follower
+impl ShardFollower for Follower {
+    fn new(rooms: Arc<Rooms>) -> Self {
+        Self { rooms, state: Mutex::default(), changed: Notify::new() }
     }
 
-    /// Adds a line, or returns it if the task has ended.
-    pub(super) fn add(self: &Arc<Self>, line: NewLine, hold: Duration) -> Result<LineGuard, Box<NewLine>> {
-        let state = &mut *self.state.lock();
-        if state.is_over {
-            return Err(Box::new(line));
-        }
-        let room = line.view.room.clone();
-        state.hold = hold;
-        state.added += 1;
-        let id = state.rooms.entry(room.clone()).or_default().lines.add(state.added, line);
-        state.schedule.add(&room, Due::Now);
-        self.changed.notify_one();
-        Ok(LineGuard { follower: self.clone(), room, id })
-    }
-
-    /// Changes a room's lines, and gives the room a round.
-    fn change<T>(&self, name: &RoomName, change: impl FnOnce(&mut Lines) -> T) -> Option<T> {
-        let mut state = self.state.lock();
-        let result = change(&mut state.rooms.get_mut(name)?.lines);
-        state.schedule.add(name, Due::Now);
-        self.changed.notify_one();
-        Some(result)
-    }
-
-    async fn run(self: Arc<Self>) {
-        tokio::select! {
-            never = self.follow() => match never {},
-            () = self.unused() => {}
-            () = self.rooms.stop().cancelled() => {}
-        }
-        let ended = std::mem::replace(&mut *self.state.lock(), State { is_over: true, ..State::default() });
-        // Answers the watches that have no value yet.
-        drop(ended);
-    }
-
-    async fn unused(&self) {
-        loop {
-            sleep(UNUSED_CHECK).await;
-            let mut state = self.state.lock();
-            state.is_over = state.rooms.values().all(|room| room.lines.interest().is_none());
-            if state.is_over {
-                return;
-            }
-        }
-    }
-
-    fn owner_due(&self) -> Instant {
-        Instant::now() + self.state.lock().hold
-    }
-
-    /// Opens a stream to each owner in turn.
-    async fn follow(&self) -> Infallible {
-        let mut stale = None;
-        let mut owner_due = self.owner_due();
-        loop {
-            let route = next_route(self.rooms.host().as_ref(), self.shard, stale, owner_due).await;
-            stale = Some(route.tenure().epoch);
-            let end = match route {
-                Route::Owned(owned) => self.follow_own(owned).await,
-                Route::Elsewhere(owner) => self.follow_other(&owner, owner_due).await,
-                Route::Electing(_) => StreamEnd::Unserved,
-            };
-            if end == StreamEnd::Served {
-                owner_due = self.owner_due();
-                continue;
-            }
-            if end == StreamEnd::Stalled || Instant::now() >= owner_due {
-                let calls = self.state.lock().orphan();
-                calls.into_iter().for_each(|call| call());
-                owner_due = self.owner_due();
-            }
-            sleep(RETRY).await;
-        }
-    }
-
-    async fn follow_own(&self, owned: Owned) -> StreamEnd {
+    async fn follow_own(self: &Arc<Self>, owned: Owned) -> StreamEnd {
         let (requests, outgoing) = mpsc::unbounded();
         let reports = self.rooms.report_own_summaries(owned, outgoing.boxed());
         self.serve(Stream { requests: &requests, reports, recency: None }).await
     }
 
-    async fn follow_other(&self, owner: &Owner, due: Instant) -> StreamEnd {
+    async fn follow_other(self: &Arc<Self>, owner: &Owner, due: Instant, hold: Duration) -> StreamEnd {
         let (requests, outgoing) = mpsc::unbounded();
         let opened =
             Recency::open(&self.rooms, owner, SUMMARIES_PATH, wire::encode(outgoing.boxed()), due).await;
@@ -197,8 +108,43 @@ impl Follower {
         };
         let reports = wire::decode(frames).map(note_pong).take_until(recency.confirm(ping)).boxed();
         let stream = Stream { requests: &requests, reports, recency: Some(&recency) };
-        let hold = self.state.lock().hold;
         recency.unless_stalled(hold, self.serve(stream)).await
+    }
+
+    fn orphan(&self) {
+        let calls = self.state.lock().orphan();
+        calls.into_iter().for_each(|call| call());
+    }
+
+    fn is_unused(&self) -> bool {
+        self.state.lock().rooms.values().all(|room| room.lines.interest().is_none())
+    }
+
+    fn close(&self) {
+        let ended = std::mem::take(&mut *self.state.lock());
+        // Answers the watches that have no value yet.
+        drop(ended);
+    }
+}
+
+impl Follower {
+    pub(super) fn add(self: &Arc<Self>, line: NewLine) -> LineGuard {
+        let state = &mut *self.state.lock();
+        let room = line.view.room.clone();
+        state.added += 1;
+        let id = state.rooms.entry(room.clone()).or_default().lines.add(state.added, line);
+        state.schedule.add(&room, Due::Now);
+        self.changed.notify_one();
+        LineGuard { follower: self.clone(), room, id }
+    }
+
+    /// Changes a room's lines, and gives the room a round.
+    fn change<T>(&self, name: &RoomName, change: impl FnOnce(&mut Lines) -> T) -> Option<T> {
+        let mut state = self.state.lock();
+        let result = change(&mut state.rooms.get_mut(name)?.lines);
+        state.schedule.add(name, Due::Now);
+        self.changed.notify_one();
+        Some(result)
     }
 
     /// Applies reports until they end. No line shows a value while the stream is not recent, because a redaction may be on its way.
