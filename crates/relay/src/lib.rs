@@ -6,6 +6,7 @@
 //!
 //! Absent here: which node to ask, and when to try again. The crate `owner` decides that.
 
+mod across;
 mod channel;
 mod commands;
 mod connect;
@@ -14,7 +15,6 @@ mod files;
 pub mod link;
 mod outcome;
 mod peers;
-mod search;
 
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};

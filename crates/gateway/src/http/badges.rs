@@ -7,14 +7,13 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use http::StatusCode;
 use roomkeeper_owner::SingleCommand;
-use roomkeeper_owner::host::Route;
 use roomkeeper_protocol::{Command, Error, Reply, decode_unread_json, encode_reply_json};
 use serde::Deserialize;
 
 use super::credentials::{self, Caller};
 use super::request::{body, query};
-use super::response::{Rejection, json_bytes, misdirected};
-use super::show::shards;
+use super::response::{Rejection, json_bytes};
+use super::show::owned_shards;
 use crate::edge::Edge;
 
 #[derive(Deserialize)]
@@ -37,13 +36,7 @@ pub(crate) async fn count(
     let badges = match numbers {
         None => edge.rooms.badges(&identity, &ask).await?,
         Some(numbers) if caller.is_relay() => {
-            let mut owned = Vec::new();
-            for shard in shards(&edge, &numbers)? {
-                match edge.rooms.host().route(shard) {
-                    Route::Owned(ownership) => owned.push(ownership),
-                    route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
-                }
-            }
+            let owned = owned_shards(&edge, &numbers)?;
             edge.rooms.badges_owned(&identity, &owned, &ask).await?
         }
         // Counting in all shards instead would make the asking node count some of them twice.

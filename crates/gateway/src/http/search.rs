@@ -7,14 +7,13 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use http::StatusCode;
 use roomkeeper_owner::SingleCommand;
-use roomkeeper_owner::host::Route;
 use roomkeeper_protocol::{Command, Error, Reply, decode_search_json, encode_reply_json};
 use serde::Deserialize;
 
 use super::credentials::{self, Caller};
 use super::request::{ask, body, query};
-use super::response::{Rejection, json_bytes, misdirected};
-use super::show::shards;
+use super::response::{Rejection, json_bytes};
+use super::show::owned_shards;
 use crate::edge::Edge;
 
 #[derive(Deserialize)]
@@ -40,13 +39,7 @@ pub(crate) async fn across_rooms(
     let accepted =
         SingleCommand::accept(&edge.rooms, identity.clone(), Command::Search(search.clone()), None)?;
     let reply = if is_relayed {
-        let mut owned = Vec::new();
-        for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
-            match edge.rooms.host().route(shard) {
-                Route::Owned(ownership) => owned.push(ownership),
-                route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
-            }
-        }
+        let owned = owned_shards(&edge, numbers.as_deref().unwrap_or_default())?;
         edge.rooms.search_owned(&identity, &owned, &search).await?.encode()
     } else {
         encode_reply_json(&Reply::Search(edge.rooms.search(&identity, &search).await?))

@@ -13,7 +13,7 @@ use roomkeeper_cluster::{ClusterMap, process_id};
 use roomkeeper_identity::check;
 use roomkeeper_owner::SingleCommand;
 use roomkeeper_owner::errors;
-use roomkeeper_owner::host::{Owner, Route};
+use roomkeeper_owner::host::{Owned, Owner, Route};
 use roomkeeper_owner::{Cursor, LocalRoom};
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, encode_reply_json};
 use roomkeeper_relay::Forwarded;
@@ -376,21 +376,24 @@ pub(crate) async fn list(
         let listed = edge.rooms.list(&identity, &rooms).await?;
         return Ok(respond(listed));
     }
-    let mut owned = Vec::new();
-    for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
-        match edge.rooms.host().route(shard) {
-            Route::Owned(ownership) => owned.push(ownership),
-            route => return Ok(misdirected(edge.rooms.host().as_ref(), &route)),
-        }
-    }
+    let owned = owned_shards(&edge, numbers.as_deref().unwrap_or_default())?;
     Ok(respond(edge.rooms.list_owned(&identity, &owned, &rooms).await?))
 }
 
-pub(super) fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {
+/// The shards that another node names in a command across rooms. This node must own them all.
+#[allow(clippy::result_large_err, reason = "the error is the response")]
+pub(super) fn owned_shards(edge: &Edge, numbers: &str) -> Result<Vec<Owned>, Rejection> {
     let expected = || Error::bad_request("shards: expected numbers of shards, separated by commas");
-    let count = edge.rooms.host().shards().get();
-    let numbers = numbers.split(',').map(|number| number.parse().ok().filter(|number| *number < count));
-    numbers.map(|number| number.map(ShardId).ok_or_else(expected)).collect()
+    let host = edge.rooms.host().as_ref();
+    let mut owned = Vec::new();
+    for number in numbers.split(',') {
+        let shard = number.parse().ok().map(ShardId).filter(|shard| shard.0 < host.shards().get());
+        match host.route(shard.ok_or_else(expected)?) {
+            Route::Owned(ownership) => owned.push(ownership),
+            route => return Err(misdirected(host, &route).into()),
+        }
+    }
+    Ok(owned)
 }
 
 /// Any other path.

@@ -5,19 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Badge, Error, ErrorCode, Reply, Unread, UnreadOk};
+use roomkeeper_protocol::{
+    Badge, Command, CommandKind, Error, ErrorCode, Reply, Unread, UnreadOk, decode_reply_json,
+};
 use roomkeeper_room::read::{self, NameRange, RoomInfo, Tail};
 use roomkeeper_room::{CursorId, RowsError};
-use roomkeeper_types::{Action, LifeId, NotifyLevel, ReadMark, RoomName, ShardId, Timestamp, UserId};
-use tokio::time::{Instant, timeout};
+use roomkeeper_types::{Action, LifeId, NotifyLevel, ReadMark, RoomName, Timestamp, UserId};
 
+use super::across::{Across, Answers, Partial};
 use super::current_view;
-use super::list::split;
-use crate::errors;
-use crate::host::{Owned, Owner, View};
+use crate::host::{Owned, View};
 use crate::limits::Payer;
 use crate::rooms::Rooms;
 use crate::tails::Tails;
@@ -28,8 +27,10 @@ const GRANTS_MAX: usize = 5_000;
 const LOOKS_MAX: usize = 8_192;
 /// It reads this many bytes of items in equal shares for the rooms, and as many again for the first rooms that need more.
 const BYTES_MAX: usize = 16 << 20;
-/// How long the command waits for each node.
-const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+const PARTIAL: Partial = Partial {
+    timeout: Duration::from_secs(2),
+    tolerates: |error| matches!(error.code, ErrorCode::Unavailable | ErrorCode::Timeout),
+};
 
 impl Rooms {
     /// Counts what users have not read in their granted rooms. The reply is `incomplete` if a shard has no owner, an owner does not
@@ -40,24 +41,20 @@ impl Rooms {
     pub async fn badges(self: &Arc<Self>, asker: &Identity, ask: &Unread) -> Result<UnreadOk, Error> {
         let within = self.config().command_timeout;
         let _slot = self.admission.list(within).await?;
-        let owners = split(self, Instant::now()).await;
-        let mut sources = vec![self.badges_owned(asker, &owners.here, ask).boxed()];
-        for (owner, shards) in owners.there.values() {
-            sources.push(self.badges_at(owner, (shards.as_slice(), asker), ask).boxed());
-        }
-        let sources: Vec<_> = sources.into_iter().map(|source| timeout(NODE_TIMEOUT, source)).collect();
-        let mut total = UnreadOk { incomplete: owners.electing.is_some(), ..empty_badges(asker, ask) };
-        for answer in join_all(sources).await {
-            match answer {
-                Ok(Ok(part)) => {
-                    total.incomplete |= part.incomplete;
-                    part.users.iter().for_each(|(user, badge)| add(&mut total, user, *badge));
-                }
-                Ok(Err(error)) if !matches!(error.code, ErrorCode::Unavailable | ErrorCode::Timeout) => {
-                    return Err(error);
-                }
-                Ok(Err(_)) | Err(_) => total.incomplete = true,
-            }
+        let across = Across {
+            command: Command::Unread(ask.clone()),
+            partial: Some(PARTIAL),
+            decode: |body| match decode_reply_json(CommandKind::Unread, body) {
+                Ok(Reply::Unread(part)) => Some(part),
+                Ok(_) | Err(_) => None,
+            },
+        };
+        let own = |shards: Vec<Owned>| async move { self.badges_owned(asker, &shards, ask).await };
+        let Answers { parts, incomplete } = across.ask(self, asker, own).await?;
+        let mut total = UnreadOk { incomplete, ..empty_badges(asker, ask) };
+        for part in parts {
+            total.incomplete |= part.incomplete;
+            part.users.iter().for_each(|(user, badge)| add(&mut total, user, *badge));
         }
         Ok(total)
     }
@@ -85,22 +82,6 @@ impl Rooms {
             badges: empty_badges(asker, ask),
         };
         self.read_rows(move || count.run(&shards)).await
-    }
-
-    async fn badges_at(
-        &self,
-        owner: &Owner,
-        (shards, asker): (&[ShardId], &Identity),
-        ask: &Unread,
-    ) -> Result<UnreadOk, Error> {
-        let why = match self.peers.unread(owner, (shards, asker), ask, Instant::now() + NODE_TIMEOUT).await {
-            Ok(Ok(Reply::Unread(part))) => return Ok(part),
-            Ok(Ok(_)) => return Err(errors::mixed_up()),
-            Ok(Err(failure)) => return Err(failure.error),
-            Err(error) => error.to_string(),
-        };
-        tracing::info!(node = owner.node.0, why, "cannot ask a node for badges");
-        Err(errors::owner_unreachable())
     }
 }
 

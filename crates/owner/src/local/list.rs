@@ -1,26 +1,24 @@
 //! Lists of rooms. Each owner lists the rooms of its shards; the node that was asked merges the pages.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomSummary, Rooms as ListRooms, RoomsOk};
-use roomkeeper_relay::RelayError;
+use roomkeeper_protocol::{
+    Command, CommandKind, Error, Reply, RoomSummary, Rooms as ListRooms, RoomsOk, decode_reply_json,
+};
 use roomkeeper_room::read::{NameRange, Names, RoomInfo};
 use roomkeeper_room::row::GrantRow;
 use roomkeeper_room::{CursorId, RowsError, read};
-use roomkeeper_types::{Access, Action, LifeId, NodeId, Offset, RoomName, ShardId};
-use tokio::time::{Instant, timeout};
+use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
 
+use super::across::{Across, Answers, Partial};
 use super::current_view;
 use super::cursors::Cursor;
 use super::read::counting;
-use crate::errors;
 use crate::fanout::to_protocol;
-use crate::host::{Owned, Owner, Route, View};
+use crate::host::{Owned, View};
 use crate::limits::{Payer, REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
 use crate::tails::Tails;
@@ -34,8 +32,7 @@ const LOOKS_MAX: usize = 2_000;
 /// Most [work](roomkeeper_room::work) for the details of the rooms that one node lists. Then it ends in the same way.
 const DETAILS_UNITS_MAX: u64 = 16_384;
 
-/// How long a partial list waits for each node.
-const PARTIAL_TIMEOUT: Duration = Duration::from_secs(2);
+const PARTIAL: Partial = Partial { timeout: Duration::from_secs(2), tolerates: |error| error.retry };
 
 /// A list shows the rooms in which its reader has one of these actions.
 const LISTING: &[Action] = &[Action::Subscribe, Action::History];
@@ -227,15 +224,6 @@ fn merge(pages: Vec<Page>, limit: Option<u32>) -> RoomsOk {
     RoomsOk { rooms, next, incomplete: false }
 }
 
-/// Who owns which shards.
-#[derive(Default)]
-pub(super) struct Split {
-    pub(super) here: Vec<Owned>,
-    pub(super) there: BTreeMap<NodeId, (Owner, Vec<ShardId>)>,
-    /// One of the shards that have no owner.
-    pub(super) electing: Option<ShardId>,
-}
-
 impl Rooms {
     /// The rooms of all shards that the reader may see, by name.
     ///
@@ -245,30 +233,17 @@ impl Rooms {
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
         let within = self.config().command_timeout;
         let _slot = self.admission.list(within).await?;
-        let hold = if ask.partial { Duration::ZERO } else { self.config().hold };
-        let split = split(self, Instant::now() + hold).await;
-        let here = own_rooms(self, reader, &split.here, ask).boxed();
-        let there =
-            split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask).boxed());
-        let sources: Vec<_> = there.chain([here]).collect();
-        if !ask.partial {
-            if let Some(shard) = split.electing {
-                let text = format!("shard {} has no owner at the moment; try again", shard.0);
-                return Err(Error::new(ErrorCode::Unavailable, text));
-            }
-            return Ok(merge(try_join_all(sources).await?, ask.limit));
-        }
-        let mut pages = Vec::new();
-        let mut incomplete = split.electing.is_some();
-        let sources: Vec<_> = sources.into_iter().map(|source| timeout(PARTIAL_TIMEOUT, source)).collect();
-        for answer in join_all(sources).await {
-            match answer {
-                Ok(Ok(page)) => pages.push(page),
-                Ok(Err(error)) if !error.retry => return Err(error),
-                Ok(Err(_)) | Err(_) => incomplete = true,
-            }
-        }
-        Ok(RoomsOk { incomplete, ..merge(pages, ask.limit) })
+        let across = Across {
+            command: Command::Rooms(ask.clone()),
+            partial: ask.partial.then_some(PARTIAL),
+            decode: |body| match decode_reply_json(CommandKind::Rooms, body) {
+                Ok(Reply::Rooms(ok)) => Some(Page { rooms: ok.rooms, next: ok.next }),
+                Ok(_) | Err(_) => None,
+            },
+        };
+        let own = |shards: Vec<Owned>| async move { own_rooms(self, reader, &shards, ask).await };
+        let Answers { parts, incomplete } = across.ask(self, reader, own).await?;
+        Ok(RoomsOk { incomplete, ..merge(parts, ask.limit) })
     }
 
     /// The same for some shards of this node, which another node asks for.
@@ -283,42 +258,6 @@ impl Rooms {
     ) -> Result<RoomsOk, Error> {
         Ok(merge(vec![own_rooms(self, reader, shards, ask).await?], ask.limit))
     }
-}
-
-pub(super) async fn split(rooms: &Rooms, deadline: Instant) -> Split {
-    let shards: Vec<ShardId> = rooms.host.shards().iter().collect();
-    let routes = join_all(shards.iter().map(|shard| rooms.host.wait_route(*shard, None, deadline))).await;
-    let mut split = Split::default();
-    for (shard, route) in shards.into_iter().zip(routes) {
-        match route {
-            Route::Owned(owned) => split.here.push(owned),
-            Route::Elsewhere(owner) => {
-                split.there.entry(owner.node).or_insert_with(|| (owner, Vec::new())).1.push(shard);
-            }
-            Route::Electing(_) => split.electing = Some(shard),
-        }
-    }
-    split
-}
-
-async fn ask_owner(
-    rooms: &Rooms,
-    reader: &Identity,
-    owner: &Owner,
-    shards: &[ShardId],
-    ask: &ListRooms,
-) -> Result<Page, Error> {
-    let deadline = Instant::now() + rooms.config().command_timeout;
-    let why = match rooms.peers.list(owner, (shards, reader), ask, deadline).await {
-        Ok(Ok(Reply::Rooms(ok))) => return Ok(Page { rooms: ok.rooms, next: ok.next }),
-        Ok(Err(failure)) => return Err(failure.error),
-        // The next list asks the new owner.
-        Err(RelayError::Misdirected(_)) => return Err(errors::no_owner()),
-        Ok(Ok(_)) => "it sent the reply of another command".to_owned(),
-        Err(error) => error.to_string(),
-    };
-    tracing::info!(node = owner.node.0, why, "cannot ask a node for its rooms");
-    Err(Error::new(ErrorCode::Unavailable, format!("node {} could not be asked for its rooms", owner.node.0)))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
+mod across;
 mod app_rows;
 mod badges;
 mod checked;

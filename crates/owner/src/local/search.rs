@@ -3,20 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Error, ErrorCode, Rooms as ListRooms, Search, SearchOk};
-use roomkeeper_relay::RelayError;
+use roomkeeper_protocol::{Command, Error, ErrorCode, Rooms as ListRooms, Search, SearchOk};
 use roomkeeper_room::{RowsError, read};
-use roomkeeper_types::{Action, LifeId, ShardId};
+use roomkeeper_types::{Action, LifeId};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::list::{split, visible_names};
+use super::across::{Across, Answers, Partial};
+use super::list::visible_names;
 use super::{LocalRoom, current_view};
 use crate::errors;
-use crate::host::{Owned, Owner, View};
+use crate::host::{Owned, View};
 use crate::limits::Payer;
 use crate::rooms::Rooms;
 use crate::search::{Plan, SearchPage, Searched};
@@ -24,8 +23,11 @@ use crate::visibility::Reader;
 
 /// Most rooms that one node searches for one command.
 const ROOMS_MAX: usize = 2_000;
-/// How long a partial search waits for each node.
-const PARTIAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// A busy node answers the retry. Leaving its hits out would lose them for the whole search.
+const PARTIAL: Partial = Partial {
+    timeout: Duration::from_secs(3),
+    tolerates: |error| error.retry && error.code != ErrorCode::RateLimited,
+};
 
 /// A search that may run now. It keeps its slot until its thread has finished, even if its client is gone.
 struct Admitted {
@@ -135,32 +137,15 @@ impl Rooms {
     /// A partial search leaves those rooms out instead.
     pub async fn search(self: &Arc<Self>, reader: &Identity, search: &Search) -> Result<SearchOk, Error> {
         let limit = Plan::new(search)?.limit;
-        let hold = if search.partial { Duration::ZERO } else { self.config().hold };
-        let owners = split(self, Instant::now() + hold).await;
-        if let Some(shard) = owners.electing.filter(|_| !search.partial) {
-            let text = format!("shard {} has no owner at the moment; try again", shard.0);
-            return Err(Error::new(ErrorCode::Unavailable, text));
-        }
-        let mut sources = vec![self.search_owned(reader, &owners.here, search).boxed()];
-        for (owner, shards) in owners.there.values() {
-            sources.push(self.search_at(owner, (shards.as_slice(), reader), search).boxed());
-        }
-        if !search.partial {
-            return Ok(SearchPage::merge(try_join_all(sources).await?, limit).into_reply());
-        }
-        let sources: Vec<_> = sources.into_iter().map(|source| timeout(PARTIAL_TIMEOUT, source)).collect();
-        let mut pages = Vec::new();
-        let mut lacks_shards = owners.electing.is_some();
-        for answer in join_all(sources).await {
-            match answer {
-                Ok(Ok(page)) => pages.push(page),
-                // A busy node answers the retry. Leaving its hits out would lose them for the whole search.
-                Ok(Err(error)) if !error.retry || error.code == ErrorCode::RateLimited => return Err(error),
-                Ok(Err(_)) | Err(_) => lacks_shards = true,
-            }
-        }
-        let mut found = SearchPage::merge(pages, limit);
-        found.incomplete |= lacks_shards;
+        let across = Across {
+            command: Command::Search(Box::new(search.clone())),
+            partial: search.partial.then_some(PARTIAL),
+            decode: SearchPage::decode,
+        };
+        let own = |shards: Vec<Owned>| async move { self.search_owned(reader, &shards, search).await };
+        let Answers { parts, incomplete } = across.ask(self, reader, own).await?;
+        let mut found = SearchPage::merge(parts, limit);
+        found.incomplete |= incomplete;
         Ok(found.into_reply())
     }
 
@@ -193,26 +178,5 @@ impl Rooms {
                 "prefix: a search covers at most {ROOMS_MAX} rooms of each node; narrow it with prefix or granted"
             ))
         })
-    }
-
-    async fn search_at(
-        &self,
-        owner: &Owner,
-        (shards, reader): (&[ShardId], &Identity),
-        search: &Search,
-    ) -> Result<SearchPage, Error> {
-        let deadline = Instant::now() + self.config().command_timeout;
-        let why = match self.peers.search(owner, (shards, reader), search, deadline).await {
-            Ok(Ok(body)) => match SearchPage::decode(&body) {
-                Some(found) => return Ok(found),
-                None => "its reply is malformed".to_owned(),
-            },
-            Ok(Err(error)) => return Err(error),
-            // The retry asks the new owner.
-            Err(RelayError::Misdirected(_)) => return Err(errors::no_owner()),
-            Err(error) => error.to_string(),
-        };
-        tracing::info!(node = owner.node.0, why, "cannot ask a node to search its rooms");
-        Err(Error::new(ErrorCode::Unavailable, format!("node {} could not be asked to search", owner.node.0)))
     }
 }
