@@ -77,6 +77,7 @@ pub use node::balance::NodeClients;
 pub use node::description::{Description, Reporter};
 pub use node::forward::LocateError;
 pub use node::map::{ClusterMap, NodeEntry};
+pub use node::records::RecordWatch;
 pub use node::relays::Relayed;
 pub use node::streams::{OpenStream, OpenStreams};
 pub use observer::{Audience, Observer};

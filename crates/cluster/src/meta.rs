@@ -12,8 +12,8 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::backoff::Backoff;
-use crate::peer::checks::LeaderChecks;
 use crate::peer::message::{Answer, Request};
+use crate::peer::records::LeaderRecords;
 
 /// How long the leader may take for one command, and a peer to answer for it.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -155,25 +155,25 @@ impl Meta {
     /// # Errors
     /// What the last attempt before the deadline met.
     pub(crate) async fn fresh(&self, deadline: Instant) -> Result<Arc<MetaState>, MetaError> {
-        self.fresh_with_checks(deadline).await.map(|(state, _)| state)
+        self.fresh_with_records(deadline).await.map(|(state, _)| state)
     }
 
-    /// The same, with the checks from the same answer.
+    /// The same, with the records from the same answer.
     ///
     /// # Errors
     /// What the last attempt before the deadline met.
-    pub(crate) async fn fresh_with_checks(
+    pub(crate) async fn fresh_with_records(
         &self,
         deadline: Instant,
-    ) -> Result<(Arc<MetaState>, LeaderChecks), MetaError> {
-        let here = || self.fresh_here().map_ok(|state| (state, LeaderChecks::default()));
+    ) -> Result<(Arc<MetaState>, LeaderRecords), MetaError> {
+        let here = || self.fresh_here().map_ok(|state| (state, LeaderRecords::default()));
         let understand = |answer| {
-            let (state, checks) = match answer {
-                Answer::State(state) => (state, LeaderChecks::default()),
-                Answer::StateAndChecks { state, checks } => (state, checks),
+            let (state, records) = match answer {
+                Answer::State(state) => (state, LeaderRecords::default()),
+                Answer::StateAndRecords { state, records } => (state, records),
                 _ => return None,
             };
-            Some((Arc::new(MetaState::decode(&state).ok()?), checks))
+            Some((Arc::new(MetaState::decode(&state).ok()?), records))
         };
         self.at_leader(here, Request::FreshState, understand, deadline).await
     }

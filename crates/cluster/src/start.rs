@@ -243,7 +243,7 @@ async fn assemble(
         relays: Default::default(),
         backups: Default::default(),
         progress: Default::default(),
-        checks_at_start: Default::default(),
+        has_heard_leader: Default::default(),
         tuning,
         dir,
         contacts,
@@ -364,7 +364,6 @@ impl Shared {
         self.tasks.spawn_loop(measure_load(self.clone()));
         // Opening a replica is not cut off half way.
         self.tasks.spawn(open_shards(self.clone()));
-        self.catch_up_with_revocations().await;
         Ok(())
     }
 

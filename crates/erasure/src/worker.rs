@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
-use roomkeeper_cluster::{Completion, JobKind, Node, OperateError, Ownership, Route, SubmitError};
+use roomkeeper_cluster::{
+    Completion, JobKind, Node, OperateError, Ownership, RecordTable, Route, SubmitError,
+};
 use roomkeeper_export::removals::erased_event;
 use roomkeeper_owner::{Call, Deadline, Rooms, publish_of};
 use roomkeeper_protocol::ErrorCode;
@@ -63,15 +65,12 @@ enum Error {
 
 /// Works until the node stops.
 pub(crate) async fn run(node: Node, rooms: Arc<Rooms>) {
-    let (mut records, mut running) = (node.records(), Vec::new());
-    records.mark_changed();
+    let mut changes = node.watch_records(&[RecordTable::Erasures]);
+    let mut running = Vec::new();
     let status = node.jobs().job(JobKind::Erasure, "");
     loop {
-        if running.is_empty() || records.has_changed().unwrap_or(true) {
-            if records.changed().await.is_err() {
-                return;
-            }
-            let current = records.borrow_and_update().clone();
+        let change = if running.is_empty() { changes.next_change().await } else { changes.take_change() };
+        if let Some(current) = change {
             running = match record::all(&node, &current) {
                 Ok(all) => all,
                 Err(error) => {

@@ -64,8 +64,10 @@ pub struct Published {
     pub proof_keys: watch::Sender<Arc<Vec<ProofKey>>>,
     /// What is known of the nodes' certificates.
     pub certificates: watch::Sender<Arc<Certificates>>,
-    /// The records of webhooks and erasures.
+    /// The records. Those of meta's leader stand in while a node that has just started is behind.
     pub records: watch::Sender<Arc<Records>>,
+    /// This node's own records meanwhile. Its lock orders all changes of `records`.
+    withheld_records: watch::Sender<Option<Arc<Records>>>,
 }
 
 impl Published {
@@ -76,6 +78,22 @@ impl Published {
         self.removed.send_replace(removed);
         // Last, because a deploy returns when it is here.
         self.all.send_replace(apps);
+    }
+
+    fn show_records(&self, records: Arc<Records>) {
+        self.withheld_records.send_modify(|withheld| match withheld {
+            Some(own) => *own = records,
+            None => drop(self.records.send_replace(records)),
+        });
+    }
+
+    /// Shows these records instead of the applied ones. `None` ends that.
+    pub fn override_records(&self, newer: Option<Records>) {
+        self.withheld_records.send_modify(|withheld| {
+            let own = withheld.take().unwrap_or_else(|| self.records.borrow().clone());
+            *withheld = newer.is_some().then(|| own.clone());
+            self.records.send_replace(newer.map_or(own, Arc::new));
+        });
     }
 
     /// Shows a list of revocations, unless a newer one is known.
@@ -109,7 +127,7 @@ impl Machine for MetaMachine {
         self.certificates = Arc::new(Certificates::read(store)?);
         self.records = Arc::new(read_records(store)?);
         self.shown.send_replace(Arc::new(self.state.clone()));
-        self.published.records.send_replace(self.records.clone());
+        self.published.show_records(self.records.clone());
         self.published.certificates.send_replace(self.certificates.clone());
         self.published.secrets.send_replace(self.secrets.clone());
         self.published.learn_revocations(self.revocations.clone());
@@ -210,7 +228,7 @@ impl Machine for MetaMachine {
                 published.certificates.send_replace(certificates);
             }
             if let Some(records) = records {
-                published.records.send_replace(records);
+                published.show_records(records);
             }
             if let Some(apps) = apps {
                 published.show(apps);
@@ -239,6 +257,22 @@ mod tests {
 
     use super::*;
     use crate::{AppChange, AppOrder};
+
+    #[test]
+    fn applied_records_are_withheld_while_newer_ones_stand_in() {
+        let version =
+            |key: &str| Records::from([((crate::RecordTable::Limits, key.to_owned()), Bytes::new())]);
+        let published = Published::default();
+        published.override_records(Some(version("2")));
+        for applied in ["1", "3"] {
+            published.show_records(Arc::new(version(applied)));
+            assert_eq!(**published.records.borrow(), version("2"));
+        }
+        published.override_records(None);
+        assert_eq!(**published.records.borrow(), version("3"));
+        published.show_records(Arc::new(version("4")));
+        assert_eq!(**published.records.borrow(), version("4"));
+    }
 
     /// A new room of an app that is in neither list would store its events unchecked.
     #[test]

@@ -51,8 +51,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     node.serve_progress(RecordTable::Webhooks, move || {
         serde_json::to_vec(&shown.progress()).expect("strings and numbers are valid JSON").into()
     });
-    let mut records = node.records();
-    if records.wait_for(|records| !records_of(records).is_empty()).await.is_err() {
+    if node.records().wait_for(|records| !records_of(records).is_empty()).await.is_err() {
         return;
     }
     let sending = environment(&rooms, client);
@@ -66,8 +65,8 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     }));
     let status = |name: &str| node.jobs().job(JobKind::Webhook, name);
     let mut tasks: BTreeMap<String, (Bytes, Option<AbortOnDropHandle<()>>)> = BTreeMap::new();
-    loop {
-        let present = records.borrow_and_update().clone();
+    let mut changes = node.watch_records(&[RecordTable::Webhooks, RecordTable::Pause]);
+    while let Some(present) = changes.next_change().await {
         let wanted = records_of(&present);
         let is_paused = pause::is_paused(&present);
         let restarts_all = std::mem::replace(&mut was_paused, is_paused) != is_paused;
@@ -88,9 +87,6 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
             tasks.entry(name).or_insert_with_key(|name| {
                 (record.clone(), start(name, &record, environment, &running, status(name)))
             });
-        }
-        if records.changed().await.is_err() {
-            return;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Token revocations, and how they reach every node.
 //!
 //! Meta's log brings a revocation to every node that its leader reaches. The node that is asked for it also tells all others, which
-//! shows who has not heard. Beside that, nodes compare their lists about once a second, and before they serve clients: a node whose
+//! shows who has not heard. Beside that, nodes compare their lists about once a second, and after an absence: a node whose
 //! link to meta's leader is broken hears of it from any other one.
 
 use std::sync::Arc;
@@ -22,14 +22,17 @@ use crate::peer::payload::Operation;
 
 /// Longest wait for a node to confirm a revocation, or to say what it knows.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longest wait of a node that starts: the others may be gone.
-const START_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Node {
     /// Which tokens are revoked, and each change of it.
     #[must_use]
     pub fn revocations(&self) -> watch::Receiver<Arc<Revocations>> {
         self.shared.published.revocations.subscribe()
+    }
+
+    /// Learns the revocations that another node knows, if it answers in time.
+    pub async fn compare_revocations(&self, node: NodeId, timeout: Duration) {
+        self.shared.compare_revocations(node, timeout).await;
     }
 
     /// Revokes tokens. Returns the nodes that have not confirmed it: they hear of it as soon as they reach another node.
@@ -94,11 +97,5 @@ impl Shared {
             Ok(Err(error)) => tracing::warn!(%node, %error, "a node's revocation list is unreadable"),
             Err(error) => tracing::debug!(%node, %error, "a node did not send its revocation list"),
         }
-    }
-
-    /// Before clients are served: what was revoked while this node was away.
-    pub(crate) async fn catch_up_with_revocations(&self) {
-        let others = self.meta.other_nodes();
-        join_all(others.into_iter().map(|node| self.compare_revocations(node, START_TIMEOUT))).await;
     }
 }

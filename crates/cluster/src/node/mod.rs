@@ -55,7 +55,6 @@ use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::node::streams::OpenStreams;
 use crate::observer::Observer;
-use crate::peer::checks::LeaderChecks;
 use crate::peer::message::Fact;
 use crate::recovery::quarantine::Quarantine;
 use crate::router::announce::Announcer;
@@ -119,7 +118,7 @@ pub(crate) struct Shared {
     pub(crate) backups: Backups,
     pub(crate) progress: Progress,
     /// Set when meta's leader is first heard, before any shard opens.
-    pub(crate) checks_at_start: tokio::sync::watch::Sender<Option<LeaderChecks>>,
+    pub(crate) has_heard_leader: tokio::sync::watch::Sender<bool>,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,

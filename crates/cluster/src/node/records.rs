@@ -7,21 +7,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_meta::{MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord};
+use roomkeeper_meta::{
+    Format, MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord,
+};
 use roomkeeper_types::NodeId;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::OperateError;
 use crate::meta::MetaError;
-use crate::node::Node;
+use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
+use crate::peer::records::LeaderRecords;
 use crate::shard::meta_view::DeletionReporters;
 
 /// Longest wait for meta's leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait until this node has applied a change, and for another node's progress.
 const SPREAD: Duration = Duration::from_secs(2);
+/// Between two looks at whether this node's copy of meta has caught up.
+const BEHIND_PAUSE: Duration = Duration::from_millis(20);
 
 type Describe = Arc<dyn Fn() -> Bytes + Send + Sync>;
 
@@ -36,20 +41,73 @@ impl Progress {
     }
 }
 
+/// Follows the records of some tables.
+pub struct RecordWatch {
+    all: watch::Receiver<Arc<Records>>,
+    tables: &'static [RecordTable],
+    taken: Option<Arc<Records>>,
+}
+
+impl RecordWatch {
+    /// The records of the tables, at the first call and whenever they have changed since the last one.
+    pub fn take_change(&mut self) -> Option<Arc<Records>> {
+        let all = self.all.borrow_and_update().clone();
+        let watched = all.iter().filter(|((table, _), _)| self.tables.contains(table));
+        if self.taken.as_ref().is_some_and(|taken| taken.iter().eq(watched.clone())) {
+            return None;
+        }
+        self.taken = Some(Arc::new(watched.map(|(id, record)| (id.clone(), record.clone())).collect()));
+        self.taken.clone()
+    }
+
+    /// Waits for [`RecordWatch::take_change`]. `None`: the node is gone. Cancel-safe.
+    pub async fn next_change(&mut self) -> Option<Arc<Records>> {
+        loop {
+            match self.take_change() {
+                Some(records) => return Some(records),
+                None => self.all.changed().await.ok()?,
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Shows the leader's records until this node has applied as much of meta's log.
+    pub(crate) fn adopt_records(&self, leader: LeaderRecords, format: Format) {
+        let applied = leader.applied;
+        if self.meta.applied() < applied {
+            let published = self.published.clone();
+            let own = Records::clone(&published.records.borrow());
+            published.override_records(Some(leader.update(own, format)));
+            let meta = self.meta.clone();
+            self.tasks.spawn_loop(async move {
+                while meta.applied() < applied {
+                    sleep(BEHIND_PAUSE).await;
+                }
+                published.override_records(None);
+            });
+        }
+        self.has_heard_leader.send_replace(true);
+    }
+}
+
 impl Node {
-    /// The records as far as this node has applied them, and each change. Values may hold secrets: never log them.
+    /// The records as far as this node knows them, and each change. Values may hold secrets: never log them.
     #[must_use]
     pub fn records(&self) -> watch::Receiver<Arc<Records>> {
         self.shared.published.records.subscribe()
     }
 
-    /// The records of checks and their services, as meta's leader had them when this node started. `None` once [`Node::records`] is
-    /// at least as new. It sends nothing, and only waits for the answer without which no shard opens.
-    pub async fn checks_while_behind(&self) -> Option<Records> {
-        let mut changes = self.shared.checks_at_start.subscribe();
+    /// Follows these tables of them.
+    #[must_use]
+    pub fn watch_records(&self, tables: &'static [RecordTable]) -> RecordWatch {
+        RecordWatch { all: self.records(), tables, taken: None }
+    }
+
+    /// Waits until the records, except erasures, include the changes from before this node's start. No shard opens earlier.
+    pub async fn wait_for_records(&self) {
         // `self` holds the sender, so the wait cannot fail.
-        let checks = changes.wait_for(Option::is_some).await.ok()?;
-        checks.as_ref()?.newer_than(self.shared.meta.applied()).cloned()
+        drop(self.shared.has_heard_leader.subscribe().wait_for(|has_heard| *has_heard).await);
     }
 
     /// Sets a record to `value` if it has the `expected` value; `None` means absent. Returns whether it has `value` now, so a

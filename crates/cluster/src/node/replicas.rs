@@ -90,16 +90,16 @@ pub(crate) async fn open_shards(shared: Arc<Shared>) {
     }
 }
 
-/// Meta's state as its leader knows it; `None` when the node stops meanwhile. Keeps the checks from the same answer.
+/// Meta's state as its leader knows it; `None` when the node stops meanwhile. Adopts the records from the same answer.
 async fn hear_leader(shared: &Shared) -> Option<Arc<MetaState>> {
     loop {
         let fresh = tokio::select! {
-            fresh = shared.meta.fresh_with_checks(Instant::now() + ATTEMPT) => fresh,
+            fresh = shared.meta.fresh_with_records(Instant::now() + ATTEMPT) => fresh,
             () = shared.tasks.stopping() => return None,
         };
         match fresh {
-            Ok((state, checks)) => {
-                shared.checks_at_start.send_replace(Some(checks));
+            Ok((state, records)) => {
+                shared.adopt_records(records, state.format());
                 return Some(state);
             }
             Err(error) => tracing::warn!(%error, "no shard is opened before meta's leader was heard"),

@@ -16,11 +16,11 @@ use roomkeeper_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::peer::checks::LeaderChecks;
 use crate::peer::payload::{
     Accusation, Found, LargestRooms, LocateRequest, LoggedMembers, Operation, RememberedPositions, Standing,
     UrlCheck, Version,
 };
+use crate::peer::records::LeaderRecords;
 
 const VERSION: u8 = 1;
 
@@ -193,8 +193,8 @@ pub(crate) enum Answer {
     Backup(Bytes),
     /// To `LargestRooms`.
     LargestRooms(LargestRooms),
-    /// To `FreshState`, from format 5 on: meta's encoded state, and the checks.
-    StateAndChecks { state: Bytes, checks: LeaderChecks },
+    /// To `FreshState`, from format 5 on: meta's encoded state, and the records.
+    StateAndRecords { state: Bytes, records: LeaderRecords },
     /// To `Standings`: of every group that this node has a replica of.
     Standings(Vec<(GroupId, Standing)>),
     /// To `FenceApp`: the shards that have committed it.

@@ -1,5 +1,5 @@
 //! The messages that nodes exchange outside Raft. The module `server` answers them.
 
-pub(crate) mod checks;
 pub(crate) mod message;
 pub(crate) mod payload;
+pub(crate) mod records;

@@ -16,8 +16,8 @@ use crate::membership::url_check::{URL_TIMEOUT, visit};
 use crate::meta::MetaError;
 use crate::node::Shared;
 use crate::node::backups::BackupHandler;
-use crate::peer::checks::LeaderChecks;
 use crate::peer::message::{Answer, Fact, JoinRequest, Request};
+use crate::peer::records::LeaderRecords;
 
 /// What consensus asks of the node above it. Made before the node, which it does not keep alive.
 #[derive(Default)]
@@ -222,9 +222,9 @@ impl Shared {
             return Answer::State(state.encode());
         }
         let records = self.published.records.borrow().clone();
-        Answer::StateAndChecks {
+        Answer::StateAndRecords {
             state: state.encode(),
-            checks: LeaderChecks::new(&records, self.meta.applied()),
+            records: LeaderRecords::new(&records, self.meta.applied()),
         }
     }
 

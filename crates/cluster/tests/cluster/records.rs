@@ -16,8 +16,15 @@ async fn record_set_at_any_node_reaches_all_of_them() {
     }
     assert_eq!(b.node().set_record(Webhooks, "crm".into(), None, Some("4".into())).await, Ok(false));
 
+    let mut erasures = b.node().watch_records(&[Erasures]);
+    assert!(erasures.take_change().unwrap().is_empty());
     a.stop().await;
+    let former = value.replace("5".into());
+    assert_eq!(b.node().set_record(Webhooks, "crm".into(), former, value.clone()).await, Ok(true));
+    assert_eq!(erasures.take_change(), None);
     a.start(b.join()).await;
+    a.node().wait_for_records().await;
+    assert_eq!(a.node().records().borrow().get(&(Webhooks, "crm".into())), value.as_ref());
     let mut later = Site::new().await;
     later.start(b.join()).await;
     for site in [&a, &b, &c, &later] {

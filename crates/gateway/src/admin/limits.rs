@@ -11,7 +11,7 @@ use bytes::Bytes;
 use roomkeeper_admin::Method::{Delete, Get, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
-use roomkeeper_cluster::{BackupHandler, Node, OperateError, RecordTable};
+use roomkeeper_cluster::{BackupHandler, Node, OperateError, RecordTable, Records};
 use roomkeeper_owner::Rooms;
 use roomkeeper_owner::customers::{Activity, Exchange, Limit, LimitChange, Listing, Subject};
 use roomkeeper_types::RoomName;
@@ -59,15 +59,15 @@ pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Routes {
     let exchange = rooms.exchange(node.clone());
     let handler: Arc<dyn BackupHandler> = exchange.clone();
     node.serve_usage(Arc::downgrade(&handler));
-    let mut records = node.records();
+    let mut changes = node.watch_records(&[TABLE]);
     let limits = Limits { node, rooms: rooms.clone(), exchange };
     // Before the first client is served.
-    limits.load();
+    limits.load(&changes.take_change().unwrap_or_default());
     let running = limits.clone();
     tokio::spawn(stop.run_until_cancelled_owned(async move {
         let following = async {
-            while records.changed().await.is_ok() {
-                running.load();
+            while let Some(records) = changes.next_change().await {
+                running.load(&records);
             }
         };
         tokio::join!(following, running.exchange.run());
@@ -90,10 +90,10 @@ pub async fn set_initial(node: &Node) -> Result<(), OperateError> {
 }
 
 impl Limits {
-    fn load(&self) {
-        let records = self.node.records().borrow().clone();
-        let limits = records.range((TABLE, String::new())..).take_while(|((table, _), _)| *table == TABLE);
-        self.rooms.customers().set_limits(limits.map(|((_, subject), record)| (subject.as_str(), record)));
+    fn load(&self, limits: &Records) {
+        self.rooms
+            .customers()
+            .set_limits(limits.iter().map(|((_, subject), record)| (subject.as_str(), record)));
     }
 
     fn record(&self, subject: &Subject) -> Option<Bytes> {

@@ -1,14 +1,14 @@
 //! Applies the cluster's ring to this node's configured keys.
 //!
 //! Meta's log brings each change. A node that has just started, or was cut off or frozen, may have an old copy of meta. So it asks the other
-//! nodes for their rings before it checks a token, until a majority has answered.
+//! nodes for their rings and revocations before it checks a token, until a majority has answered.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use roomkeeper_auth::{KeyRing, RingKey, Verifier};
 use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_identity::{Access, KeyFollower};
@@ -101,9 +101,9 @@ impl Follower {
         follower.learn_from_meta();
         let state = follower.state.subscribe();
         follower.node.serve_progress(RecordTable::TokenKeys, move || state.borrow().ring.encode().into());
+        // No ping may have arrived yet.
+        follower.ask_others(|_| true).await;
         if follower.access.looks_at_tokens() {
-            // No ping may have arrived yet.
-            follower.ask_others(|_| true).await;
             tokio::spawn(stop.clone().run_until_cancelled_owned(follower.clone().keep_copy()));
         }
         tokio::spawn(stop.run_until_cancelled_owned(follower.clone().follow()));
@@ -168,21 +168,21 @@ impl Follower {
         let nodes: Vec<NodeId> = self.node.map().nodes.iter().map(|entry| entry.node).collect();
         let others: Vec<NodeId> =
             nodes.iter().copied().filter(|node| *node != me && is_asked(*node)).collect();
-        let answers = join_all(others.into_iter().map(|node| self.ring_of(node))).await;
-        let rings: Vec<KeyRing> = answers.into_iter().flatten().collect();
+        let ask = |node| join(self.ring_of(node), self.node.compare_revocations(node, ASK_MAX));
+        let answers = join_all(others.into_iter().map(ask)).await;
+        let rings: Vec<KeyRing> = answers.into_iter().filter_map(|(ring, ())| ring).collect();
         self.learn_from_meta();
         rings.iter().for_each(|ring| self.learn(ring));
         self.freshness.note_answers((rings.len() + 1) * 2 > nodes.len());
     }
 
     async fn follow(self: Arc<Self>) {
-        let mut records = self.node.records();
-        self.learn_from_meta();
+        let mut records = self.node.watch_records(&[RecordTable::TokenKeys]);
         loop {
             tokio::select! {
-                changed = records.changed() => match changed {
-                    Ok(()) => self.learn_from_meta(),
-                    Err(_) => return,
+                changed = records.next_change() => match changed {
+                    Some(_) => self.learn_from_meta(),
+                    None => return,
                 },
                 () = sleep(CHECK_EVERY), if self.access.looks_at_tokens() => {}
             }

@@ -1,7 +1,6 @@
 //! Keeps this node's checks equal to the cluster's.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
@@ -11,7 +10,6 @@ use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records, pause
 use roomkeeper_outbound::Client;
 use roomkeeper_owner::{Check, Checks};
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::admin;
@@ -20,9 +18,6 @@ use super::metrics::CheckMetrics;
 use super::service_check::ServiceCheck;
 use crate::definition::Definition;
 use crate::directory::{HttpService, Signer};
-
-/// Between two looks at whether this node's copy of meta has caught up.
-const BEHIND_PAUSE: Duration = Duration::from_millis(100);
 
 struct Follower {
     node: Node,
@@ -33,8 +28,6 @@ struct Follower {
     applied: watch::Sender<Bytes>,
     /// The names of those checks.
     names: Vec<String>,
-    /// The records that were loaded last.
-    loaded: Option<Records>,
 }
 
 /// Applies the cluster's checks on this node until `stop`, and returns their routes for the admin port. Call it before the node serves
@@ -51,33 +44,18 @@ pub fn start(
     metrics.register(registry);
     let (applied, shown) = watch::channel(Bytes::new());
     node.serve_progress(TABLE, move || shown.borrow().clone());
-    let follower =
-        Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new(), loaded: None };
+    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new() };
     tokio::spawn(stop.run_until_cancelled_owned(follower.run()));
     admin::routes(node)
 }
 
 impl Follower {
     async fn run(mut self) {
-        // A node that was away may own shards before it has applied meta's log.
-        while let Some(records) = self.node.checks_while_behind().await {
-            self.follow(records);
-            sleep(BEHIND_PAUSE).await;
-        }
-        let mut changes = self.node.records();
-        loop {
-            let records = of_checks_and_services(&changes.borrow_and_update());
-            self.follow(records);
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    fn follow(&mut self, records: Records) {
-        if self.loaded.as_ref() != Some(&records) {
+        self.node.wait_for_records().await;
+        // A change of any other record must not replace the checks, whose limits would begin anew.
+        let mut changes = self.node.watch_records(&[TABLE, RecordTable::Services, RecordTable::Pause]);
+        while let Some(records) = changes.next_change().await {
             self.load(&records);
-            self.loaded = Some(records);
         }
     }
 
@@ -128,14 +106,6 @@ fn decode_and_report(record: Option<&[u8]>, jobs: &JobRegistry) -> Option<Defini
             None
         }
     }
-}
-
-/// A change of any other record must not replace the checks, whose limits would begin anew.
-fn of_checks_and_services(records: &Records) -> Records {
-    let relevant = records
-        .iter()
-        .filter(|((table, _), _)| [TABLE, RecordTable::Services, RecordTable::Pause].contains(table));
-    relevant.map(|(id, record)| (id.clone(), record.clone())).collect()
 }
 
 #[cfg(test)]
