@@ -1,8 +1,10 @@
 //! Decides which rooms of an owned shard are read for their followers, and when. Does no I/O, and reads no clock.
 //!
 //! An ask is due at once, and a change of a user's cursor, grant or settings almost so. Other changes of a room are reported a few times a second.
+//!
+//! An ask may need a long scan. So each user's asks are read one room at a time, beside those of other users and beside the changes.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use roomkeeper_room::{Effect, Item};
@@ -17,8 +19,10 @@ use super::wire::{Ask, Interest, Request};
 const PAUSE: Duration = Duration::from_millis(200);
 /// The same for changes of cursors and grants, of which a busy consumer makes thousands a second.
 const USERS_PAUSE: Duration = Duration::from_millis(20);
-/// Most rooms that are read from one snapshot.
+/// Most changed rooms of one step.
 const JOBS_MAX: usize = 64;
+/// Most users whose steps run at once.
+const ASKERS_MAX: usize = 64;
 /// Most asks of one job, which bounds a report's size.
 const ASKS_MAX: usize = 250;
 /// With more changed users, all lines of the room are asked for again.
@@ -28,7 +32,42 @@ const USERS_MAX: usize = 10_000;
 #[derive(Default)]
 pub(super) struct ReportedRooms {
     rooms: HashMap<RoomName, Room>,
+    /// The rooms that have changed.
     schedule: Schedule,
+    is_reading_changes: bool,
+    askers: Askers,
+}
+
+/// Jobs that are read from one snapshot, which must be taken after them.
+pub(super) struct Step {
+    /// Whose turn it is. `None`: the jobs only report changes.
+    pub(super) asker: Option<UserId>,
+    pub(super) jobs: Vec<Job>,
+}
+
+/// The users with asks. Each either waits or has one running step.
+#[derive(Default)]
+struct Askers {
+    rooms: HashMap<UserId, Schedule>,
+    waiting: VecDeque<UserId>,
+}
+
+impl Askers {
+    /// The room is read in the first turn of any of these askers. [`ReportedRooms::finish`] adds it again while asks remain.
+    fn add<'a>(&mut self, room: &RoomName, asks: impl Iterator<Item = &'a Ask>) {
+        for ask in asks.take(ASKS_MAX) {
+            let user = ask.first.as_ref().map_or(&ask.reader.user, |first| &first.user);
+            let rooms = self.rooms.entry(user.clone()).or_insert_with(|| {
+                self.waiting.push_back(user.clone());
+                Schedule::default()
+            });
+            rooms.add(room, Due::Now);
+        }
+    }
+
+    fn running(&self) -> usize {
+        self.rooms.len() - self.waiting.len()
+    }
 }
 
 #[derive(Default)]
@@ -45,6 +84,9 @@ struct Room {
     paused_until: Option<Instant>,
     /// `None` before the first job, and while a job has it.
     memory: Option<Box<Memory>>,
+    has_job: bool,
+    /// The requests that have arrived during that job.
+    deferred: Vec<(FollowerId, Request)>,
 }
 
 /// What an effect means for a room's summaries.
@@ -82,9 +124,10 @@ impl<'e> Change<'e> {
 }
 
 impl Room {
+    /// When its changes are reported.
     fn due(&self) -> Due {
-        if !self.asks.is_empty() {
-            Due::Now
+        if self.has_job {
+            Due::Never
         } else if !self.users.is_empty() {
             Due::after(self.users_paused_until)
         } else if self.is_stale {
@@ -122,8 +165,31 @@ impl Room {
         }
     }
 
-    /// Returns whether the room has other followers.
-    fn forget(&mut self, follower: FollowerId) -> bool {
+    fn take_job(&mut self, name: RoomName, asks_max: usize, now: Instant) -> Job {
+        assert!(!std::mem::replace(&mut self.has_job, true), "a room has one job at a time");
+        if std::mem::take(&mut self.is_stale) {
+            self.paused_until = Some(now + PAUSE);
+        }
+        if !self.users.is_empty() {
+            self.users_paused_until = Some(now + USERS_PAUSE);
+        }
+        Job {
+            room: name,
+            interests: self.interests.clone(),
+            asks: self.asks.drain(..self.asks.len().min(asks_max)).collect(),
+            users: std::mem::take(&mut self.users),
+            is_rewritten: std::mem::take(&mut self.is_rewritten),
+            is_described: std::mem::take(&mut self.is_described),
+            memory: self.memory.take().unwrap_or_default(),
+        }
+    }
+
+    /// Returns whether the room is still needed.
+    fn forget(&mut self, name: &RoomName, follower: FollowerId) -> bool {
+        if self.has_job {
+            self.deferred.push((follower, Request { room: name.clone(), interest: None, asks: Vec::new() }));
+            return true;
+        }
         self.interests.remove(&follower);
         self.asks.retain(|(asker, _)| *asker != follower);
         if let Some(memory) = &mut self.memory {
@@ -134,21 +200,23 @@ impl Room {
 }
 
 impl ReportedRooms {
-    /// Takes a follower's request. Not while jobs run.
-    pub(super) fn accept(&mut self, follower: FollowerId, Request { room: name, interest, asks }: Request) {
-        let room = self.rooms.entry(name.clone()).or_default();
-        if let Some(interest) = interest {
+    /// Takes a follower's request.
+    pub(super) fn accept(&mut self, follower: FollowerId, request: Request) {
+        let room = self.rooms.entry(request.room.clone()).or_default();
+        if room.has_job {
+            room.deferred.push((follower, request));
+        } else if let Some(interest) = request.interest {
             room.interests.insert(follower, interest);
-            room.asks.extend(asks.into_iter().map(|ask| (follower, ask)));
-            self.schedule.add(&name, room.due());
-        } else if !room.forget(follower) {
-            self.rooms.remove(&name);
+            self.askers.add(&request.room, request.asks.iter());
+            room.asks.extend(request.asks.into_iter().map(|ask| (follower, ask)));
+        } else if !room.forget(&request.room, follower) {
+            self.rooms.remove(&request.room);
         }
     }
 
-    /// A follower is gone. Not while jobs run.
+    /// A follower is gone.
     pub(super) fn forget(&mut self, follower: FollowerId) {
-        self.rooms.retain(|_, room| room.forget(follower));
+        self.rooms.retain(|name, room| room.forget(name, follower));
     }
 
     /// Returns whether a room has become due, or due sooner.
@@ -166,12 +234,36 @@ impl ReportedRooms {
         is_due
     }
 
+    /// When there is a step again, without a further request or the end of a step.
     pub(super) fn due(&self) -> Due {
-        self.schedule.due()
+        if self.is_reading_changes { Due::Never } else { self.schedule.due() }
     }
 
-    /// The jobs that are due. They need a snapshot that is taken after this call.
-    pub(super) fn take_jobs(&mut self, now: Instant) -> Vec<Job> {
+    /// A step that can begin now. [`ReportedRooms::finish`] must follow.
+    pub(super) fn take_step(&mut self, now: Instant) -> Option<Step> {
+        self.take_asks(now).or_else(|| self.take_changes(now))
+    }
+
+    fn take_asks(&mut self, now: Instant) -> Option<Step> {
+        while self.askers.running() < ASKERS_MAX {
+            let user = self.askers.waiting.pop_front()?;
+            let asked = self.askers.rooms.get_mut(&user).expect("a waiting user has rooms");
+            while let Some(name) = asked.pop(now) {
+                if let Some(room) =
+                    self.rooms.get_mut(&name).filter(|room| !room.has_job && !room.asks.is_empty())
+                {
+                    return Some(Step { asker: Some(user), jobs: vec![room.take_job(name, ASKS_MAX, now)] });
+                }
+            }
+            self.askers.rooms.remove(&user);
+        }
+        None
+    }
+
+    fn take_changes(&mut self, now: Instant) -> Option<Step> {
+        if self.is_reading_changes {
+            return None;
+        }
         let mut jobs = Vec::new();
         while jobs.len() < JOBS_MAX
             && let Some(name) = self.schedule.pop(now)
@@ -180,33 +272,93 @@ impl ReportedRooms {
             match room.due() {
                 Due::At(time) if time > now => self.schedule.add(&name, Due::At(time)),
                 Due::Never => {}
-                Due::Now | Due::At(_) => {
-                    if std::mem::take(&mut room.is_stale) {
-                        room.paused_until = Some(now + PAUSE);
-                    }
-                    if !room.users.is_empty() {
-                        room.users_paused_until = Some(now + USERS_PAUSE);
-                    }
-                    jobs.push(Job {
-                        room: name,
-                        interests: room.interests.clone(),
-                        asks: room.asks.drain(..room.asks.len().min(ASKS_MAX)).collect(),
-                        users: std::mem::take(&mut room.users),
-                        is_rewritten: std::mem::take(&mut room.is_rewritten),
-                        is_described: std::mem::take(&mut room.is_described),
-                        memory: room.memory.take().unwrap_or_default(),
-                    });
-                }
+                Due::Now | Due::At(_) => jobs.push(room.take_job(name, 0, now)),
             }
         }
-        jobs
+        self.is_reading_changes = !jobs.is_empty();
+        self.is_reading_changes.then_some(Step { asker: None, jobs })
     }
 
-    /// Takes back a job that has run.
-    pub(super) fn finish(&mut self, job: Job) {
-        let room = self.rooms.get_mut(&job.room).expect("no room is forgotten while its job runs");
-        room.memory = Some(job.memory);
-        room.asks.shrink_to_fit();
-        self.schedule.add(&job.room, room.due());
+    /// Takes back a step whose reports have been sent.
+    pub(super) fn finish(&mut self, step: Step) {
+        match step.asker {
+            Some(user) => self.askers.waiting.push_back(user),
+            None => self.is_reading_changes = false,
+        }
+        for job in step.jobs {
+            let room = self.rooms.get_mut(&job.room).expect("no room is forgotten while its job runs");
+            room.has_job = false;
+            room.memory = Some(job.memory);
+            room.asks.shrink_to_fit();
+            self.schedule.add(&job.room, room.due());
+            self.askers.add(&job.room, room.asks.iter().map(|(_, ask)| ask));
+            for (follower, request) in std::mem::take(&mut room.deferred) {
+                self.accept(follower, request);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_types::NodeId;
+
+    use super::*;
+
+    const NODE: FollowerId = FollowerId(0);
+
+    fn ask(rooms: &mut ReportedRooms, user: &str, room: &str) {
+        let mut request = Request { room: room.parse().unwrap(), ..Request::ping(NodeId(1)) };
+        request.asks[0].reader.user = user.parse().unwrap();
+        rooms.accept(NODE, request);
+    }
+
+    fn change(rooms: &mut ReportedRooms, room: &str) {
+        rooms.note(&[Effect::CursorMoved { room: room.parse().unwrap(), user: "eve".parse().unwrap() }]);
+    }
+
+    /// The only step that can begin, which must read this room with so many asks.
+    #[track_caller]
+    fn only_step(rooms: &mut ReportedRooms, room: &str, asks: usize) -> Step {
+        let step = rooms.take_step(Instant::now()).unwrap();
+        let jobs: Vec<_> = step.jobs.iter().map(|job| (job.room.as_str(), job.asks.len())).collect();
+        assert_eq!(jobs, [(room, asks)]);
+        assert!(rooms.take_step(Instant::now()).is_none());
+        step
+    }
+
+    #[test]
+    fn changes_and_other_users_pass_an_inbox_that_loads() {
+        let rooms = &mut ReportedRooms::default();
+        ["a", "b", "c"].into_iter().for_each(|room| ask(rooms, "ann", room));
+        let long = only_step(rooms, "a", 1);
+        ask(rooms, "bob", "b");
+        let shared = only_step(rooms, "b", 2);
+        rooms.finish(shared);
+        change(rooms, "c");
+        let changes = only_step(rooms, "c", 0);
+        rooms.finish(long);
+        assert!(rooms.take_step(Instant::now()).is_none());
+        rooms.finish(changes);
+        only_step(rooms, "c", 1);
+    }
+
+    #[test]
+    fn requests_and_changes_during_a_job_take_effect_after_it() {
+        let rooms = &mut ReportedRooms::default();
+        ask(rooms, "ann", "a");
+        let first = only_step(rooms, "a", 1);
+        change(rooms, "a");
+        assert!(rooms.take_step(Instant::now()).is_none());
+        rooms.finish(first);
+        let second = only_step(rooms, "a", 0);
+        ask(rooms, "bob", "a");
+        rooms.finish(second);
+        let third = only_step(rooms, "a", 1);
+        ask(rooms, "ann", "a");
+        rooms.forget(NODE);
+        rooms.finish(third);
+        assert!(rooms.take_step(Instant::now()).is_none());
+        assert!(rooms.rooms.is_empty() && rooms.askers.rooms.is_empty());
     }
 }

@@ -1,6 +1,7 @@
 //! Serves the nodes that follow the summaries of an owned shard. One task does so for each ownership.
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,22 +10,21 @@ use futures::stream::{self, BoxStream, SelectAll};
 use futures::{FutureExt, StreamExt};
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::Reads;
-use roomkeeper_protocol::Error;
-use roomkeeper_room::Effect;
+use roomkeeper_room::{Effect, RowsError};
 use roomkeeper_types::ShardId;
 use tokio::sync::{Notify, mpsc};
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::compute::{FollowerId, Job};
-use super::reported::ReportedRooms;
+use super::compute::FollowerId;
+use super::reported::{ReportedRooms, Step};
 use super::wire::{Report, Request};
-use crate::errors;
 use crate::fanout::Hub;
-use crate::host::{Owned, View};
+use crate::host::Owned;
 use crate::limits::WorkAccounts;
 
 /// Most reports that wait for one follower.
-const REPORTS_MAX: usize = 64;
+const REPORTS_MAX: usize = 1_024;
 /// A follower whose queue stays full for so long loses its stream, because the other followers wait meanwhile.
 const FULL_MAX: Duration = Duration::from_secs(1);
 /// Most requests that are taken between two rounds of jobs.
@@ -94,6 +94,8 @@ impl Reporters {
             followers: BTreeMap::new(),
             requests: SelectAll::new(),
             arrived: 0,
+            has_first_ask: false,
+            steps: JoinSet::new(),
         };
         tokio::spawn(task.run(arrivals));
         reporter
@@ -133,14 +135,23 @@ struct Task {
     /// `None` ends a follower's requests.
     requests: SelectAll<BoxStream<'static, (FollowerId, Option<Request>)>>,
     arrived: u64,
+    /// Whether a line has asked for its first value since the ownership was last confirmed.
+    has_first_ask: bool,
+    /// Tasks, so that none keeps a turn at the disk while a follower is slow.
+    steps: JoinSet<StepResult>,
 }
+
+type StepResult = Result<(Step, Vec<(FollowerId, Report)>), RowsError>;
 
 impl Task {
     async fn run(mut self, arrivals: mpsc::UnboundedReceiver<Arrival>) {
         let shard = self.reporter.owned.shard();
         let lost = self.reporter.owned.lost();
         tokio::select! {
-            error = self.serve(arrivals) => tracing::info!(%shard, %error, "cannot report summaries"),
+            failed = self.serve(arrivals) => {
+                let Err(error) = failed;
+                tracing::warn!(%shard, %error, "cannot report summaries");
+            }
             () = lost => {}
         }
         let mut shards = self.reporters.shards.write();
@@ -149,13 +160,17 @@ impl Task {
         }
     }
 
-    async fn serve(&mut self, mut arrivals: mpsc::UnboundedReceiver<Arrival>) -> Error {
+    async fn serve(
+        &mut self,
+        mut arrivals: mpsc::UnboundedReceiver<Arrival>,
+    ) -> Result<Infallible, RowsError> {
         let reporter = self.reporter.clone();
         loop {
             let due = reporter.rooms.lock().due();
             tokio::select! {
                 Some(arrival) = arrivals.recv() => self.welcome(arrival),
                 Some((follower, request)) = self.requests.next() => self.accept(follower, request),
+                Some(ended) = self.steps.join_next() => self.report(ended).await?,
                 () = reporter.changed.notified() => {}
                 () = due.wait() => {}
             }
@@ -163,11 +178,14 @@ impl Task {
                 let Some(Some((follower, request))) = self.requests.next().now_or_never() else { break };
                 self.accept(follower, request);
             }
-            let jobs = reporter.rooms.lock().take_jobs(Instant::now());
-            if !jobs.is_empty()
-                && let Err(error) = self.report(jobs).await
-            {
-                return error;
+            if std::mem::take(&mut self.has_first_ask) {
+                confirm(&reporter.owned).await;
+            }
+            while let Some(ended) = self.steps.try_join_next() {
+                self.report(ended).await?;
+            }
+            for step in std::iter::from_fn(|| reporter.rooms.lock().take_step(Instant::now())) {
+                self.begin(step);
             }
         }
     }
@@ -183,7 +201,10 @@ impl Task {
     fn accept(&mut self, follower: FollowerId, request: Option<Request>) {
         match request {
             _ if !self.followers.contains_key(&follower) => {}
-            Some(request) => self.reporter.rooms.lock().accept(follower, request),
+            Some(request) => {
+                self.has_first_ask |= request.asks.iter().any(|ask| ask.first.is_some());
+                self.reporter.rooms.lock().accept(follower, request);
+            }
             None => self.dismiss(follower),
         }
     }
@@ -193,19 +214,24 @@ impl Task {
         self.reporter.rooms.lock().forget(follower);
     }
 
-    async fn report(&mut self, mut jobs: Vec<Job>) -> Result<(), Error> {
+    /// Reads in the asker's turn, so that a long scan pauses for other users' reads.
+    fn begin(&mut self, mut step: Step) {
         let owned = self.reporter.owned.clone();
-        let has_first_ask = jobs.iter().any(|job| job.asks.iter().any(|(_, ask)| ask.first.is_some()));
-        let rows = if has_first_ask { confirmed_view(&owned).await } else { owned.view() };
-        let now = owned.now();
+        let reads = self.reporters.reads.clone();
         let work = self.reporters.work.clone();
-        let read = move || {
-            let reports: Vec<_> = jobs.iter_mut().flat_map(|job| job.run(&rows, &work, now)).collect();
-            Ok((jobs, reports))
+        let asker = step.asker.clone();
+        let read = move || -> StepResult {
+            let rows = owned.view();
+            let now = owned.now();
+            let reports = step.jobs.iter_mut().flat_map(|job| job.run(&rows, &work, now)).collect();
+            Ok((step, reports))
         };
-        let reading = self.reporters.reads.wait(read);
-        let (jobs, reports) = reading.await.map_err(|error| errors::unreadable(&error))?;
-        jobs.into_iter().for_each(|job| self.reporter.rooms.lock().finish(job));
+        self.steps.spawn(async move { reads.wait_for(asker, read).await });
+    }
+
+    async fn report(&mut self, ended: Result<StepResult, JoinError>) -> Result<(), RowsError> {
+        let (step, reports) = ended.map_err(|error| RowsError::Io(error.into()))??;
+        let owned = self.reporter.owned.clone();
         while !owned.is_current() {
             sleep(RETRY).await;
         }
@@ -216,18 +242,16 @@ impl Task {
                 self.dismiss(follower);
             }
         }
+        self.reporter.rooms.lock().finish(step);
         Ok(())
     }
 }
 
-/// Rows that hold everything acked before the call. A failure ends no stream, because all lines would ask again: either the ownership
-/// recovers, or it ends.
-async fn confirmed_view(owned: &Owned) -> View {
-    loop {
-        match owned.read().await {
-            Ok(rows) => return rows,
-            Err(error) => tracing::debug!(shard = %owned.shard(), %error, "the ownership is in doubt"),
-        }
+/// Waits until the rows hold everything acked before the call. A failure ends no stream, because all lines would ask again: either the
+/// ownership recovers, or it ends.
+async fn confirm(owned: &Owned) {
+    while let Err(error) = owned.read().await {
+        tracing::debug!(shard = %owned.shard(), %error, "the ownership is in doubt");
         sleep(RETRY).await;
     }
 }
