@@ -186,8 +186,9 @@ impl Feeder {
     /// Runs at most one chunk ahead of the link, so that a quiet room's turn does not queue behind many turns of a busy one.
     async fn send_reports(&mut self, frames: &mpsc::Sender<Bytes>) -> Result<(), mpsc::error::SendError<()>> {
         let mut queued_bytes = 0;
+        let mut scratch = Vec::new();
         while let Some(report) = self.next().await {
-            let frame = report.encode();
+            let frame = report.encode(&mut scratch);
             queued_bytes += frame.len();
             frames.reserve().await?.send(frame);
             if queued_bytes >= BATCH_BYTES {

@@ -175,13 +175,15 @@ impl Report {
         }
     }
 
-    pub fn encode(mut self) -> Bytes {
-        let json = serde_json::to_vec(&self).expect("a report has no maps");
+    /// `json` is scratch space. The frame has its exact size, which saves `Bytes` a second allocation.
+    pub fn encode(mut self, json: &mut Vec<u8>) -> Bytes {
+        json.clear();
+        serde_json::to_writer(&mut *json, &self).expect("a report has no maps");
         let push = self.push_mut().and_then(Option::take);
         let protobuf = push.as_ref().map_or(&[][..], |push| push.protobuf());
         let mut frame = Vec::with_capacity(HEADER_BYTES + json.len() + protobuf.len());
         frame.put_u32(u32::try_from(json.len()).expect("a report has no lists but a lineage"));
-        frame.put_slice(&json);
+        frame.put_slice(json);
         frame.put_slice(protobuf);
         frame.into()
     }
@@ -235,7 +237,8 @@ mod tests {
     fn report_keeps_its_push_and_a_cut_one_is_an_error() {
         let push =
             Push::RolledBack { room: "a".parse().unwrap(), ids: vec![roomkeeper_types::MessageId([7; 16])] };
-        let frame = Report::Push { feed: FeedId(3), push: Some(SharedPush::new(push.clone())) }.encode();
+        let frame = Report::Push { feed: FeedId(3), push: Some(SharedPush::new(push.clone())) }
+            .encode(&mut b"used".to_vec());
         assert!(frame.starts_with(b"\0\0\0\x13{\"push\":{\"feed\":3}}"));
         let Ok(Report::Push { feed: FeedId(3), push: Some(decoded) }) = Report::decode(&frame) else {
             panic!()
