@@ -56,6 +56,7 @@ fn seeds() -> Vec<Bytes> {
         key: FileKey([7; 32]),
         folder: Some("cluster/0/folder".to_owned()),
         state: FileState::Attached(OFFSET),
+        is_reserved: false,
     };
     let mut seeds = [
         samples(any::any_item(), Item::encode),

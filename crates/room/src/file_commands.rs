@@ -74,7 +74,7 @@ pub struct UploadLimits {
     pub uploads_per_user: u32,
     /// Embedded bytes of those. One file with its thumbnail may have more.
     pub embedded_bytes_per_user: u64,
-    /// Embedded bytes of the shard. Each file counts with its whole size from its creation on.
+    /// Embedded bytes of the shard. The whole file must fit beside them. The owner checks each piece again.
     pub embedded_bytes_per_shard: u64,
 }
 

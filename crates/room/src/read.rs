@@ -89,8 +89,8 @@ pub struct RoomInfo {
     pub settings_revision: u32,
     /// Whether it has ever had an upload, or a message with files.
     pub has_files: bool,
-    /// The bytes that its unattached uploads have received, which `bytes` does not include.
-    pub upload_bytes: u64,
+    /// See [`RoomRow::stored_bytes`].
+    pub stored_bytes: u64,
 }
 
 impl RoomInfo {
@@ -528,6 +528,7 @@ pub(crate) fn room_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow
 
 fn info(life: LifeId, row: RoomRow) -> RoomInfo {
     RoomInfo {
+        stored_bytes: row.stored_bytes(),
         room: row.name,
         life,
         created: row.created,
@@ -548,7 +549,6 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         restrictions: row.conversation.restrictions,
         settings_revision: row.conversation.revision,
         has_files: row.files.is_some(),
-        upload_bytes: row.files.map_or(0, |files| files.upload_bytes),
         relations: row.relations.unwrap_or(RelationIndex { from: row.next, items: 0, parts: 0 }),
     }
 }

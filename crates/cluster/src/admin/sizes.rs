@@ -115,9 +115,7 @@ fn scan(rows: &impl Rows, from: LifeId, limit: u16, count: usize) -> Result<Larg
 fn decode(key: &[u8], value: &[u8]) -> Result<(LifeId, RoomSize), RowsError> {
     let life = LifeId::from_bytes(key[1..].try_into().map_err(|_| RowsError::corrupt(key, "invalid life"))?);
     let row = RoomRow::decode(key, value)?;
-    let files = row.files.unwrap_or_default();
-    let on_disk = (row.bytes + files.upload_bytes).saturating_sub(files.object_bytes);
-    let bytes = on_disk + row.app.map_or(0, |app| app.bytes);
+    let bytes = row.shard_bytes();
     Ok((life, RoomSize { room: row.name, shard: life.shard, messages: row.messages, bytes }))
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_room::Effect;
-use roomkeeper_types::{NodeId, ShardId};
+use roomkeeper_types::{NodeId, RoomName, ShardId, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -20,7 +20,8 @@ const RECORDINGS_MAX: usize = 4;
 /// Names in one table of a recording. A full table drops its less active half.
 const NAMES_MAX: usize = 20_000;
 
-/// The response to `GET /v1/cluster/activity`. Each list has the highest count first.
+/// The response to `GET /v1/cluster/activity`. Each list has the busiest first: the one with the largest share of
+/// the count or of the bytes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Activity {
     /// Messages stored, by room.
@@ -40,7 +41,7 @@ pub struct Tally {
     pub name: String,
     /// Messages or refusals.
     pub count: u64,
-    /// The bytes of the messages' data.
+    /// The bytes of the messages' data, and of uploads.
     pub bytes: u64,
     /// A node that counted them: for a room, its owner.
     pub node: NodeId,
@@ -83,16 +84,27 @@ impl Table {
             return;
         }
         if self.0.len() >= NAMES_MAX {
-            let mut counts: Vec<u64> = self.0.values().map(|tally| tally.count).collect();
-            let median = *counts.select_nth_unstable(NAMES_MAX / 2).1;
-            self.0.retain(|_, tally| tally.count > median);
+            let share = self.shares();
+            let mut shares: Vec<u128> = self.0.values().map(&share).collect();
+            let median = *shares.select_nth_unstable(NAMES_MAX / 2).1;
+            self.0.retain(|_, tally| share(tally) > median);
         }
         self.0.insert(tally.name.clone(), tally);
     }
 
+    /// Gives a tally's share of the count or of the bytes, whichever is larger, over a common denominator.
+    fn shares(&self) -> impl Fn(&Tally) -> u128 + use<> {
+        let count: u128 = self.0.values().map(|tally| u128::from(tally.count)).sum();
+        let bytes: u128 = self.0.values().map(|tally| u128::from(tally.bytes)).sum();
+        move |tally: &Tally| {
+            (u128::from(tally.count) * bytes.max(1)).max(u128::from(tally.bytes) * count.max(1))
+        }
+    }
+
     fn take_top(&mut self) -> Vec<Tally> {
+        let share = self.shares();
         let mut top: Vec<Tally> = std::mem::take(&mut self.0).into_values().collect();
-        top.sort_by(|one, other| other.count.cmp(&one.count).then_with(|| one.name.cmp(&other.name)));
+        top.sort_by(|one, other| share(other).cmp(&share(one)).then_with(|| one.name.cmp(&other.name)));
         top.truncate(Activity::LISTED_MAX);
         top
     }
@@ -155,6 +167,16 @@ impl Recorder {
         }
     }
 
+    pub(super) fn uploaded(&self, room: &RoomName, user: &UserId, bytes: usize) {
+        for recording in self.0.read().iter().filter_map(Weak::upgrade) {
+            if room.as_str().starts_with(&recording.prefix) {
+                let mut tables = recording.tables.lock();
+                tables.rooms.add(recording.tally(room, 0, bytes));
+                tables.users.add(recording.tally(user, 0, bytes));
+            }
+        }
+    }
+
     pub(super) fn refused(&self, client: &dyn Display, reason: &str) {
         for recording in self.0.read().iter().filter_map(Weak::upgrade) {
             let tally = Tally { reason: Some(reason.to_owned()), ..recording.tally(client, 1, 0) };
@@ -206,6 +228,18 @@ impl Exchange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn most_bytes_and_most_messages_both_lead() {
+        let mut table = Table::default();
+        for (name, count, bytes) in
+            [("chat", 9, 90), ("flood", 50, 50), ("photo", 1, 900), ("video", 0, 90_000)]
+        {
+            table.add(Tally { name: name.to_owned(), count, bytes, node: NodeId(1), reason: None });
+        }
+        let names: Vec<String> = table.take_top().into_iter().map(|tally| tally.name).collect();
+        assert_eq!(names, ["video", "flood", "chat", "photo"]);
+    }
 
     #[test]
     fn busy_name_outlasts_any_number_of_quiet_ones() {

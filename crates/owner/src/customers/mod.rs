@@ -25,6 +25,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::{RoomName, UserId};
 
 use crate::fanout::Hub;
 use crate::host::Host;
@@ -81,6 +82,11 @@ impl Customers {
         if error.code == ErrorCode::RateLimited {
             self.note_refusal(client, error);
         }
+    }
+
+    /// Shows a stored piece of an upload in `room top`.
+    pub(crate) fn note_upload(&self, room: &RoomName, user: &UserId, bytes: u64) {
+        self.recorder.uploaded(room, user, bytes as usize);
     }
 
     /// Names a limited client in the debug log, and in `room top`.

@@ -127,10 +127,7 @@ fn scan(rows: &impl Rows, prefix: &str) -> Result<Found, RowsError> {
     let add = |name: &RoomName, life| {
         if let Some(room) = read::life(rows, life)?.filter(|_| !name.is_audit()) {
             let Found { bytes, rooms } = total.get();
-            let size = room.bytes
-                + room.upload_bytes
-                + room.messages * MESSAGE_OVERHEAD
-                + room.app.map_or(0, |app| app.bytes);
+            let size = room.stored_bytes + room.messages * MESSAGE_OVERHEAD;
             total.set(Found { bytes: bytes + size.max(ROOM_BYTES_MIN), rooms: rooms.saturating_add(1) });
         }
         // No name is collected, so the scan covers the whole range in constant memory.

@@ -196,6 +196,7 @@ mod tests {
                 key: FileKey([7; 32]),
                 folder: Some("f".to_owned()),
                 state: FileState::Unattached { touched: Timestamp(0), due: Timestamp(1) },
+                is_reserved: false,
             };
             UploadState::new(LifeId { shard: ShardId(0), index: 1, ordinal: 0 }, file).folder.unwrap().is_full
         };

@@ -1,10 +1,10 @@
 //! Applies what happens to files: uploads, their attachment to messages, and their removal.
 //!
-//! A file is one row, and pieces that are numbered from 0. So applying finds all of them without a scan. Its size counts in up to four
-//! places, and each count changes only together with the file's row:
+//! A file is one row, and pieces that are numbered from 0. So applying finds all of them without a scan. Its bytes count as they
+//! arrive, unless it [is reserved](FileRow::is_reserved). Each count changes only together with the file's row:
 //!
-//! - the room's `upload_bytes` before it is attached (only the bytes received), and the room's `bytes` afterwards;
-//! - its uploader's list of unattached uploads in the shard, before it is attached;
+//! - the room's `upload_bytes` before it is attached, and the room's `bytes` afterwards;
+//! - its uploader's list of unattached uploads in the shard, which has its whole size;
 //! - the embedded bytes of the room and of the shard, or the room's `object_bytes` if it has a folder.
 
 mod attach;
@@ -48,12 +48,24 @@ impl OpenRoom {
         id: FileId,
         file: &FileRow,
     ) -> Result<(), RowsError> {
-        let tallies = self.file_tallies();
-        tallies.next_number += 1;
-        tallies.embedded_bytes += file.embedded_bytes();
-        tallies.object_bytes += file.object_bytes();
+        self.file_tallies().next_number += 1;
         self.put_file(run, id, file);
-        run.reserve_embedded(file.embedded_bytes())
+        self.count_file_bytes(run, file, file.counted_bytes())
+    }
+
+    /// Adds bytes of a file to the counts of its place.
+    fn count_file_bytes<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        file: &FileRow,
+        bytes: u64,
+    ) -> Result<(), RowsError> {
+        if file.folder.is_some() {
+            self.file_tallies().object_bytes += bytes;
+            return Ok(());
+        }
+        self.file_tallies().embedded_bytes += bytes;
+        run.reserve_embedded(bytes)
     }
 
     fn next_file_number(&self) -> u64 {

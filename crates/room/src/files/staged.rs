@@ -49,6 +49,7 @@ impl OpenRoom {
             key,
             folder,
             state: FileState::Attached(offset),
+            is_reserved: true,
         };
         self.row.bytes += size;
         self.file_tallies().upload_bytes += size;

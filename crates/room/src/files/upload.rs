@@ -10,7 +10,7 @@ use crate::overlay::{Run, Slot, Stamp};
 use crate::retention::after;
 use crate::row::{FileRow, FileState, ListedUpload, RoomApp};
 use crate::{
-    Act, Authority, NewUpload, Outcome, Piece, QuotaError, Refusal, Rows, UPLOAD_IDLE_MS, Upload,
+    Act, Authority, NewUpload, Outcome, Piece, QuotaError, Refusal, Rows, Rules, UPLOAD_IDLE_MS, Upload,
     UploadError, UploadStep,
 };
 
@@ -127,11 +127,13 @@ impl OpenRoom {
             key: new.key,
             folder: new.folder.clone(),
             state: FileState::Unattached { touched: now, due },
+            is_reserved: run.rules < Rules::Format6,
         };
         self.add_file(run, upload.id, &file)?;
         run.put_due(self.upload_due(upload.id, &file, due));
         let mut uploads = run.uploads(&upload.from)?;
-        uploads.push(ListedUpload { life: self.life, id: upload.id, embedded_bytes: file.embedded_bytes() });
+        let embedded_bytes = if file.folder.is_none() { file.size } else { 0 };
+        uploads.push(ListedUpload { life: self.life, id: upload.id, embedded_bytes });
         run.put_uploads(&upload.from, &uploads);
         Ok(Outcome::Uploaded { life: self.life, file: Box::new(file), duplicate: false })
     }
@@ -149,6 +151,9 @@ impl OpenRoom {
         if !duplicate {
             self.add_piece(run, &mut file, piece)?;
             self.file_tallies().upload_bytes += piece.size();
+            if !file.is_reserved {
+                self.count_file_bytes(run, &file, piece.size())?;
+            }
             if let FileState::Unattached { touched, .. } = &mut file.state {
                 *touched = now;
             }

@@ -1,19 +1,20 @@
 //! Rows of files. From format 5 on.
 //!
 //! ```text
-//! file          version u8 = 1 │ uploader │ number u64 │ size u64 │ received u64 │ pieces u32 │ key (32) │ folder? │ state
+//! file          version u8 │ uploader │ number u64 │ size u64 │ received u64 │ pieces u32 │ key (32) │ folder? │ state
 //! state         0 │ touched u64 │ due u64      or 1 │ offset u64
 //! piece         version u8 = 1 │ piece
 //! uploads       version u8 = 1 │ count u32 │ (life │ file id (16) │ embedded bytes u64) …
 //! file bytes    version u8 = 1 │ embedded bytes u64
 //! ```
 //!
-//! `file_codec.rs` draws folders and pieces. Only the message has a file's name and type.
+//! `file_codec.rs` draws folders and pieces. Only the message has a file's name and type. A file has version 1 if it
+//! [is reserved](FileRow::is_reserved), and otherwise version 2, from format 6 on.
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{FileId, LifeId, Offset, Timestamp, UserId};
 
-use super::{V1, read_v1};
+use super::{V1, V2, read, read_v1};
 use crate::file_codec::put_folder;
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{FileKey, Piece, RowsError, UPLOAD_IDLE_MS};
@@ -32,9 +33,9 @@ pub struct FileTallies {
     pub next_number: u64,
     /// The bytes that its unattached uploads have received. A staged room has none, and counts the bytes that its files still lack.
     pub upload_bytes: u64,
-    /// The sizes of its embedded files, attached or not: its part of the shard's sum.
+    /// The counted bytes of its embedded files, attached or not: its part of the shard's sum.
     pub embedded_bytes: u64,
-    /// The sizes of its files in S3, attached or not.
+    /// The counted bytes of its files in S3, attached or not.
     pub object_bytes: u64,
 }
 
@@ -75,6 +76,8 @@ pub struct FileRow {
     pub folder: Option<String>,
     /// Whether a message has it.
     pub state: FileState,
+    /// Whether its whole size counts before the bytes arrive. That holds for imports, and for uploads that began before format 6.
+    pub is_reserved: bool,
 }
 
 /// Whether a file belongs to a message.
@@ -103,20 +106,25 @@ impl FileRow {
         }
     }
 
-    /// What it reserves of the shard's embedded bytes.
-    pub(crate) fn embedded_bytes(&self) -> u64 {
-        if self.folder.is_none() { self.size } else { 0 }
+    /// What it counts for its room and its shard.
+    pub(crate) fn counted_bytes(&self) -> u64 {
+        if self.is_reserved { self.size } else { self.received }
     }
 
-    /// What it takes in S3 once it is complete.
+    /// The counted bytes that are in the shard.
+    pub(crate) fn embedded_bytes(&self) -> u64 {
+        if self.folder.is_none() { self.counted_bytes() } else { 0 }
+    }
+
+    /// The counted bytes that are in S3.
     pub(crate) fn object_bytes(&self) -> u64 {
-        self.size - self.embedded_bytes()
+        self.counted_bytes() - self.embedded_bytes()
     }
 
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![V1];
+        let mut out = vec![if self.is_reserved { V1 } else { V2 }];
         out.put_name(self.uploader.as_str());
         out.put_u64(self.number);
         out.put_u64(self.size);
@@ -143,7 +151,7 @@ impl FileRow {
     /// # Errors
     /// [`RowsError::Corrupt`].
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        read_v1(key, value, |row| {
+        read(key, value, V2, |version, row| {
             Ok(Self {
                 uploader: row.user()?,
                 number: row.u64()?,
@@ -156,6 +164,7 @@ impl FileRow {
                     false => FileState::Unattached { touched: row.time()?, due: row.time()? },
                     true => FileState::Attached(row.offset()?),
                 },
+                is_reserved: version == V1,
             })
         })
     }
@@ -179,6 +188,7 @@ pub(crate) fn decode_piece(key: &[u8], value: Option<Bytes>) -> Result<Piece, Ro
 pub(crate) struct ListedUpload {
     pub(crate) life: LifeId,
     pub(crate) id: FileId,
+    /// Its whole size if it is embedded. This limits only its own user.
     pub(crate) embedded_bytes: u64,
 }
 

@@ -126,6 +126,20 @@ pub struct Tallies {
 }
 
 impl RoomRow {
+    /// The bytes of its messages' data, its files, its app's rows, and what its uploads have received.
+    #[must_use]
+    pub fn stored_bytes(&self) -> u64 {
+        self.bytes
+            + self.files.map_or(0, |files| files.upload_bytes)
+            + self.app.as_ref().map_or(0, |app| app.bytes)
+    }
+
+    /// Those that are not in S3. An unfinished upload that began before format 6 makes this too low.
+    #[must_use]
+    pub fn shard_bytes(&self) -> u64 {
+        self.stored_bytes().saturating_sub(self.files.map_or(0, |files| files.object_bytes))
+    }
+
     /// A room without messages.
     #[must_use]
     pub fn new(name: RoomName, creator: UserId, created: Timestamp, options: RoomOptions) -> Self {

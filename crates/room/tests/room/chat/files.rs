@@ -173,13 +173,18 @@ impl Shard {
         let rows = self.rows.iter().filter(|(key, _)| key[0] == Table::File.byte());
         let files: Vec<FileRow> = rows.map(|(key, value)| FileRow::decode(key, value).unwrap()).collect();
         let sum = |is_counted: fn(&FileRow) -> bool| -> u64 {
-            files.iter().filter(|file| is_counted(file)).map(|file| file.size).sum()
+            let bytes = |file: &FileRow| if file.is_reserved { file.size } else { file.received };
+            files.iter().filter(|file| is_counted(file)).map(bytes).sum()
         };
         let info = self.info();
         let payloads: u64 = self.items().iter().map(|item| item.payload.bytes.len() as u64).sum();
         assert_eq!(info.bytes, payloads + sum(|file| file.expires().is_none()));
         let unattached = files.iter().filter(|file| file.expires().is_some());
-        assert_eq!(info.upload_bytes, unattached.map(|file| file.received).sum::<u64>());
+        let app_bytes = info.app.as_ref().map_or(0, |app| app.bytes);
+        assert_eq!(
+            info.stored_bytes - info.bytes - app_bytes,
+            unattached.map(|file| file.received).sum::<u64>()
+        );
         assert_eq!(read::embedded_bytes(&self.rows).unwrap(), sum(|file| file.folder.is_none()));
         let key = keys::room(info.life);
         let tallies = RoomRow::decode(&key, &self.rows.get(&key).unwrap().unwrap()).unwrap().files;
@@ -284,7 +289,33 @@ fn upload_creates_a_room_only_together_with_itself() {
 }
 
 #[test]
-fn limits_count_whole_sizes_from_the_beginning() {
+fn uploads_count_what_has_arrived_unless_they_began_before_format_6() {
+    let mut shard = shard_with(RoomOptions::default());
+    shard.ok(begin("ann", 1, 100));
+    shard.rules = Rules::Format6;
+    for (command, embedded) in [
+        (begin("ann", 2, 5), 100),
+        (begin("ann", 3, 1_000), 100),
+        (begin_in_folder(4, 9_000, "f"), 100),
+        (append("ann", 1, 0, b"a"), 100),
+        (append("ann", 2, 0, b"ab"), 102),
+        (append("ann", 2, 0, b"ab"), 102),
+        (append("ann", 2, 2, b"cde"), 105),
+        (append("ann", 3, 0, b"a"), 106),
+        (append_object(4, 0, "f/0", 7), 106),
+        (send("ann", 1, vec![attachment(2, 5)]), 106),
+        (step("ann", 1, UploadStep::Drop), 6),
+        (step("ann", 3, UploadStep::Drop), 5),
+        (step("ann", 4, UploadStep::Drop), 5),
+    ] {
+        shard.ok(command);
+        assert_eq!(read::embedded_bytes(&shard.rows).unwrap(), embedded);
+        shard.assert_counted();
+    }
+}
+
+#[test]
+fn limits_of_format_5_count_whole_sizes_from_the_beginning() {
     let mut shard = shard_with(RoomOptions::default());
     let limits = UploadLimits {
         file_bytes: 2 << 20,

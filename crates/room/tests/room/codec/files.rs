@@ -167,11 +167,15 @@ fn attached_file_and_room_with_files_have_the_bytes_they_always_had() {
         key: KEY,
         folder: Some("f".to_owned()),
         state: FileState::Attached(Offset(3)),
+        is_reserved: true,
     };
     let value = file.encode();
     assert!(hex(&value).ends_with(&digits("KEY 01 0000000000000001 66 01 0000000000000003")));
     assert_eq!(FileRow::decode(b"key", &value).unwrap(), file);
-    cut_or_longer_is_corrupt(&value, 1, FileRow::decode);
+    cut_or_longer_is_corrupt(&value, 2, FileRow::decode);
+    let unreserved = FileRow { is_reserved: false, ..file.clone() };
+    assert_eq!(unreserved.encode(), [&[2_u8][..], &value[1..]].concat());
+    assert_eq!(FileRow::decode(b"key", &unreserved.encode()).unwrap(), unreserved);
 
     let plain = RoomRow::new("a".parse().unwrap(), file.uploader, Timestamp(1), RoomOptions::default());
     let files = Some(FileTallies { next_number: 1, upload_bytes: 2, embedded_bytes: 3, object_bytes: 4 });
