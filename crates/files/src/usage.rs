@@ -51,7 +51,7 @@ pub struct Usage {
 pub struct ShardUsage {
     /// The shard.
     pub shard: ShardId,
-    /// Their sizes, including those of unfinished uploads.
+    /// Their bytes, including those that uploads have received.
     pub embedded_bytes: u64,
 }
 
@@ -64,6 +64,7 @@ pub(crate) struct Meter {
     embedded: Gauge,
     fullest_shard: Gauge,
     shard_max: Gauge,
+    disk_reserve: Gauge,
 }
 
 impl Meter {
@@ -79,9 +80,13 @@ impl Meter {
         let fullest_shard =
             register("fullest_shard", "The most bytes of embedded files in one shard that this node owns");
         let shard_max = register("shard_max", "The setting files.shard_max_bytes");
+        let disk_reserve = register(
+            "disk_reserve",
+            "The free space below which this node's disk stops embedded uploads; 0 if new files go to S3",
+        );
         let (published, shown) = watch::channel(Bytes::new());
         node.serve_progress(TABLE, move || shown.borrow().clone());
-        let meter = Self { node, rooms, fixed, published, embedded, fullest_shard, shard_max };
+        let meter = Self { node, rooms, fixed, published, embedded, fullest_shard, shard_max, disk_reserve };
         meter.publish(Vec::new());
         meter
     }
@@ -110,6 +115,10 @@ impl Meter {
         let sizes = || shards.iter().map(|shard| shard.embedded_bytes);
         set(&self.embedded, sizes().sum());
         set(&self.fullest_shard, sizes().max().unwrap_or(0));
+        set(
+            &self.disk_reserve,
+            if self.rooms.file_store().is_none() { self.node.upload_reserve() } else { 0 },
+        );
         set(&self.shard_max, settings.shard_max_bytes);
         let usage = Usage {
             place: self.fixed.place.clone(),

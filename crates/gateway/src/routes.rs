@@ -47,6 +47,8 @@ const IMPORT: &str = "/v1/rooms/{room}/import";
 const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
 const PROOFS: &str = "/v1/rooms/{room}/proofs";
 const CONSISTENCY: &str = "/v1/rooms/{room}/consistency";
+const SOCKET: &str = "/v1/ws";
+const ROOM_SOCKET: &str = "/v1/rooms/{room}/ws";
 const EVENTS: &str = "/v1/rooms/{room}/events";
 const TICKETS: &str = "/v1/rooms/{room}/tickets";
 const CONNECTION: &str = "/v1/connection";
@@ -63,7 +65,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
     commands::route(Router::new())
         .route("/v1/cluster", get(show::map_for_clients))
         .merge(sign_in_paths())
-        .route("/v1/ws", get(handshake::multiplexed))
+        .route(SOCKET, get(handshake::multiplexed))
         .route(LINK_PATH, get(link::accept))
         .route(ROOMS, get(show::list))
         .route(SEARCH, post(search::across_rooms))
@@ -80,7 +82,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(PROOFS, get(proofs::proofs))
         .route(CONSISTENCY, get(proofs::consistency))
         .route("/v1/proof-keys", get(proofs::keys))
-        .route("/v1/rooms/{room}/ws", get(handshake::room))
+        .route(ROOM_SOCKET, get(handshake::room))
         .route(EVENTS, get(events::open))
         .route(TICKETS, post(events::ticket))
         .route(CONNECTION, post(fallback::open).delete(fallback::close))
@@ -186,7 +188,7 @@ pub(crate) async fn word_refusal(answer: Response) -> Response {
     worded
 }
 
-/// Limits and counts commands. Handshakes and health checks are not commands.
+/// Counts requests, and limits those that are commands.
 async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let Some(asked) = path.and_then(|path| asked(request.method(), path)) else {
@@ -200,17 +202,27 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
     if trace.is_sampled() {
         parts.extensions.insert(trace.clone());
     }
-    let response = match admit(&edge, &parts, taken) {
+    let is_command = !matches!(asked, Asked::Connect | Asked::SignIn);
+    let admitted = if is_command { admit(&edge, &parts, taken) } else { Ok(()) };
+    let response = match admitted {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => refused(&error),
     };
     match (response.extensions().get::<Error>(), response.status()) {
-        (Some(error), _) => edge.rooms.metrics().answered(asked, Some(error)),
+        (Some(error), status) => {
+            edge.rooms.metrics().answered(asked, Some(error));
+            // After a 421, the relaying node asks another owner.
+            if status != StatusCode::MISDIRECTED_REQUEST {
+                edge.rooms.metrics().failures.note(asked, error, taken.elapsed());
+            }
+        }
         (None, StatusCode::TEMPORARY_REDIRECT) => {
             edge.rooms.metrics().answered_as(asked, Outcome::Redirected);
             return response;
         }
-        (None, status) if status.is_success() || status == StatusCode::NOT_MODIFIED => {
+        (None, status)
+            if status.is_success() || status.is_informational() || status == StatusCode::NOT_MODIFIED =>
+        {
             edge.rooms.metrics().answered(asked, None);
         }
         (None, _) => edge.rooms.metrics().answered_as(asked, Outcome::RefusedThere),
@@ -288,6 +300,10 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
         (_, UPLOADS | UPLOAD) => return Some(Asked::Upload),
         (_, FILE) => return Some(Asked::Download),
+        (&Method::GET, SOCKET | ROOM_SOCKET | EVENTS) | (&Method::POST, CONNECTION) => {
+            return Some(Asked::Connect);
+        }
+        (&Method::POST, _) if path.starts_with("/v1/sign-in/") => return Some(Asked::SignIn),
         (&Method::GET, ROOMS) => CommandKind::Rooms,
         (&Method::POST, SEARCH) => CommandKind::Search,
         (&Method::POST, UNREAD) => CommandKind::Unread,

@@ -12,7 +12,7 @@ use roomkeeper_auth::{
     SessionKey, SessionTokenError, TokenRef, UnknownVoucher, Unverified, Verifier, Vouching,
     is_session_token,
 };
-use roomkeeper_cluster::{Clock, SessionSecret};
+use roomkeeper_cluster::{Clock, JobRegistry, SessionSecret};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{NodeId, Timestamp, Token, UserId};
@@ -177,6 +177,13 @@ impl Access {
             }
         }
         Ok(())
+    }
+
+    /// Reports from now on whether each provider's keys can be fetched.
+    pub fn report_providers_to(&self, jobs: &JobRegistry) {
+        if let Some(tokens) = &self.tokens {
+            tokens.report_to(jobs.clone());
+        }
     }
 
     /// Keeps the keys of providers fresh. Never ends.

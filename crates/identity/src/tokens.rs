@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::Mutex;
 use roomkeeper_auth::{Metadata, PublishedKeys, TokenRef, Verifier};
+use roomkeeper_cluster::{JobKind, JobRegistry};
 use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -62,6 +63,7 @@ struct Inner {
     /// In the order of the verifier's providers.
     providers: Vec<Asked>,
     fetch: Fetch,
+    jobs: Mutex<JobRegistry>,
 }
 
 /// What is known of asking a provider.
@@ -91,7 +93,16 @@ impl fmt::Debug for Tokens {
 impl Tokens {
     pub(crate) fn new(verifier: Verifier, fetch: Fetch) -> Self {
         let providers = verifier.providers().iter().map(|_| Asked::default()).collect();
-        Self(Arc::new(Inner { verifier: watch::Sender::new(Arc::new(verifier)), providers, fetch }))
+        Self(Arc::new(Inner {
+            verifier: watch::Sender::new(Arc::new(verifier)),
+            providers,
+            fetch,
+            jobs: Mutex::default(),
+        }))
+    }
+
+    pub(super) fn report_to(&self, jobs: JobRegistry) {
+        *self.0.jobs.lock() = jobs;
     }
 
     /// Checks tokens by the keys that are known now.
@@ -208,46 +219,47 @@ impl Tokens {
     async fn take_answer(&self, at: usize) {
         self.0.providers[at].has_sent_keys.store(false, Ordering::Release);
         let issuer = self.verifier().providers()[at].config().url.clone();
-        if timeout(ANSWERS_MAX, self.refresh(at, &issuer)).await.is_err() {
-            tracing::warn!(issuer, limit = ?ANSWERS_MAX, "a provider has not answered in time: its known keys stay in use");
+        let refreshed = timeout(ANSWERS_MAX, self.refresh(at, &issuer)).await;
+        let job = self.0.jobs.lock().job(JobKind::Provider, &issuer);
+        match refreshed.unwrap_or_else(|_| Err(format!("no answer within {ANSWERS_MAX:?}"))) {
+            Ok(()) => job.succeed(),
+            Err(error) => {
+                tracing::warn!(issuer, %error, "asking a provider for its keys failed");
+                job.fail(error);
+            }
         }
     }
 
     /// Fetches a provider's discovery document and its keys. Once their URL is known, the keys are fetched even if discovery fails.
-    async fn refresh(&self, at: usize, issuer: &str) {
+    async fn refresh(&self, at: usize, issuer: &str) -> Result<(), String> {
         let asked = &self.0.providers[at];
         let known = asked.metadata.lock().as_ref().map(|metadata| metadata.jwks_uri.clone());
-        let keys = OptionFuture::from(known.as_deref().map(|url| self.refresh_keys(at, issuer, url)));
-        match tokio::join!(fetch_metadata(&self.0.fetch, issuer), keys).0 {
-            Ok((metadata, method)) => {
-                let url = metadata.jwks_uri.clone();
-                *asked.listed_method.lock() = method;
-                *asked.metadata.lock() = Some(metadata);
-                if known.as_ref() != Some(&url) {
-                    self.refresh_keys(at, issuer, &url).await;
-                }
-            }
-            Err(error) => tracing::warn!(issuer, %error, "a provider's discovery document cannot be fetched"),
+        let keys = OptionFuture::from(known.as_deref().map(|url| self.refresh_keys(at, url)));
+        let (discovered, refreshed) = tokio::join!(fetch_metadata(&self.0.fetch, issuer), keys);
+        let (metadata, method) =
+            discovered.map_err(|error| format!("its discovery document cannot be fetched: {error}"))?;
+        let url = metadata.jwks_uri.clone();
+        *asked.listed_method.lock() = method;
+        *asked.metadata.lock() = Some(metadata);
+        match refreshed.filter(|_| known.as_ref() == Some(&url)) {
+            Some(result) => result,
+            None => self.refresh_keys(at, &url).await,
         }
     }
 
-    async fn refresh_keys(&self, at: usize, issuer: &str, url: &str) {
-        match fetch_keys(&self.0.fetch, url).await {
-            Ok(keys) => {
-                if keys.is_empty() {
-                    tracing::warn!(
-                        issuer,
-                        url,
-                        "a provider publishes no key for EdDSA, ES256 or RS256 (from 2048 bits) with a kid: its tokens are refused"
-                    );
-                }
-                self.0.verifier.send_modify(|verifier| *verifier = Arc::new(verifier.with_keys(at, keys)));
-                self.0.providers[at].has_sent_keys.store(true, Ordering::Release);
-            }
-            Err(error) => {
-                tracing::warn!(issuer, %error, "a provider's keys cannot be fetched: those known stay in use");
-            }
+    async fn refresh_keys(&self, at: usize, url: &str) -> Result<(), String> {
+        let keys = fetch_keys(&self.0.fetch, url).await;
+        let keys =
+            keys.map_err(|error| format!("its keys cannot be fetched, so those known stay in use: {error}"))?;
+        let is_empty = keys.is_empty();
+        self.0.verifier.send_modify(|verifier| *verifier = Arc::new(verifier.with_keys(at, keys)));
+        self.0.providers[at].has_sent_keys.store(true, Ordering::Release);
+        if is_empty {
+            return Err(format!(
+                "{url} has no key for EdDSA, ES256 or RS256 (from 2048 bits) with a kid, so its tokens are refused"
+            ));
         }
+        Ok(())
     }
 }
 

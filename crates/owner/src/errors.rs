@@ -237,12 +237,15 @@ pub fn fenced() -> Error {
     fenced_by("an earlier publish to this room has no known outcome".to_owned())
 }
 
+/// How the error of a fenced pipeline ends.
+pub(crate) const REJOIN_ADVICE: &str =
+    ": join the room again, then publish again with the same ids, in order";
+
 /// The client's pipeline to the room is fenced, for this reason.
 pub fn fenced_by(mut cause: String) -> Error {
-    const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
     // The owner behind a relay has added it already.
-    if !cause.ends_with(ADVICE) {
-        cause.push_str(ADVICE);
+    if !cause.ends_with(REJOIN_ADVICE) {
+        cause.push_str(REJOIN_ADVICE);
     }
     Error::new(ErrorCode::Unavailable, cause)
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use cluster::{
-    Clients, ClusterMap, Completion, DiskUsage, Identity, LocateError, NodeClients, OpenStreams, Owner,
-    Sequence, SubmitError, Tenure,
+    Clients, ClusterMap, Completion, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
+    SubmitError, Tenure,
 };
 use cluster::{Clock, ProofKey, Relayed, SessionSecret};
 use futures::future::BoxFuture;
@@ -61,9 +61,9 @@ pub trait Host: Send + Sync + 'static {
         true
     }
 
-    /// How full this node's disk is. All zero while that is unknown.
-    fn disk_usage(&self) -> DiskUsage {
-        DiskUsage::default()
+    /// A node with a replica of the shard whose disk is too full for embedded uploads.
+    fn replica_without_upload_space(&self, _shard: ShardId) -> Option<NodeId> {
+        None
     }
 
     /// The records of erasures, as far as this node has applied them.
@@ -293,8 +293,8 @@ impl Host for cluster::Node {
         self.has_format_6()
     }
 
-    fn disk_usage(&self) -> DiskUsage {
-        self.disk_usage()
+    fn replica_without_upload_space(&self, shard: ShardId) -> Option<NodeId> {
+        self.replica_without_upload_space(shard)
     }
 
     fn erasures(&self) -> Vec<Bytes> {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::cost::Load;
 use crate::new_rooms::Candidate;
-use crate::report::{Clients, Report};
+use crate::report::{Clients, Disk, Report};
 
 /// What this node knows of every node's load, its own included.
 #[derive(Default)]
@@ -35,6 +35,11 @@ impl Loads {
     /// A node's last report.
     pub fn report(&self, node: NodeId) -> Option<Report> {
         self.reports.lock().get(&node).map(|(report, _)| report.clone())
+    }
+
+    /// Reads the disk in a node's last report.
+    pub fn disk<T>(&self, node: NodeId, read: impl FnOnce(&Disk) -> T) -> Option<T> {
+        self.reports.lock().get(&node)?.0.disk.as_ref().map(read)
     }
 
     /// The reports that are at most this old.

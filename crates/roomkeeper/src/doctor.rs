@@ -134,7 +134,7 @@ fn show(examination: &Examination, picture: &Picture, findings: &[Finding]) {
     }
     if !findings.iter().any(|finding| finding.is_problem) {
         println!(
-            "\nNo problem found with nodes, disks, links, clocks, certificates, settings or background jobs."
+            "\nNo problem found with requests, nodes, disks, links, clocks, certificates, settings or background jobs."
         );
     }
 }

@@ -340,6 +340,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let configured = Configured { config: config.clone(), origins: origins.clone(), verifier: tokens };
     let key_follower = Follower::start(node.clone(), access.clone(), configured, stop.clone()).await;
     let access = access.with_key_follower(key_follower.clone());
+    access.report_providers_to(node.jobs());
     let (for_clients, for_operators) = match config.console {
         true => (console::for_clients(), console::for_operators()),
         false => Default::default(),

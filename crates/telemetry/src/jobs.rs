@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::histogram::{Histogram, Times};
+
 /// Characters of an error that are kept.
 const ERROR_CHARS_MAX: usize = 1_000;
 
@@ -36,6 +38,8 @@ pub enum JobKind {
     LoadChecks,
     /// Deletes the objects of removed files from S3.
     FileSweep,
+    /// Fetches the keys of one identity provider.
+    Provider,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -56,6 +60,7 @@ impl JobKind {
             Self::Check => "check",
             Self::LoadChecks => "load_checks",
             Self::FileSweep => "file_sweep",
+            Self::Provider => "provider",
             Self::Other => "other",
         }
     }
@@ -72,6 +77,7 @@ impl JobKind {
             | Self::Webhook
             | Self::LoadChecks
             | Self::FileSweep
+            | Self::Provider
             | Self::Other => None,
         }
     }
@@ -82,7 +88,7 @@ impl JobKind {
 pub struct JobStatus {
     /// What it does.
     pub kind: JobKind,
-    /// Its webhook, service or check, or empty.
+    /// Its webhook, service, check or provider, or empty.
     pub name: String,
     /// The age of its last success since the node started.
     pub success_age_s: Option<u64>,
@@ -98,6 +104,7 @@ struct State {
     succeeded: Option<Instant>,
     /// With the time of the first error in a row.
     error: Option<(Instant, String)>,
+    times: Option<Histogram>,
 }
 
 /// All jobs of a node. Cheap to clone.
@@ -109,6 +116,14 @@ impl JobRegistry {
     #[must_use]
     pub fn job(&self, kind: JobKind, name: &str) -> Job {
         Job { registry: self.clone(), key: (kind, name.to_owned()) }
+    }
+
+    /// The [times](Job::observe) of the jobs of one kind, by name.
+    #[must_use]
+    pub fn times(&self, kind: JobKind) -> BTreeMap<String, Times> {
+        let jobs = self.0.lock();
+        let of_kind = jobs.iter().filter(|((own, _), _)| *own == kind);
+        of_kind.filter_map(|((_, name), state)| Some((name.clone(), state.times.as_ref()?.read()))).collect()
     }
 
     /// By kind and name.
@@ -161,6 +176,11 @@ impl Job {
         self.update(|state| state.error = None);
     }
 
+    /// Records how long one of its requests took.
+    pub fn observe(&self, time: Duration) {
+        self.update(|state| state.times.get_or_insert_default().observe(time));
+    }
+
     /// Drops the job from the list.
     pub fn remove(&self) {
         self.registry.0.lock().remove(&self.key);
@@ -169,7 +189,12 @@ impl Job {
     fn update(&self, change: impl FnOnce(&mut State)) {
         let reported = Instant::now();
         let mut jobs = self.registry.0.lock();
-        let state = jobs.entry(self.key.clone()).or_insert(State { reported, succeeded: None, error: None });
+        let state = jobs.entry(self.key.clone()).or_insert(State {
+            reported,
+            succeeded: None,
+            error: None,
+            times: None,
+        });
         state.reported = reported;
         change(state);
     }

@@ -151,6 +151,9 @@ impl Responder {
         metrics.answered(asked, result.as_ref().err());
         if let Err(error) = &result {
             self.client.note_error(error);
+            if !self.client.is_relay && !self.client.is_gone() {
+                metrics.failures.note(asked, error, self.taken.elapsed());
+            }
         }
         if self.kind == Some(CommandKind::Publish) {
             metrics.publish_took(self.served_by, self.taken.elapsed());

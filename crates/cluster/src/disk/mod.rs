@@ -2,3 +2,4 @@
 
 pub(crate) mod restoring;
 pub(crate) mod space;
+mod uploads;

@@ -14,8 +14,10 @@ use http::header::{
 use http::{HeaderMap, Method, StatusCode, request};
 use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_identity::required_actions;
+use roomkeeper_owner::metrics::Asked;
 use roomkeeper_protocol::{CommandKind, Error};
 use serde::Deserialize;
+use tokio::time::Instant;
 
 use super::content::Content;
 use super::file_id;
@@ -57,10 +59,15 @@ pub(crate) async fn serve(
     let file = Download::open(edge.rooms.clone(), room, id, credential).await?;
     // The holder of a ticket is known only now.
     credentials::authenticated(&parts, &caller, &file.info().reader)?;
-    Ok(respond(file, &parts, is_to_save).await?)
+    Ok(respond(edge, file, &parts, is_to_save).await?)
 }
 
-async fn respond(file: Download, parts: &request::Parts, is_to_save: bool) -> Result<Response, Error> {
+async fn respond(
+    edge: Arc<Edge>,
+    file: Download,
+    parts: &request::Parts,
+    is_to_save: bool,
+) -> Result<Response, Error> {
     let info = file.info().clone();
     let size = info.size;
     let etag = format!("\"{}-{}\"", info.life, info.offset.get());
@@ -90,9 +97,12 @@ async fn respond(file: Download, parts: &request::Parts, is_to_save: bool) -> Re
     } else if is_head {
         (Content::of_file(&info.name, &info.media_type), Body::empty())
     } else {
+        let begun = Instant::now();
         // An error closes the connection before the announced length, so no client takes a part for the whole.
-        let pieces =
-            file.read(range).await?.inspect_err(|error| tracing::debug!(%error, "a download is cut short"));
+        let pieces = file.read(range).await?.inspect_err(move |error| {
+            tracing::debug!(%error, "a download is cut short");
+            edge.rooms.metrics().failures.note(Asked::Download, error, begun.elapsed());
+        });
         (Content::of_file(&info.name, &info.media_type), Body::from_stream(pieces))
     };
     headers.push((CONTENT_TYPE, content.media_type().to_owned()));

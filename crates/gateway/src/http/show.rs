@@ -31,6 +31,8 @@ use crate::edge::Edge;
 
 /// Longest wait for the node that `?node=` names: shorter than `roomkeeper status` waits for this one.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Reasons of failed requests among a node's warnings. `doctor` has all.
+const FAILURES_SHOWN: usize = 3;
 
 #[derive(Serialize)]
 struct Health {
@@ -54,7 +56,7 @@ struct NodeQuery {
     node: Option<NodeId>,
 }
 
-/// `GET /v1/cluster` for clients: every authenticated client may see it. Internal addresses and backups are shown
+/// `GET /v1/cluster` for clients: every authenticated client may see it. Internal addresses, backups and failures are shown
 /// only to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
 pub(crate) async fn map_for_clients(
     State(edge): State<Arc<Edge>>,
@@ -75,8 +77,15 @@ pub(crate) async fn map_for_clients(
             survival.backup_age_s = None;
             survival.gaps.retain(|gap| gap.kind != roomkeeper_cluster::GapKind::Backup);
         }
+    } else {
+        map.warnings.extend(ongoing_failures(&edge));
     }
     Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))
+}
+
+fn ongoing_failures(edge: &Edge) -> Vec<String> {
+    let recent = edge.rooms.metrics().failures.recent();
+    recent.iter().filter(|failed| failed.is_ongoing).take(FAILURES_SHOWN).map(ToString::to_string).collect()
 }
 
 /// Relays a `GET` to the node that `?node=` names.
@@ -106,7 +115,9 @@ fn check_running(edge: &Edge) -> Result<(), String> {
 
 /// `GET /v1/cluster`: nodes and shards, enough for a client to find rooms by itself.
 pub(crate) async fn map(State(edge): State<Arc<Edge>>) -> Response {
-    json(StatusCode::OK, &edge.rooms.host().map())
+    let mut map = edge.rooms.host().map();
+    map.warnings.extend(ongoing_failures(&edge));
+    json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() })
 }
 
 /// Which process runs: other nodes look here whether they meet the one that they expect.

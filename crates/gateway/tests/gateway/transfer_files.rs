@@ -7,7 +7,7 @@ use http::Method;
 use http_body_util::BodyExt;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_objects::FileStore;
-use roomkeeper_owner::host::{DiskUsage, Owner, Route, View};
+use roomkeeper_owner::host::{Owner, Route, View};
 use roomkeeper_owner::{Attempt, Call, Deadline, Failure, LocalRoom, StepOutcome};
 use roomkeeper_protocol::Error;
 use roomkeeper_relay::Relayed;
@@ -165,7 +165,7 @@ async fn repeated_step_does_not_count_its_own_files() {
 #[tokio::test(start_paused = true)]
 async fn nearly_full_disk_refuses_an_import_only_for_embedded_bytes() {
     let (_cluster, node) = one_node().await;
-    *node.node.disk.lock() = DiskUsage { size: 100, free: 19, reserve: 1 };
+    *node.node.full_replica.lock() = Some(roomkeeper_types::NodeId(2));
     let answer = import(&node, "a", &sample(5)).await;
     assert!(reason(&answer).contains("nearly full"), "{answer}");
     assert_eq!(import(&node, "a", &sample(0)).await["messages"], 1);

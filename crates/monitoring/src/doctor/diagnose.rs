@@ -11,6 +11,7 @@ use roomkeeper_types::NodeId;
 use serde::Serialize;
 
 use super::report::{Examination, HEARD_WITHIN, NodeReport, Port, Report, millis};
+use super::requests;
 
 /// A node whose pauses of the last minute add up to this is frozen or throttled.
 const PAUSED_MS: f64 = 1_000.0;
@@ -19,7 +20,7 @@ const THROTTLED_PAUSE_MS: f64 = 150.0;
 /// A sync takes about a millisecond on an SSD, and 10 to 30 ms on a hard disk.
 const SLOW_SYNC_MS: f64 = 50.0;
 /// Fewer slow times in a minute count as chance.
-const SLOW_COUNT: u64 = 3;
+pub(super) const SLOW_COUNT: u64 = 3;
 /// A longer round trip is a problem within a zone, and worth a note between zones.
 const SLOW_LINK_MS: f64 = 20.0;
 /// The longest round trip that is supported.
@@ -27,7 +28,7 @@ const ROUND_TRIP_MAX_MS: f64 = 200.0;
 /// NTP keeps clocks far closer.
 const CLOCK_OFF_MS: f64 = 1_000.0;
 /// A mean time of publishes that needs an explanation.
-const SLOW_PUBLISH_MS: f64 = 100.0;
+pub(super) const SLOW_PUBLISH_MS: f64 = 100.0;
 /// A disk is nearly full when less than this part of it is left, as for the alert `RoomkeeperDiskLow`.
 const DISK_LOW_PART: u64 = 10;
 
@@ -54,6 +55,8 @@ pub enum Topic {
     Job,
     Survival,
     Files,
+    Check,
+    Requests,
 }
 
 /// Something that an operator should know.
@@ -84,7 +87,11 @@ impl Finding {
     }
 }
 
-type Reports<'r> = BTreeMap<NodeId, &'r Report>;
+pub(super) type Reports<'r> = BTreeMap<NodeId, &'r Report>;
+
+pub(super) fn list(nodes: &[NodeId]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
 
 /// The findings, causes first.
 #[must_use]
@@ -107,6 +114,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     for (&node, report) in &all {
         findings.extend(clock(node, report));
         findings.extend(low_space(node, report));
+        findings.extend(requests::upload_space(node, report));
         let warn =
             |warning| Finding::problem(Topic::SpaceOrCertificate, &[node], format!("{node}: {warning}"), "");
         findings.extend(report.warnings.iter().map(warn));
@@ -115,6 +123,8 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     }
     findings.extend(backup(&all, all.len() == examination.nodes.len()));
     findings.extend(jobs(&all));
+    findings.extend(requests::slow_checks(&all));
+    findings.extend(requests::failures(&all));
     let others = examination.nodes.iter().map(|it| it.node).filter(|node| !explained.contains(node));
     findings.extend(others.filter_map(|node| suspicions(node, &all)));
     findings
@@ -298,7 +308,10 @@ fn overload(node: NodeId, report: &Report) -> Option<Finding> {
     let (stages, publish) = (report.stages, report.stages.publish);
     // A publish waits for the previous batch and then for its own, each a round trip.
     let distance = 2.0 * report.links.iter().map(|link| link.median_ms).fold(0.0, f64::max);
-    (publish.count >= SLOW_COUNT && publish.mean_ms >= SLOW_PUBLISH_MS + distance).then(|| {
+    // Likewise for two rounds of its checks, which delay neither the queue nor the commit.
+    let checks = 2.0 * report.checks.values().map(|check| check.mean_ms).fold(0.0, f64::max);
+    let in_log = publish.mean_ms.min(stages.queue.mean_ms + stages.commit.mean_ms);
+    (publish.count >= SLOW_COUNT && in_log.max(publish.mean_ms - checks) >= SLOW_PUBLISH_MS + distance).then(|| {
         let [publish, queue, commit] = [publish, stages.queue, stages.commit].map(|it| duration_text(it.mean_ms));
         let text = format!(
             "{node} seems overloaded: its publishes took {publish} on average in the last minute (queue {queue}, commit {commit}), \
@@ -424,6 +437,10 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
             "The sweep of removed files",
             "Check files.place, and that the credentials may list, write and delete there. Until then, removed files stay in S3.",
         ),
+        JobKind::Provider => (
+            "The identity provider",
+            "Check that it runs, and that the nodes reach it. They ask again within five minutes, and cannot learn its new keys until then.",
+        ),
         JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
     };
     let nodes: Vec<NodeId> = statuses.iter().map(|(node, _)| *node).collect();
@@ -431,7 +448,7 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
     let text = format!(
         "{} has been failing on {} for {}: {}.{}",
         [subject, &job.name].join(" ").trim_end(),
-        nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+        list(&nodes),
         seconds(job.failing_for_s),
         job.error.as_ref()?,
         job.success_age_s.map(|age| format!(" It last succeeded {} ago.", seconds(age))).unwrap_or_default(),

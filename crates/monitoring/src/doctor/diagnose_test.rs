@@ -1,6 +1,7 @@
 //! Each fault is given with the symptoms that it causes elsewhere, and must be the only finding.
 
 use roomkeeper_backup::ScheduleState;
+use roomkeeper_owner::metrics::FailedRequests;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use super::*;
@@ -184,4 +185,49 @@ fn job_that_fails_on_several_nodes_is_one_problem() {
     let text =
         "The webhook search has been failing on n1, n3 for 3 min: status 503. It last succeeded 10 min ago.";
     cluster.assert_only(Topic::Job, &[1, 3], text);
+}
+
+#[test]
+fn slow_check_is_no_overload_and_hides_none() {
+    let mut cluster = Cluster::with_slow_publishes();
+    let slow = Latency { count: 90, mean_ms: 250.0, slow: 40 };
+    cluster.report(1).checks =
+        [("safety".to_owned(), slow), ("spam".to_owned(), Latency { mean_ms: 4.0, ..slow })].into();
+    cluster.assert_only(Topic::Check, &[1], "The check safety is slow");
+    cluster.report(1).stages.queue.mean_ms = 140.0;
+    assert_eq!(diagnose(&cluster.0)[0].topic, Topic::Overload);
+}
+
+#[test]
+fn failures_for_one_reason_are_one_finding_and_a_problem_while_they_go_on() {
+    let mut cluster = Cluster::new();
+    for (node, command) in [(1, "upload"), (3, "upload"), (3, "download")] {
+        cluster.report(node).failures.push(FailedRequests {
+            command: command.to_owned(),
+            reason: "no storage".to_owned(),
+            count: 4,
+            age_s: 40 * node as u64,
+            is_ongoing: false,
+        });
+    }
+    cluster.assert_only(
+        Topic::Requests,
+        &[1, 3],
+        "no storage. In the last 5 min: 4 `download`, 8 `upload`; the latest 40 s",
+    );
+    assert!(!diagnose(&cluster.0)[0].is_problem);
+    cluster.report(1).failures[0].is_ongoing = true;
+    assert!(diagnose(&cluster.0)[0].is_problem);
+}
+
+#[test]
+fn disk_is_named_before_it_stops_uploads() {
+    let mut cluster = Cluster::new();
+    cluster.report(2).disk_left_bytes = 100;
+    cluster.report(2).upload_reserve_bytes = 200;
+    for (free, is_problem) in [(300, None), (299, Some(false)), (200, Some(false)), (199, Some(true))] {
+        cluster.report(2).disk_free_bytes = free;
+        assert_eq!(diagnose(&cluster.0).first().map(|finding| finding.is_problem), is_problem);
+    }
+    cluster.assert_only(Topic::Files, &[2], "n2's disk is too full for uploads");
 }

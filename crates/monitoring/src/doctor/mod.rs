@@ -8,6 +8,7 @@ mod diagnose;
 mod diagnose_test;
 mod monitor;
 mod report;
+mod requests;
 
 pub use diagnose::{Finding, Topic, diagnose};
 pub use monitor::Monitor;

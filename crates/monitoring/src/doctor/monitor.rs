@@ -1,6 +1,6 @@
 //! Measures a node for the doctor, and collects the reports of all nodes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -18,13 +18,13 @@ use roomkeeper_auth::Role;
 use roomkeeper_backup::Metrics as BackupMetrics;
 use roomkeeper_cluster::{EventKind, Node, Reporter, StageTimes};
 use roomkeeper_owner::Rooms;
-use roomkeeper_telemetry::Times;
+use roomkeeper_telemetry::{JobKind, Times};
 use roomkeeper_types::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ROUTE;
-use super::report::{Examination, HEARD_WITHIN, Link, NodeReport, Port, Report, Stages, millis};
+use super::report::{Examination, HEARD_WITHIN, Latency, Link, NodeReport, Port, Report, Stages, millis};
 
 /// The histograms are read at this interval, and reports cover the time since the oldest reading that is kept.
 const READING_INTERVAL: Duration = Duration::from_secs(5);
@@ -35,8 +35,34 @@ const DISK_TEST_MAX: Duration = Duration::from_millis(1_200);
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// A node's publish times and their stages at one moment.
-type Reading = (Times, StageTimes);
+/// A node's histograms at one moment.
+#[derive(Clone)]
+struct Reading {
+    publish: Times,
+    stages: StageTimes,
+    checks: BTreeMap<String, Times>,
+}
+
+impl Reading {
+    fn stages_since(&self, then: &Self) -> Stages {
+        Stages {
+            publish: self.publish.since(&then.publish).into(),
+            queue: self.stages.queue.since(&then.stages.queue).into(),
+            commit: self.stages.commit.since(&then.stages.commit).into(),
+            sync: self.stages.sync.since(&then.stages.sync).into(),
+            apply: self.stages.apply.since(&then.stages.apply).into(),
+        }
+    }
+
+    fn checks_since(&self, then: &Self) -> BTreeMap<String, Latency> {
+        let since = |(name, now): (&String, &Times)| {
+            // A check that was removed and added again counts from zero.
+            let earlier = then.checks.get(name).filter(|earlier| earlier.count() <= now.count());
+            (name.clone(), Latency::from(earlier.map_or_else(|| now.clone(), |earlier| now.since(earlier))))
+        };
+        self.checks.iter().map(since).collect()
+    }
+}
 
 /// Measures one node.
 pub struct Monitor {
@@ -79,7 +105,11 @@ impl Monitor {
     }
 
     fn read(&self) -> Reading {
-        (self.rooms.metrics().publish_times(), self.node.stage_times())
+        Reading {
+            publish: self.rooms.metrics().publish_times(),
+            stages: self.node.stage_times(),
+            checks: self.node.jobs().times(JobKind::Check),
+        }
     }
 
     fn keep_reading(&self) {
@@ -88,20 +118,6 @@ impl Monitor {
             readings.pop_front();
         }
         readings.push_back(self.read());
-    }
-
-    fn recent_stages(&self) -> Stages {
-        let oldest = self.readings.lock().front().cloned();
-        let ((publish, now), Some((publish_then, then))) = (self.read(), oldest) else {
-            return Stages::default();
-        };
-        Stages {
-            publish: publish.since(&publish_then).into(),
-            queue: now.queue.since(&then.queue).into(),
-            commit: now.commit.since(&then.commit).into(),
-            sync: now.sync.since(&then.sync).into(),
-            apply: now.apply.since(&then.apply).into(),
-        }
     }
 
     async fn measure(&self) -> Report {
@@ -114,8 +130,13 @@ impl Monitor {
         // After the disk test, which a pause may have lengthened.
         let counts = self.node.counts();
         let expires = self.node.connections().encryption().expires();
+        let oldest = self.readings.lock().front().cloned();
+        let now = self.read();
+        let then = oldest.as_ref().unwrap_or(&now);
         Report {
-            stages: self.recent_stages(),
+            stages: now.stages_since(then),
+            checks: now.checks_since(then),
+            failures: self.rooms.metrics().failures.recent(),
             jobs: self.node.jobs().statuses(),
             disk_error: disk.as_ref().err().map(ToString::to_string),
             disk_test_ms: disk.ok().flatten().map(millis),
@@ -128,6 +149,12 @@ impl Monitor {
                 .map(|at| at.duration_since(SystemTime::now()).unwrap_or_default().as_secs()),
             disk_size_bytes: counts.disk.size,
             disk_left_bytes: counts.disk.free.saturating_sub(counts.disk.reserve),
+            disk_free_bytes: counts.disk.free,
+            upload_reserve_bytes: if self.rooms.file_store().is_none() {
+                self.node.upload_reserve()
+            } else {
+                0
+            },
             backup: self.backups.state(&self.node),
             warnings: self.node.resource_warnings(),
             reload: self.reload.lock().clone(),

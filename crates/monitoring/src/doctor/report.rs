@@ -1,9 +1,11 @@
 //! What nodes report about themselves. It is JSON between nodes too, so later releases can add fields.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use roomkeeper_backup::ScheduleState;
 use roomkeeper_cluster::RoundTrip;
+use roomkeeper_owner::metrics::FailedRequests;
 use roomkeeper_telemetry::{JobStatus, Times};
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -63,6 +65,10 @@ pub enum Port {
 pub struct Report {
     /// The times of about the last minute.
     pub stages: Stages,
+    /// The times of each check's requests in about the last minute.
+    pub checks: BTreeMap<String, Latency>,
+    /// The requests that failed through no fault of their clients.
+    pub failures: Vec<FailedRequests>,
     /// Its background jobs.
     pub jobs: Vec<JobStatus>,
     /// The median time to write and sync a small file just now. `None`: the test failed or did not end.
@@ -85,6 +91,10 @@ pub struct Report {
     pub disk_size_bytes: u64,
     /// What it can still store before it refuses writes.
     pub disk_left_bytes: u64,
+    /// The free space of its disk.
+    pub disk_free_bytes: u64,
+    /// Embedded uploads stop when less is free. 0 if new files go to S3.
+    pub upload_reserve_bytes: u64,
     /// Its schedule of backups, if it has one.
     pub backup: Option<ScheduleState>,
     /// Trouble with disk space or certificates, in words.

@@ -3,6 +3,7 @@
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::check_uploader;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{
     Act, Command, NewUpload, Outcome, Piece, PieceContent, Upload, UploadError, UploadLimits, UploadStep,
     read,
@@ -15,14 +16,12 @@ use super::write::unexpected;
 use crate::customers::Reservation;
 use crate::errors;
 use crate::files::{Answer, FilePlace, NewObject, Parcel, Request, Step, UploadState};
+use crate::host::View;
 use crate::metrics::Limit;
 
 /// The unattached uploads of one user in one shard, and their embedded bytes.
 const UPLOADS_PER_USER: u32 = 100;
 const EMBEDDED_BYTES_PER_USER: u64 = 100 << 20;
-/// Embedded uploads leave this part of the disk to messages and scrubs, or this much above the reserve if that is less.
-const FREE_DISK_PART: u64 = 5;
-const FREE_BYTES_MAX: u64 = 8 << 30;
 
 /// One upload of one client.
 #[derive(Clone, Copy)]
@@ -81,7 +80,7 @@ impl LocalRoom {
         let FilePlace { key, folder } = self.rooms.new_file_place(self.owned.shard());
         let limits = self.upload_limits();
         // A repeated creation stores nothing, so no limit may refuse it.
-        let reservation = if self.received(target).await?.is_some() {
+        let reservation = if self.find_upload(target).await?.is_some() {
             Reservation::default()
         } else if size > limits.file_bytes {
             return Err(errors::upload(UploadError::TooLarge { max: limits.file_bytes }));
@@ -100,15 +99,14 @@ impl LocalRoom {
         uploaded(self.submit_upload(target, UploadStep::Begin(new), deadline, reservation).await?)
     }
 
-    /// The bytes that the upload has. `None`: it does not exist.
-    async fn received(&self, target: Target<'_>) -> Result<Option<u64>, Error> {
+    async fn find_upload(&self, target: Target<'_>) -> Result<Option<FileRow>, Error> {
         let view = self.current_view().await?;
         let Some(life) = self.find_in(&view, target.life).await?.map(|room| room.life) else {
             return Ok(None);
         };
         let user = target.identity.user().clone();
         let id = target.id;
-        self.read(&view, move |view| Ok(read::upload(view, life, &user, id)?.map(|file| file.received))).await
+        self.read(&view, move |view| read::upload(view, life, &user, id)).await
     }
 
     fn upload_limits(&self) -> UploadLimits {
@@ -123,15 +121,30 @@ impl LocalRoom {
     }
 
     pub(super) fn check_disk(&self) -> Result<(), Error> {
-        let disk = self.rooms.host.disk_usage();
-        if disk.free >= (disk.size / FREE_DISK_PART).min(disk.reserve.saturating_add(FREE_BYTES_MAX)) {
+        let Some(node) = self.rooms.host.replica_without_upload_space(self.owned.shard()) else {
+            return Ok(());
+        };
+        self.rooms.metrics.limited(Limit::UploadDisk);
+        let text = format!(
+            "the disk of {node} is nearly full, so the room takes no files: an operator has to free space, or set files.place"
+        );
+        Err(Error::new(ErrorCode::Unavailable, text))
+    }
+
+    /// Refuses an embedded piece that would take its shard beyond the limit. The pieces in flight may exceed it.
+    async fn check_shard(&self, target: Target<'_>, piece: &Piece) -> Result<(), Error> {
+        let max = self.rooms.config().files.shard_max_bytes;
+        let used = self.read(&self.owned.view(), read::embedded_bytes::<View>).await?;
+        if used + piece.size() <= max {
             return Ok(());
         }
-        self.rooms.metrics.limited(Limit::UploadDisk);
-        Err(Error::new(
-            ErrorCode::Unavailable,
-            "the disk of the room's owner is nearly full, so it takes no files: an operator has to free space, or set files.place",
-        ))
+        match self.find_upload(target).await? {
+            Some(file) if !file.is_reserved && piece.position == file.received => {
+                Err(errors::upload(UploadError::ShardFull { max }))
+            }
+            // The log adds nothing to the count.
+            Some(_) | None => Ok(()),
+        }
     }
 
     async fn append_piece(
@@ -142,9 +155,11 @@ impl LocalRoom {
     ) -> Result<UploadState, Error> {
         self.wait_until_paid(target.identity, deadline).await?;
         let position = piece.position;
-        let is_stored =
-            async { self.received(target).await.map(|bytes| bytes.is_some_and(|it| position < it)) };
-        let reservation = self.admit_upload_piece(target.identity, piece.size(), is_stored).await?;
+        let size = piece.size();
+        let is_stored = async {
+            self.find_upload(target).await.map(|file| file.is_some_and(|it| position < it.received))
+        };
+        let reservation = self.admit_upload_piece(target.identity, size, is_stored).await?;
         let permit = match &piece.content {
             PieceContent::Embedded(bytes) => {
                 self.check_disk()?;
@@ -157,9 +172,15 @@ impl LocalRoom {
             }
             PieceContent::Object { .. } => None,
         };
+        if permit.is_some() {
+            self.check_shard(target, &piece).await?;
+        }
         let object = matches!(piece.content, PieceContent::Object { .. }).then(|| piece.clone());
         let outcome =
             self.submit_upload(target, UploadStep::Append(piece), deadline, (reservation, permit)).await?;
+        if matches!(outcome, Outcome::Uploaded { duplicate: false, .. }) {
+            self.rooms.customers.note_upload(&self.name, target.identity.user(), size);
+        }
         if let Outcome::Uploaded { life, duplicate: true, .. } = outcome
             && let Some(object) = object
         {

@@ -3,6 +3,7 @@
 //! Each counter is an atomic at a fixed position, so a message takes no lock and no look-up by label. Rooms and users are never
 //! labels here, because there may be millions of them.
 
+mod failures;
 mod publish_times;
 mod table;
 
@@ -17,6 +18,7 @@ use roomkeeper_telemetry::Times;
 use roomkeeper_types::NodeId;
 
 use crate::label;
+pub use failures::{FailedRequests, Failures};
 use publish_times::PublishTimes;
 pub use publish_times::ServedBy;
 use table::Answers;
@@ -121,7 +123,7 @@ label! {
         FileTransfers = "file_transfers",
         /// An embedded piece waited too long for its turn: no setting.
         UploadQueue = "upload_queue",
-        /// An embedded upload found the disk nearly full.
+        /// An embedded upload found a replica's disk nearly full.
         UploadDisk = "upload_disk",
     }
 }
@@ -164,6 +166,8 @@ impl From<&QuotaError> for Limit {
 #[derive(Debug)]
 pub struct Metrics {
     answers: Answers,
+    /// The errors that are not the fault of clients.
+    pub failures: Failures,
     publish_duration: PublishTimes,
     messages_published: Counter,
     pub(crate) messages_delivered: Counter,
@@ -182,8 +186,10 @@ pub struct Metrics {
 
 impl Metrics {
     pub(crate) fn new(me: NodeId, fan_out: FanOut) -> Self {
+        let answers = Answers::default();
         Self {
-            answers: Answers::default(),
+            failures: Failures::new(answers.clone()),
+            answers,
             publish_duration: PublishTimes::new(me, &PUBLISH_BOUNDS),
             messages_published: Counter::default(),
             messages_delivered: Counter::default(),
@@ -202,6 +208,8 @@ impl Metrics {
         let help = "Commands answered, by result. A relayed command counts on both nodes. `refused_there`: relayed over HTTP and refused \
                     by the other node; `unreadable`: a frame without a command";
         registry.register("commands", help, self.answers.clone());
+        let help = "Requests that failed through no fault of their client. Each counts on one node, and `roomkeeper doctor` has the reasons";
+        registry.register("failed_requests", help, self.failures.totals());
         let help = "Time from the arrival of a publish to its reply, by the room's owner. `none`: no owner was found in time";
         registry.register_with_unit("publish_duration", help, Unit::Seconds, self.publish_duration.clone());
         let help = "New messages stored or held in rooms owned here. The sum over all nodes counts each message once";

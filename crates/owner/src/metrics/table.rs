@@ -113,6 +113,10 @@ pub enum Asked {
     Download,
     /// Input that was not a command.
     Unreadable,
+    /// The opening of a socket, an event stream or a connection over HTTP.
+    Connect,
+    /// Tokens of an identity provider.
+    SignIn,
 }
 
 /// How it was answered.
@@ -129,19 +133,21 @@ pub enum Outcome {
 }
 
 impl Asked {
-    const COUNT: usize = CommandKind::ALL.len() + 5;
+    const COUNT: usize = CommandKind::ALL.len() + 7;
 
-    fn all() -> impl Iterator<Item = Self> {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
         CommandKind::ALL.iter().map(|kind| Self::Command(*kind)).chain([
             Self::Room,
             Self::Cursor,
             Self::Upload,
             Self::Download,
             Self::Unreadable,
+            Self::Connect,
+            Self::SignIn,
         ])
     }
 
-    fn index(self) -> usize {
+    pub(super) fn index(self) -> usize {
         match self {
             Self::Command(kind) => kind as usize,
             Self::Room => CommandKind::ALL.len(),
@@ -149,10 +155,12 @@ impl Asked {
             Self::Upload => CommandKind::ALL.len() + 2,
             Self::Download => CommandKind::ALL.len() + 3,
             Self::Unreadable => CommandKind::ALL.len() + 4,
+            Self::Connect => CommandKind::ALL.len() + 5,
+            Self::SignIn => CommandKind::ALL.len() + 6,
         }
     }
 
-    fn value(self) -> &'static str {
+    pub(super) fn value(self) -> &'static str {
         match self {
             Self::Command(kind) => kind.name(),
             Self::Room => "room",
@@ -160,6 +168,8 @@ impl Asked {
             Self::Upload => "upload",
             Self::Download => "download",
             Self::Unreadable => "unreadable",
+            Self::Connect => "connect",
+            Self::SignIn => "sign_in",
         }
     }
 }
@@ -198,6 +208,10 @@ pub(crate) struct Answers(Arc<[Counter]>);
 impl Answers {
     pub(crate) fn count(&self, asked: Asked, outcome: Outcome) {
         self.cell(asked, outcome).inc();
+    }
+
+    pub(super) fn total(&self, asked: Asked) -> u64 {
+        Outcome::all().map(|outcome| self.cell(asked, outcome).get()).sum()
     }
 
     fn cell(&self, asked: Asked, outcome: Outcome) -> &Counter {

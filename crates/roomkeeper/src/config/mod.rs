@@ -218,11 +218,11 @@ settings! {
         /// Interval between heartbeats from a shard's owner to its replicas. A replica gets its next heartbeat once it has
         /// answered the last one, or after 2 s.
         shard_heartbeat: Time => shard.heartbeat,
-        /// Minimum time without a heartbeat before a shard's replicas elect a new owner. This is the fallback if pings do not
-        /// trigger a failover.
+        /// Shortest election timeout of a shard's replicas. Each picks a random one up to raft.shard_election_max, so that they do
+        /// not all campaign at once. This is the fallback if pings do not trigger a failover.
         shard_election_min: Time => shard.election_min,
-        /// Maximum time without a heartbeat before an election. Each replica picks a random timeout in this range, so that they
-        /// do not all campaign at once.
+        /// Longest election timeout. After the last heartbeat, a replica first waits this long for the owner's lease, and then for its
+        /// own timeout: 3 to 4 s in all by default.
         shard_election_max: Time => shard.election_max,
         /// Like raft.shard_heartbeat, for meta, the group that stores nodes and placement.
         meta_heartbeat: Time => meta.heartbeat,

@@ -218,6 +218,9 @@ pub(crate) fn summary(picture: &Picture) -> String {
              be lost (`roomkeeper invite` or `roomkeeper node join`, or `roomkeeper node drain N --undo`)"
         );
     }
+    if picture.is_whole() && picture.nodes.iter().any(|node| !node.warnings.is_empty()) {
+        text += "; see the warnings above";
+    }
     let mut gaps = picture.survival.iter().flat_map(|survival| &survival.gaps);
     if picture.is_whole() && gaps.any(SurvivalGap::degrades) {
         text += "; one failure could stop it";

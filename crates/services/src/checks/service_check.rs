@@ -55,6 +55,7 @@ impl ServiceCheck {
         let begun = Instant::now();
         let answered = timeout(Duration::from_millis(timeout_ms), self.request(room, from, messages)).await;
         self.metrics.duration.observe(begun.elapsed());
+        self.job.observe(begun.elapsed());
         match answered {
             Ok(Ok(reasons)) => self.succeed(reasons),
             Ok(Err(failure)) => self.fail(failure, messages.len()),

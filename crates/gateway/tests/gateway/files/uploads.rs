@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime};
 use http::Method;
 use roomkeeper_objects::FileStore;
 use roomkeeper_owner::folder_prefix;
-use roomkeeper_owner::host::DiskUsage;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -262,14 +261,19 @@ async fn full_storage_refuses_new_uploads_but_not_a_repeated_creation() {
     let ann = User::named(&node.url, "ann");
     let id = uuid();
     assert_eq!(ann.create(&id, 9).await.status, 201);
+    let other = uuid();
+    assert_eq!(ann.create(&other, 9).await.status, 201, "an empty upload takes no space");
+    assert_eq!(ann.patch(&other, 0, "123456789").await.status, 204);
     assert_refused(&ann.create(&uuid(), 2).await, 413, "too_large");
+    assert_refused(&ann.patch(&id, 0, "xy").await, 413, "too_large");
 
-    *node.node.disk.lock() = DiskUsage { size: 100, free: 19, reserve: 1 };
+    *node.node.full_replica.lock() = Some(roomkeeper_types::NodeId(2));
     assert_refused(&ann.create(&uuid(), 1).await, 503, "unavailable");
     assert_refused(&ann.patch(&id, 0, "x").await, 503, "unavailable");
     assert_eq!(ann.create(&id, 9).await.status, 201);
-    *node.node.disk.lock() = DiskUsage { size: 1 << 40, free: 20 << 30, reserve: 10 << 30 };
-    assert_eq!(ann.create(&uuid(), 1).await.status, 201, "a large disk needs no fifth of its space");
+    assert_eq!(node.scrape().value(r#"failed_requests_total{command="upload"}"#), 4.0);
+    let map = node.rest().send(Method::GET, "/v1/cluster", "").await.body;
+    assert!(map["warnings"].to_string().contains("the disk of n2 is nearly full"), "{map}");
     node.rooms.use_file_store(FileStore::in_memory());
     ann.upload("in S3, whatever the disk and the shard have").await;
 }

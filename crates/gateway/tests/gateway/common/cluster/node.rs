@@ -10,8 +10,8 @@ use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
 use roomkeeper_owner::Hub;
 use roomkeeper_owner::host::{
-    ClusterMap, Completion, DiskUsage, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner,
-    Ownership, Route, SubmitError, Tenure, View,
+    ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
+    Route, SubmitError, Tenure, View,
 };
 use roomkeeper_room::Command;
 use roomkeeper_types::{
@@ -36,15 +36,15 @@ pub(crate) struct FakeNode {
     sparse: Arc<AtomicBool>,
     /// Written while a backup pauses its outbox.
     pub(crate) outbox_pause: Arc<tokio::sync::RwLock<()>>,
-    pub(crate) disk: Arc<Mutex<DiskUsage>>,
+    pub(crate) full_replica: Arc<Mutex<Option<NodeId>>>,
     pub(crate) is_isolated: Arc<AtomicBool>,
 }
 
 impl FakeNode {
     /// A node that believes the truth.
     pub(super) fn new(cluster: Cluster, identity: Identity) -> Self {
-        let (believes, sparse, outbox_pause, disk) = Default::default();
-        Self { cluster, identity, believes, sparse, outbox_pause, disk, is_isolated: Arc::default() }
+        let (believes, sparse, outbox_pause, full_replica) = Default::default();
+        Self { cluster, identity, believes, sparse, outbox_pause, full_replica, is_isolated: Arc::default() }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -81,8 +81,8 @@ impl Host for FakeNode {
         &self.identity
     }
 
-    fn disk_usage(&self) -> DiskUsage {
-        *self.disk.lock()
+    fn replica_without_upload_space(&self, _: ShardId) -> Option<NodeId> {
+        *self.full_replica.lock()
     }
 
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
