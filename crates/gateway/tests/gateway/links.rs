@@ -155,6 +155,47 @@ async fn short_reply_overtakes_a_long_one_of_another_client() {
     assert!(short * 2 < begun.elapsed(), "{short:?} of {:?}", begun.elapsed());
 }
 
+/// Stores 4.8 MB in the room `a`, and returns their offsets.
+fn burst(cluster: &Cluster) -> Vec<u64> {
+    for _ in 0..80 {
+        cluster.append(cluster.shard_of("a"), "a", json!("x".repeat(60_000)));
+    }
+    (1..=80).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn quiet_room_passes_a_busy_one_of_any_shard_on_a_slow_link() {
+    let (cluster, _owner, gate, relay) = relayed(async |url: &str| Gate::slow(url, 250_000).await).await;
+    let _busy = joined(&relay, "ann").await;
+    let mut bob = relay.client("/v1/ws?user=bob").await;
+    burst(&cluster);
+    for shares_shard in [true, false] {
+        let mut names = (0..100).map(|number| format!("quiet{number}"));
+        let room =
+            names.find(|room| (cluster.shard_of(room) == cluster.shard_of("a")) == shares_shard).unwrap();
+        bob.ok("join", json!({ "room": room })).await;
+        let before = gate.back.passed();
+        cluster.append(cluster.shard_of(&room), &room, json!("hello"));
+        assert_eq!(bob.offsets(1).await, [1]);
+        let ahead = gate.back.passed() - before;
+        assert!(ahead < 1_000_000, "{ahead} bytes came first");
+    }
+    assert!(gate.back.passed() < 4_000_000, "the burst is over");
+}
+
+#[tokio::test(start_paused = true)]
+async fn window_of_a_distant_link_grows_with_a_burst() {
+    let round_trip = Duration::from_millis(100);
+    let (cluster, _owner, gate, relay) = relayed(async |url: &str| Gate::before(url).await).await;
+    gate.back.set_latency(round_trip);
+    let mut ann = joined(&relay, "ann").await;
+    let begun = Instant::now();
+    let offsets = burst(&cluster);
+    assert_eq!(ann.offsets(offsets.len()).await, offsets);
+    // The first window would need 73.
+    assert!(begun.elapsed() < round_trip * 40, "{:?}", begun.elapsed());
+}
+
 #[tokio::test(start_paused = true)]
 async fn last_command_of_a_client_that_closes_reaches_the_owner() {
     let (_cluster, owner, gate, relay) = relayed(Gate::before).await;
