@@ -6,7 +6,7 @@ use roomkeeper_owner::Rooms;
 
 use crate::draining::Draining;
 use crate::isolation::Isolation;
-use crate::limits::PublishBudget;
+use crate::limits::{PublishBudget, SocketTurns};
 use crate::mirrors::Mirrors;
 use crate::summaries::Summaries;
 use crate::tenures::Tenures;
@@ -15,6 +15,7 @@ use crate::tenures::Tenures;
 pub struct ClientNode {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) publishes: PublishBudget,
+    pub(crate) turns: SocketTurns,
     pub(crate) draining: Draining,
     pub(crate) isolation: Isolation,
     /// Fan-out for the subscriptions that outlast an owner.
@@ -35,6 +36,7 @@ impl ClientNode {
         let publishes = PublishBudget::new(rooms.config().max_pipelined_publishes);
         Arc::new(Self {
             publishes,
+            turns: SocketTurns::default(),
             draining: Draining::default(),
             isolation,
             mirrors: Mirrors::new(rooms.clone()),

@@ -127,7 +127,7 @@ pub struct Tuning {
     pub restore_after: Duration,
     /// Minimum time between two shards that an owner gives back.
     pub restore_interval: Duration,
-    /// Commands that wait at a shard's owner; beyond that, submitters wait.
+    /// Commands that wait at a shard's owner, where a batch counts each of its messages; beyond that, submitters wait.
     pub queue_commands_max: usize,
     /// Bytes of the commands that wait at a shard's owner.
     pub queue_bytes_max: u32,

@@ -7,7 +7,7 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
-use roomkeeper_types::{RoomName, ShardId};
+use roomkeeper_types::{RoomName, ShardId, UserId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::GatewayConfig;
@@ -88,6 +88,8 @@ pub struct Call<'a> {
     pub is_read: bool,
     /// The turn of a read that waits for admission.
     pub priority: Priority,
+    /// The user in whose name it waits there.
+    pub user: Option<&'a UserId>,
     /// An ownership that has failed already, so that a newer one is preferred.
     pub stale: Option<Tenure>,
     /// The shard that held the room, if the caller knows. That saves asking where the room is.
@@ -105,6 +107,7 @@ impl<'a> Call<'a> {
             is_repeatable: false,
             is_read: false,
             priority: Priority::High,
+            user: None,
             stale: None,
             shard: None,
         }
@@ -158,13 +161,13 @@ impl Rooms {
         L: Future<Output = Result<T, E>>,
         R: Future<Output = Relayed<T>>,
     {
-        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, priority, .. } = call;
+        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, priority, user, .. } = call;
         let attempts = async {
             let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
-                true => {
-                    Box::pin(self.admit_read(name, priority, &mut deadline)).await.map_err(Error::from)?
-                }
+                true => Box::pin(self.admit_read(name, priority, user, &mut deadline))
+                    .await
+                    .map_err(Error::from)?,
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };
@@ -235,10 +238,11 @@ impl Rooms {
         &self,
         room: &RoomName,
         priority: Priority,
+        user: Option<&UserId>,
         deadline: &mut Deadline,
     ) -> Result<Option<Slot>, Exceeded> {
         let Some(queue) = self.read_queue(room, *deadline).await else { return Ok(None) };
-        deadline.queue(queue.enter(priority)).await.map(Some).ok_or_else(|| queue.refuse())
+        deadline.queue(queue.enter(priority, user.cloned())).await.map(Some).ok_or_else(|| queue.refuse())
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

@@ -98,7 +98,14 @@ impl Rooms {
                 self.peers.file_step(&owner, (name, identity), request.encode(), deadline.reply).await;
             relayed.map(|answer| answer.and_then(|encoded| Parcel::<Answer>::decode(&encoded)))
         };
-        let call = Call { is_relayed, is_repeatable: true, is_read, priority, ..Call::new(name, deadline) };
+        let call = Call {
+            is_relayed,
+            is_repeatable: true,
+            is_read,
+            priority,
+            user: Some(identity.user()),
+            ..Call::new(name, deadline)
+        };
         // Boxed, because each transfer has this future in several places.
         let failure = match Box::pin(self.call(call, local, remote)).await {
             Ok(Ok(answer)) => return Ok(answer),

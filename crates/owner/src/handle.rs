@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Commit, CommitOk, Error, Join, JoinOk, Publish, Reply};
 use roomkeeper_room::Outcome;
@@ -16,7 +16,7 @@ use crate::customers::{Denial, Reservation};
 use crate::errors;
 use crate::fanout::MemberId;
 use crate::host::{Completion, Owned, Sequence};
-use crate::limits::{Exceeded, Payer, QueueShare, Turn, needs_turn};
+use crate::limits::{Exceeded, Payer, Turn, needs_turn};
 use crate::local::{LocalRoom, Waiter};
 use crate::metrics::Limit;
 use crate::subscription::{Opened, Recipient, Subscription};
@@ -25,8 +25,6 @@ use crate::subscription::{Opened, Recipient, Subscription};
 pub struct RoomHandle {
     /// Shared with publishes in flight.
     room: Arc<LocalRoom>,
-    /// Kept from the first publish on, so that later ones take no lock that the node shares.
-    share: Option<QueueShare>,
 }
 
 /// What a publish holds of the owner's limits. Keep it until the log has decided, even if the sender was told `timeout` before.
@@ -59,7 +57,7 @@ pub struct Proposal {
 
 impl From<LocalRoom> for RoomHandle {
     fn from(room: LocalRoom) -> Self {
-        Self { room: Arc::new(room), share: None }
+        Self { room: Arc::new(room) }
     }
 }
 
@@ -101,7 +99,7 @@ impl RoomHandle {
         }
     }
 
-    /// Hands a publish to the room's checks, or to the shard. Waits while their queue or the user's share of it is full.
+    /// Hands a publish to the room's checks, or to the shard. Waits while their queue is full.
     pub async fn publish(
         &mut self,
         identity: &Identity,
@@ -124,12 +122,7 @@ impl RoomHandle {
             // Boxed, because it is rare and large.
             return Box::pin(self.room.enter_checks(identity, command(publish), waiter)).await;
         }
-        if self.share.is_none() {
-            self.share = self.room.rooms.limiter.queue_share(self.room.owned.shard(), identity.user());
-        }
-        let place = OptionFuture::from(self.share.as_ref().map(|share| share.enter(&publish))).await;
         let done = Completion::new(move |outcome| {
-            drop(place);
             reply(outcome.map_err(|error| errors::unsubmitted(&error)));
         });
         self.room

@@ -16,7 +16,7 @@ use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_relay::{FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::{RoomName, ShardId};
+use roomkeeper_types::{RoomName, ShardId, UserId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -245,7 +245,25 @@ impl Rooms {
         &self,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
-        match tokio::time::timeout(self.config().command_timeout, self.reads.wait(read)).await {
+        self.read_rows_as(None, read).await
+    }
+
+    /// The same in a user's turn.
+    pub(crate) async fn read_rows_for<T: Send + 'static>(
+        &self,
+        user: &UserId,
+        read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, Error> {
+        self.read_rows_as(Some(user.clone()), read).await
+    }
+
+    /// `None` is the node's own account.
+    pub(crate) async fn read_rows_as<T: Send + 'static>(
+        &self,
+        user: Option<UserId>,
+        read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, Error> {
+        match tokio::time::timeout(self.config().command_timeout, self.reads.wait_for(user, read)).await {
             Ok(rows) => rows.map_err(|error| errors::unreadable(&error)),
             Err(_) => Err(errors::timed_out()),
         }

@@ -12,6 +12,7 @@ use serde_json::Value;
 const MAY_USE: &[(&str, &str)] = &[
     ("sabotage", ""),
     ("model", ""),
+    ("fair", ""),
     ("types", ""),
     ("text", ""),
     ("platform", ""),
@@ -39,7 +40,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("planner", "types protocol ring consensus meta"),
     (
         "cluster",
-        "types sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform",
+        "types fair sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform",
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types text ring room export objects storage consensus meta cluster platform"),
@@ -48,9 +49,9 @@ const MAY_USE: &[(&str, &str)] = &[
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
     (
         "owner",
-        "types sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
+        "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
     ),
-    ("client-node", "types sabotage telemetry protocol auth room net objects identity relay owner"),
+    ("client-node", "types fair sabotage telemetry protocol auth room net objects identity relay owner"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity owner outbound"),
     (
         "gateway",

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
 use crate::client::{Claim, Client, Responder, units};
+use crate::limits::Step;
 
 /// The requests that a transport has decoded.
 pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
@@ -20,11 +21,12 @@ pub(super) struct Inbox<'c> {
     client: &'c Arc<Client>,
     /// Read, but not admitted yet.
     parked: Option<Received>,
+    step: Step,
 }
 
 impl<'c> Inbox<'c> {
     pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>) -> Self {
-        Self { requests, client, parked: None }
+        Self { requests, client, parked: None, step: Step::default() }
     }
 
     /// The next command, once its units are free. Until then nothing more is read, which holds up a client that does not read its
@@ -40,6 +42,10 @@ impl<'c> Inbox<'c> {
                     return Ok(admitted);
                 }
             }
+            if self.step.is_over() {
+                // Boxed, because an idle client's task is as large as its largest future.
+                Box::pin(self.client.node.turns.take(self.client.user(), &mut self.step)).await;
+            }
             match self.requests.next().await.ok_or(Ended::Gone)? {
                 Ok(received) => self.parked = Some(received),
                 Err(refusal) => {
@@ -51,8 +57,10 @@ impl<'c> Inbox<'c> {
     }
 
     /// The command of a frame that has its units. `None`: it is not a command, or exceeds a limit, and is answered.
-    fn limit(&self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
+    fn limit(&mut self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
         let now = Instant::now();
+        let messages = received.request.as_ref().map_or(0, |request| request.command.properties().messages);
+        self.step.count(messages, received.bytes, now);
         let client = self.client;
         let responder = |id, kind, charge| {
             let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply(charge) };

@@ -2,6 +2,8 @@
 
 mod backlog;
 mod checked;
+mod turns;
 
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};
+pub(crate) use turns::{SocketTurns, Step};

@@ -78,7 +78,11 @@ impl Pipeline {
                 // The connection's own units bound these.
                 ReplySize::Page => (None, None),
             };
-            (value, OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority))).await)
+            (
+                value,
+                OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority, Some(client.user()))))
+                    .await,
+            )
         };
         let holds_up = async {
             if !client.is_bound {
@@ -113,7 +117,7 @@ pub(super) async fn admit_resumption(client: &Client, room: &RoomName) -> Result
     let Some(queue) = client.rooms.read_queue(room, deadline).await else { return Ok(None) };
     let entering = async {
         let _queued = client.reads.joins.acquire().await;
-        queue.enter(Priority::Low).await
+        queue.enter(Priority::Low, Some(client.user())).await
     };
     deadline.queue(entering).await.map(Some).ok_or_else(|| queue.refuse().into())
 }

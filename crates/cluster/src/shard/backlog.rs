@@ -26,6 +26,10 @@ impl<J: AsRef<Command>> Backlog<J> {
         self.jobs.is_empty()
     }
 
+    pub(super) fn front(&self) -> Option<&J> {
+        self.jobs.front()
+    }
+
     pub(super) fn share(&self) -> usize {
         self.share
     }
@@ -40,7 +44,7 @@ impl<J: AsRef<Command>> Backlog<J> {
         self.jobs.push_back(job);
     }
 
-    pub(super) fn push_front(&mut self, job: J) {
+    fn push_front(&mut self, job: J) {
         self.count(&job);
         self.jobs.push_front(job);
     }

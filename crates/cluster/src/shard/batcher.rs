@@ -1,16 +1,15 @@
 //! Batches commands for a shard's log: one batch is in flight while the next one collects.
 //!
-//! A batch is whatever queued while the one before it was on its way, or on a busy node its whole [round](super::rounds). Only a batch
+//! The [`Schedule`] chooses a batch from what queued while the one before it was on its way, or on a busy node during its whole [round](super::rounds). Only a batch
 //! of nothing but [lazy](Completion::lazy) commands waits for more.
 //!
-//! Commands of one caller keep their order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every
+//! A sender's commands for a room keep their order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every
 //! command that was submitted before that was known ends in the same way. So a client that sends them again in order has them
 //! stored in order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
 //! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::completion::Sequence) covers that.
 //!
 //! Commands that an entry defers wait in the [`Backlog`]. Only commands of other rooms overtake them.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,19 +17,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
+use roomkeeper_fair::{FairPermit, FairSemaphore};
 use roomkeeper_meta::{Format, MetaState};
 use roomkeeper_room::{Batch, Command, Outcome, Refusal, Rules, UploadStep};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Tuning;
 use crate::shard::backlog::Backlog;
 use crate::shard::completion::Completion;
+use crate::shard::cost::Size;
 use crate::shard::erased::ErasedUsers;
 use crate::shard::ownership::SubmitError;
+use crate::shard::schedule::{Account, Schedule, Waiting};
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
@@ -38,6 +40,8 @@ use roomkeeper_detector::Stamps;
 const GRACE: Duration = Duration::from_millis(500);
 /// How long a lazy command waits for an entry that it can share.
 const LAZY_WAIT: Duration = Duration::from_millis(250);
+/// An account may exceed a full queue by this part of it, so a light user never waits for a place.
+const OVERDRAFT_PART: u32 = 256;
 
 /// A shard's group as its owner uses it.
 pub(crate) trait ShardGroup: Send + Sync + 'static {
@@ -61,13 +65,34 @@ impl ShardGroup for Group {
 /// The sending end: takes commands. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Queue {
-    jobs: mpsc::Sender<Job>,
-    /// One permit per byte that waits.
-    bytes: Arc<Semaphore>,
-    bytes_max: u32,
+    /// `places` bounds it.
+    jobs: mpsc::UnboundedSender<Job>,
+    places: Places,
     verdicts: Arc<Verdicts>,
     pub(super) erased: Arc<ErasedUsers>,
     turn: Turn,
+}
+
+/// Bounds the bytes and the items that wait.
+#[derive(Clone)]
+struct Places {
+    bytes: FairSemaphore<Account>,
+    /// An item counts as at least this many bytes.
+    item_bytes: usize,
+}
+
+impl Places {
+    fn new(tuning: &Tuning) -> Self {
+        let bytes = tuning.queue_bytes_max;
+        Self {
+            bytes: FairSemaphore::new(bytes).with_overdraft(bytes / OVERDRAFT_PART),
+            item_bytes: bytes as usize / tuning.queue_commands_max,
+        }
+    }
+
+    fn permits(&self, size: Size) -> u32 {
+        u32::try_from(size.bytes.max(size.items * self.item_bytes)).unwrap_or(u32::MAX)
+    }
 }
 
 /// Held while a batch is in flight: the holder knows that none is, and that none will start. All ownerships of a replica share it,
@@ -77,16 +102,23 @@ pub(crate) type Turn = Arc<tokio::sync::Mutex<()>>;
 /// One command on its way.
 struct Job {
     command: Command,
+    size: Size,
     done: Pending,
     generation: u64,
     submitted: Instant,
     /// Its share of the queue, until it is proposed.
-    _bytes: Option<OwnedSemaphorePermit>,
+    _place: FairPermit<Account>,
 }
 
 impl Job {
     fn is_lazy(&self) -> bool {
         self.done.0.as_ref().is_some_and(Completion::is_lazy)
+    }
+
+    /// Whether no failure has been known since it was submitted.
+    fn is_current(&self, verdicts: &Verdicts) -> bool {
+        self.generation == verdicts.current.load(Ordering::Acquire)
+            && !self.done.0.as_ref().is_some_and(Completion::is_behind_failure)
     }
 }
 
@@ -160,26 +192,13 @@ impl Queue {
         let (generation, submitted) = (self.verdicts.current.load(Ordering::Acquire), Instant::now());
         let arrived = done.arrival();
         let done = done.arrived_at(arrived);
-        let len = u32::try_from(command.encoded_len()).unwrap_or(u32::MAX).min(self.bytes_max);
-        let place = async {
-            let bytes = self.bytes.clone().acquire_many_owned(len).await.ok()?;
-            Some((bytes, self.jobs.reserve().await.ok()?))
-        };
-        match place.await {
-            Some((bytes, slot)) => {
-                slot.send(Job {
-                    command,
-                    done: Pending(Some(done)),
-                    generation,
-                    submitted,
-                    _bytes: Some(bytes),
-                });
-            }
-            None => {
-                let error = self.verdicts.of_unproposed(generation);
-                // Not on the caller's stack.
-                tokio::spawn(async move { done.complete(Err(error)) });
-            }
+        let size = Size::of(&command);
+        let place = self.places.bytes.acquire(&Account::of(&command), self.places.permits(size)).await;
+        let job = Job { command, size, done: Pending(Some(done)), generation, submitted, _place: place };
+        if let Err(mpsc::error::SendError(Job { done, .. })) = self.jobs.send(job) {
+            let error = self.verdicts.of_unproposed(generation);
+            // Not on the caller's stack.
+            tokio::spawn(async move { done.complete(Err(error)) });
         }
     }
 }
@@ -189,12 +208,13 @@ pub(crate) struct Batcher {
     epoch: Epoch,
     group: Arc<dyn ShardGroup>,
     stamps: Arc<Stamps>,
-    jobs: mpsc::Receiver<Job>,
-    bytes: Arc<Semaphore>,
+    jobs: mpsc::UnboundedReceiver<Job>,
+    places: Places,
     verdicts: Arc<Verdicts>,
     erased: Arc<ErasedUsers>,
-    /// Commands that have left `jobs` and are in no batch yet: at most as many as fit into one entry.
-    carried: VecDeque<Job>,
+    schedule: Schedule<Job>,
+    /// How many of its jobs are lazy.
+    lazy_jobs: usize,
     backlog: Backlog<Job>,
     ended: CancellationToken,
     turn: Turn,
@@ -217,13 +237,12 @@ impl Batcher {
         meta: watch::Receiver<Arc<MetaState>>,
         ended: CancellationToken,
     ) -> (Queue, Self) {
-        let (sender, jobs) = mpsc::channel(tuning.queue_commands_max);
-        let bytes = Arc::new(Semaphore::new(tuning.queue_bytes_max as usize));
+        let (sender, jobs) = mpsc::unbounded_channel();
+        let places = Places::new(tuning);
         let verdicts = Arc::new(Verdicts::default());
         let queue = Queue {
             jobs: sender,
-            bytes: bytes.clone(),
-            bytes_max: tuning.queue_bytes_max,
+            places: places.clone(),
             verdicts: verdicts.clone(),
             erased: Arc::default(),
             turn: turn.clone(),
@@ -233,10 +252,11 @@ impl Batcher {
             group,
             stamps,
             jobs,
-            bytes,
+            places,
             verdicts,
             erased: queue.erased.clone(),
-            carried: VecDeque::new(),
+            schedule: Schedule::new(),
+            lazy_jobs: 0,
             backlog: Backlog::new(),
             ended,
             turn,
@@ -252,23 +272,24 @@ impl Batcher {
     /// Proposes batch after batch until the ownership ends. All completions are called in here.
     pub(crate) async fn run(mut self) {
         let (ended, path) = (self.ended.clone(), self.path.clone());
-        while let Some(first) = self.first(&ended).await {
-            // The commands behind a failure are refused one by one, and must not each wait for a round.
-            if self.is_current(&first) {
-                if first.is_lazy() {
-                    self.gather_until(first.submitted + LAZY_WAIT, &ended).await;
-                }
+        while self.wait_for_jobs(&ended).await {
+            // The commands behind a failure are refused without waiting for a round.
+            let next = self.backlog.front().or_else(|| self.schedule.peek());
+            if let Some(next) = next.filter(|job| job.is_current(&self.verdicts)) {
+                let due = next.submitted + LAZY_WAIT;
+                self.gather_until(due, &ended).await;
                 path.rounds.wait().await;
             }
             // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
             let _turn = self.turn.clone().lock_owned().await;
             if ended.is_cancelled() {
-                self.refuse(first);
-            } else if let Some(first) = self.still_wanted(first) {
-                if !first.is_lazy() {
-                    self.path.queue.observe(first.submitted.elapsed());
-                }
-                let jobs = self.collect(first);
+                break;
+            }
+            let jobs = self.collect();
+            if let Some(oldest) = jobs.iter().find(|job| !job.is_lazy()) {
+                path.queue.observe(oldest.submitted.elapsed());
+            }
+            if !jobs.is_empty() {
                 let _in_round = path.rounds.enter(jobs.len());
                 self.propose(jobs).await;
             }
@@ -276,30 +297,31 @@ impl Batcher {
         self.refuse_rest().await;
     }
 
-    async fn first(&mut self, ended: &CancellationToken) -> Option<Job> {
-        if ended.is_cancelled() {
-            return None;
+    /// Returns `false` when the ownership has ended.
+    async fn wait_for_jobs(&mut self, ended: &CancellationToken) -> bool {
+        if self.backlog.is_empty() && self.schedule.len() == 0 {
+            let Some(Some(job)) = ended.run_until_cancelled(self.jobs.recv()).await else { return false };
+            self.push(job);
         }
-        match self.backlog.pop_front().or_else(|| self.carried.pop_front()) {
-            Some(job) => Some(job),
-            None => ended.run_until_cancelled(self.jobs.recv()).await.flatten(),
-        }
+        !ended.is_cancelled()
     }
 
-    /// Waits behind a lazy command until another kind is queued, an entry is full, or it is `due`.
+    /// While all commands are lazy, waits until another kind is queued, an entry is full, or it is `due`.
     async fn gather_until(&mut self, due: Instant, ended: &CancellationToken) {
-        let mut are_all_lazy = self.backlog.is_empty() && self.carried.iter().all(Job::is_lazy);
-        while are_all_lazy && self.carried.len() + 1 < self.entry_commands_max {
+        while self.backlog.is_empty()
+            && self.lazy_jobs == self.schedule.len()
+            && self.lazy_jobs < self.entry_commands_max
+        {
             let next = timeout_at(due, ended.run_until_cancelled(self.jobs.recv())).await;
             let Ok(Some(Some(job))) = next else { return };
-            are_all_lazy = job.is_lazy();
-            self.carried.push_back(job);
+            self.push(job);
         }
     }
 
-    fn is_current(&self, job: &Job) -> bool {
-        job.generation == self.verdicts.current.load(Ordering::Acquire)
-            && !job.done.0.as_ref().is_some_and(Completion::is_behind_failure)
+    fn push(&mut self, job: Job) {
+        self.lazy_jobs += usize::from(job.is_lazy());
+        let units = job.size.units();
+        self.schedule.push(job, units);
     }
 
     fn is_of_erased_user(&self, job: &Job) -> bool {
@@ -318,7 +340,7 @@ impl Batcher {
         if is_full && makes_room(&job.command) {
             return Some(job);
         }
-        let is_current = self.is_current(&job);
+        let is_current = job.is_current(&self.verdicts);
         if is_current && !is_full {
             return Some(job);
         }
@@ -333,34 +355,43 @@ impl Batcher {
         None
     }
 
-    /// The first command, the backlog's share, and what has queued behind them, as much as fits into an entry.
-    fn collect(&mut self, first: Job) -> Vec<Job> {
-        let mut len = Batch::HEADER_LEN + first.command.encoded_len();
-        let mut jobs = vec![first];
-        while jobs.len() < self.backlog.share().min(self.entry_commands_max) {
-            let Some(job) = self.backlog.pop_front() else { break };
+    /// The backlog's share, and then the schedule's choice in the order of arrival, as much as fits into an entry.
+    fn collect(&mut self) -> Vec<Job> {
+        while let Ok(job) = self.jobs.try_recv() {
+            self.push(job);
+        }
+        let bytes_max = self.entry_bytes_max.saturating_sub(Batch::HEADER_LEN);
+        let fits = |job: &Job, bytes: usize| bytes == 0 || bytes + job.size.bytes <= bytes_max;
+        let mut bytes = 0;
+        let mut jobs = Vec::new();
+        while jobs.len() < self.backlog.share().min(self.entry_commands_max)
+            && self.backlog.front().is_some_and(|job| fits(job, bytes))
+            && let Some(job) = self.backlog.pop_front()
+        {
             let Some(job) = self.still_wanted(job) else { continue };
-            if len + job.command.encoded_len() > self.entry_bytes_max {
-                self.backlog.push_front(job);
-                break;
-            }
-            len += job.command.encoded_len();
+            bytes += job.size.bytes;
             jobs.push(job);
         }
-        while jobs.len() < self.entry_commands_max {
-            let Some(job) = self.carried.pop_front().or_else(|| self.jobs.try_recv().ok()) else { break };
+
+        let mut chosen = Vec::new();
+        self.schedule.begin_entry(&mut self.path.contention.lock(), Instant::now());
+        while jobs.len() + chosen.len() < self.entry_commands_max
+            && self.schedule.peek().is_some_and(|job| fits(job, bytes))
+            && let Some(Waiting { arrival, job, .. }) = self.schedule.pop()
+        {
+            self.lazy_jobs -= usize::from(job.is_lazy());
             let Some(job) = self.still_wanted(job) else { continue };
             if self.backlog.precedes(&job.command) {
                 self.backlog.push_back(job);
-                continue;
+            } else {
+                bytes += job.size.bytes;
+                chosen.push((arrival, job));
             }
-            len += job.command.encoded_len();
-            if len > self.entry_bytes_max {
-                self.carried.push_front(job);
-                break;
-            }
-            jobs.push(job);
         }
+        self.schedule.end_entry();
+        // Neighbouring commands of one room are cheaper to apply and to deliver. Jobs are large, so only their keys are sorted.
+        chosen.sort_by_cached_key(|(arrival, _)| *arrival);
+        jobs.extend(chosen.into_iter().map(|(_, job)| job));
         if sabotage::is(Bug::BatchOutOfOrder) {
             jobs.reverse();
         }
@@ -413,9 +444,9 @@ impl Batcher {
 
     /// The job for a deferred command. It exceeds a full queue, because only this task can empty that.
     fn requeue(&self, command: Command, done: Pending, generation: u64) -> Job {
-        let len = u32::try_from(command.encoded_len()).unwrap_or(u32::MAX);
-        let bytes = self.bytes.clone().try_acquire_many_owned(len).ok();
-        Job { command, done, generation, submitted: Instant::now(), _bytes: bytes }
+        let size = Size::of(&command);
+        let place = self.places.bytes.force(self.places.permits(size));
+        Job { command, size, done, generation, submitted: Instant::now(), _place: place }
     }
 
     fn fail(&self, error: SubmitError, waiting: Vec<Pending>) {
@@ -426,11 +457,10 @@ impl Batcher {
         }
     }
 
-    /// Closes the queue, and refuses what is left in it.
+    /// Closes the queue, and refuses what is left in it. The freed places then wake the waiting submitters.
     async fn refuse_rest(mut self) {
         self.jobs.close();
-        self.bytes.close();
-        while let Some(job) = self.backlog.pop_front().or_else(|| self.carried.pop_front()) {
+        while let Some(job) = self.backlog.pop_front().or_else(|| Some(self.schedule.pop()?.job)) {
             self.refuse(job);
         }
         while let Some(job) = self.jobs.recv().await {

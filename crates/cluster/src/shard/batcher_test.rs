@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 use roomkeeper_room::{Delete, HoldRef};
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::{RoomName, Timestamp};
+use roomkeeper_types::{MessageId, RoomName, Timestamp};
 use tokio::sync::oneshot;
 
 use super::*;
@@ -532,4 +532,27 @@ async fn erasure_stops_the_commands_that_its_user_sent_earlier_wherever_they_wai
     assert_eq!(bench.commit().await, ["proposed"]);
     assert_eq!(bench.commit().await, ["new"]);
     assert_eq!(outcome.await.unwrap(), Ok(Outcome::Refused(Refusal::Erased)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_user_passes_a_queue_that_another_has_filled_and_a_failure_ends_all_steps() {
+    let bench = Bench::new(|_| {});
+    bench.submit("quiet").await;
+    let batch = Command::Confirm(HoldRef {
+        room: "noisy".parse().unwrap(),
+        life: None,
+        from: "eve".parse().unwrap(),
+        ids: vec![MessageId([1; 16]); 1_024],
+    });
+    let flood: Vec<_> = (0..8).map(|_| tokio::spawn(bench.submission_of(batch.clone()))).collect();
+    settle().await;
+    assert_eq!(flood.iter().filter(|submission| submission.is_finished()).count(), 4);
+    bench.commit().await;
+    bench.submit("quiet").await;
+    for entry in ["noisy", "quiet", "noisy"] {
+        assert_eq!(bench.commit().await, [entry]);
+    }
+    bench.said();
+    bench.fail(unknown()).await;
+    assert_eq!((bench.said(), bench.proposals()), (["noisy:unknown"; 6].join(" "), 0));
 }

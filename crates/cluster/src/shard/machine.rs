@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run, mark_for_scrub};
 use roomkeeper_room::garbage::removed_ranges;
 use roomkeeper_room::{
@@ -15,6 +16,7 @@ use roomkeeper_types::{ClusterId, LogPosition, ShardCount, ShardId, Timestamp};
 use tokio::time::Instant;
 
 use crate::observer::Observer;
+use crate::shard::contention::Contention;
 use crate::shard::traffic::Traffic;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
@@ -46,6 +48,7 @@ pub(crate) struct ShardMachine {
     traffic: Arc<Traffic>,
     observer: Arc<dyn Observer>,
     apply_times: Histogram,
+    contention: Arc<Mutex<Contention>>,
 }
 
 impl ShardMachine {
@@ -59,7 +62,8 @@ impl ShardMachine {
         path: &WritePath,
     ) -> Self {
         let (id_filter, apply_times) = (IdFilter::new(path.id_filters.clone()), path.apply.clone());
-        Self { cluster, shard, shards, id_filter, stamps, traffic, observer, apply_times }
+        let contention = path.contention.clone();
+        Self { cluster, shard, shards, id_filter, stamps, traffic, observer, apply_times, contention }
     }
 
     /// Applies a run over any rows.
@@ -80,6 +84,7 @@ impl ShardMachine {
             let batch = StoredBatch::decode(payload.clone()).map_err(|source| {
                 RowsError::Io(Box::new(UnreadableEntry { shard: self.shard, at: *at, source }))
             })?;
+            self.contention.lock().note_entry(batch.commands(), Instant::now());
             time = time.max(Some(batch.time()));
             let earlier = effects.len();
             let outcomes = applier.apply_stored(*at, batch, &mut effects)?;
@@ -177,7 +182,6 @@ pub(crate) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsErr
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::Mutex;
     use roomkeeper_room::{
         Batch, Command, Create, Delete, Due, DueKind, MemRows, Quotas, RoomOptions, Rules,
     };

@@ -3,6 +3,8 @@
 mod backlog;
 pub(crate) mod batcher;
 pub(crate) mod completion;
+mod contention;
+mod cost;
 mod erased;
 mod fences;
 pub(crate) mod local;
@@ -14,6 +16,7 @@ pub(crate) mod reads;
 pub(crate) mod rounds;
 #[cfg(feature = "sabotage")]
 pub(crate) mod sabotaged;
+mod schedule;
 pub(crate) mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -193,7 +193,7 @@ impl Ownership {
     }
 
     /// Queues a command for the shard's next entry. Waits while the queue is full (the caller's socket is not
-    /// read meanwhile). Commands of one caller that awaits each call keep their order, and when one of them gets
+    /// read meanwhile). A caller that awaits each call keeps the order of one user's commands for a room, and when one of them gets
     /// no outcome, those submitted before that was known get none either.
     ///
     /// If this future is dropped before it returns, the command is not queued and `done` is not called.

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use roomkeeper_room::{FilterBudget, Quotas};
 use roomkeeper_telemetry::Histogram;
 
 use crate::disk::space::Space;
+use crate::shard::contention::Contention;
 use crate::shard::rounds::Rounds;
 
 /// The histograms are described at [`StageTimes`](crate::StageTimes).
@@ -15,6 +16,7 @@ pub(crate) struct WritePath {
     /// Each entry carries those that are current when it is proposed.
     pub(crate) quotas: RwLock<Quotas>,
     pub(crate) rounds: Rounds,
+    pub(crate) contention: Arc<Mutex<Contention>>,
     pub(crate) id_filters: FilterBudget,
     pub(crate) queue: Histogram,
     pub(crate) commit: Histogram,
@@ -23,7 +25,16 @@ pub(crate) struct WritePath {
 
 impl WritePath {
     pub(crate) fn new(space: Arc<Space>, quotas: Quotas) -> Arc<Self> {
-        let (rounds, id_filters, queue, commit, apply) = Default::default();
-        Arc::new(Self { space, quotas: RwLock::new(quotas), rounds, id_filters, queue, commit, apply })
+        let (rounds, contention, id_filters, queue, commit, apply) = Default::default();
+        Arc::new(Self {
+            space,
+            quotas: RwLock::new(quotas),
+            rounds,
+            contention,
+            id_filters,
+            queue,
+            commit,
+            apply,
+        })
     }
 }

@@ -183,7 +183,7 @@ async fn execute(
     // Before the body is read.
     let identity = request.allow_any(&edge, required_actions(kind))?;
     let view = param(&mut request.parts, &edge, "view").await?;
-    let mut call = HttpCall::new(&edge, request).await?;
+    let mut call = HttpCall::new(&edge, request).await?.for_user(identity.user());
     let limits = edge.rooms.config().limits;
     let encoded = Encoded {
         uri: &call.parts.uri,

@@ -15,7 +15,7 @@ use roomkeeper_owner::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, e
 use roomkeeper_protocol::Error;
 use roomkeeper_relay::{Forwarded, Relayed, TIMEOUT_HEADER};
 use roomkeeper_telemetry::Trace;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
 use super::credentials;
@@ -33,6 +33,7 @@ pub(crate) struct HttpCall {
     pub(crate) parts: request::Parts,
     pub(crate) body: Bytes,
     pub(crate) deadline: Deadline,
+    user: Option<UserId>,
 }
 
 impl HttpCall {
@@ -44,7 +45,12 @@ impl HttpCall {
         let RoomRequest { room, ask, parts, body: unread, .. } = request;
         let body = body(edge, edge.rooms.limits(ask.relayed).max_frame, unread).await?;
         let deadline = Deadline::of_command(&edge.rooms.config(), Instant::now());
-        Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline })
+        Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline, user: None })
+    }
+
+    /// Lets a read wait for admission in this user's name.
+    pub(crate) fn for_user(self, user: &UserId) -> Self {
+        Self { user: Some(user.clone()), ..self }
     }
 
     /// Gives the call the deadline of a publish. A relayed one gets no more time than the relaying node has left.
@@ -102,7 +108,13 @@ impl HttpCall {
             self.serve_elsewhere(owner, attempt).await.map(Err)
         };
         let (is_relayed, is_read) = (self.ask.relayed, self.parts.method.is_safe());
-        let call = Call { is_relayed, is_repeatable, is_read, ..Call::new(&self.room, self.deadline) };
+        let call = Call {
+            is_relayed,
+            is_repeatable,
+            is_read,
+            user: self.user.as_ref(),
+            ..Call::new(&self.room, self.deadline)
+        };
         let mut response = match self.edge.rooms.call(call, local, remote).await {
             Ok(Ok(output)) => return Ok(output),
             Ok(Err(response)) => response,

@@ -27,7 +27,7 @@ pub(crate) async fn checkpoint(
 ) -> Result<Response, Rejection> {
     let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
-    let call = HttpCall::new(&edge, request).await?;
+    let call = HttpCall::new(&edge, request).await?.for_user(reader.user());
     // It returns only if this node has owned the room all the time: nothing else is signed.
     let read = |room: LocalRoom, _| async move {
         // Before the last check of the ownership: an old tree has an old time.
@@ -73,7 +73,7 @@ pub(crate) async fn proofs(
     let life = life(&request.parts.uri)?;
     let ProofsQuery { from, limit, size } = query(&request.parts.uri)?;
     let charge = edge.rooms.limiter().reply(reader.user()).map_err(Error::from)?;
-    let call = HttpCall::new(&edge, request).await?;
+    let call = HttpCall::new(&edge, request).await?.for_user(reader.user());
     let read = |room: LocalRoom, _| async move {
         room.proofs(reader, life, Wanted { from: from.map(Offset), limit, size }).await
     };
@@ -102,7 +102,7 @@ pub(crate) async fn consistency(
     let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ConsistencyQuery { from, to } = query(&request.parts.uri)?;
-    let call = HttpCall::new(&edge, request).await?;
+    let call = HttpCall::new(&edge, request).await?.for_user(reader.user());
     let (_, proof) =
         call.run(true, |room, _| async move { room.consistency(reader, life, from, to).await }).await?;
     Ok(json(StatusCode::OK, &ConsistencyBody { proof: hashes(&proof) }))

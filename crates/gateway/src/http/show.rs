@@ -251,7 +251,7 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         (Some("local"), _) => return local_copy(&edge, reader, &request.room).await,
         _ => return Err(Error::bad_request("replica: expected local").into()),
     }
-    let call = HttpCall::new(&edge, request).await?;
+    let call = HttpCall::new(&edge, request).await?.for_user(reader.user());
     let (room, (visible, meta)) =
         call.run(true, |room, _| async move { room.visible_with_meta(reader, SEEING, life).await }).await?;
     let members = room.member_count(&visible);
@@ -345,7 +345,9 @@ pub(crate) async fn cursor(
         consumer: commit.consumer.clone(),
     };
     check(&identity, &Command::Commit(commit), Some(&request.room))?;
-    let (call, identity, id) = (HttpCall::new(&edge, request).await?, &identity, &id);
+    let call = HttpCall::new(&edge, request).await?.for_user(identity.user());
+    let identity = &identity;
+    let id = &id;
     let read = |room: LocalRoom, _| async move { room.cursor(identity, life, id).await };
     let (_, Cursor { committed, unread }) = call.run(true, read).await?;
     Ok(json(StatusCode::OK, &CursorBody { committed, unread }))

@@ -123,28 +123,6 @@ async fn sockets_share_a_backlog_of_publishes_and_each_keeps_a_few_places() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_sockets_of_one_user_share_a_part_of_the_shards_queue() {
-    let (cluster, node) = one_node_with(|_| {}).await;
-    let shard = cluster.shard_of("busy");
-    node.room("busy").await.publish(None, json!(0)).await;
-    cluster.set_log(shard, Log::Stalls);
-    let before = cluster.submissions(shard);
-    let mut clients = Vec::new();
-    for user in ["eve"; 6].into_iter().chain(["ann"]) {
-        let messages: Vec<_> = (0..1_000).map(|n| json!({ "id": uuid(), "data": n })).collect();
-        let mut client = node.client(&format!("/v1/ws?user={user}")).await;
-        client.send("publish", json!({ "room": "busy", "messages": messages })).await;
-        clients.push(client);
-    }
-    sleep(Duration::from_millis(100)).await;
-    assert_eq!(cluster.submissions(shard) - before, 4 + 1);
-    cluster.set_log(shard, Log::Works);
-    for client in &mut clients {
-        assert!(client.reply().await.get("ok").is_some());
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn false_ticket_waits_behind_joins_and_needs_no_quorum() {
     let (cluster, node, _crowd, rooms) = busy_node(4).await;
     let room = &rooms[0];

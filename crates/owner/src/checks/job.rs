@@ -10,7 +10,6 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::errors;
 use crate::host::{Completion, Owned, Sequence, SubmitError, Tenure};
-use crate::limits::QueueShare;
 
 /// No room has this next offset, so a publish that expects it is never stored.
 const NO_OFFSET: Offset = Offset(0);
@@ -40,8 +39,6 @@ pub(crate) struct Job {
     pub(crate) deadline: Instant,
     pub(crate) sequence: Sequence,
     pub(crate) trace: Trace,
-    /// Entered after the checks, so that a slow one takes no place from the sender's other rooms.
-    pub(crate) share: Option<QueueShare>,
     pub(crate) propose: Propose,
     pub(crate) reply: Reply,
     /// Keeps the pipeline's later commands behind this one.
@@ -92,14 +89,8 @@ impl Job {
 
     /// Hands it on to be stored. `undecided` is held until the log has answered.
     pub(super) async fn store(self, undecided: Option<TaskTrackerToken>) {
-        let size = (self.messages().len(), self.bytes());
-        let Self { command, arrived, sequence, trace, share, propose, reply, .. } = self;
-        let place = match share {
-            Some(share) => Some(share.enter_sized(size).await),
-            None => None,
-        };
+        let Self { command, arrived, sequence, trace, propose, reply, .. } = self;
         let done = Completion::new(move |outcome| {
-            drop(place);
             reply(outcome.map_err(|error| errors::unsubmitted(&error)));
             drop(undecided);
         });

@@ -1,18 +1,19 @@
 //! Admission control: bounds the joins, reads and lists that a node's clients have in progress.
 //!
 //! After a failure, thousands of them arrive at once. Started together, they would delay publishes, deliveries and the links between
-//! nodes until those time out, which causes more joins. So a few run, and the others wait in turn. A request that reaches its deadline
+//! nodes until those time out, which causes more joins. So a few run, and the others wait in a fair queue. A request that reaches its deadline
 //! is told when to come back, from the length of the queue and its measured speed.
 //!
 //! No fixed number suits every machine. A queue begins with an eighth of its slots. It gains one for each quick request that had to
 //! wait, and loses one for each slow request.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_types::NodeId;
+use roomkeeper_fair::{FairQueue, Ticket};
+use roomkeeper_types::{NodeId, UserId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -33,7 +34,7 @@ const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
 const BACKLOG_WAIT_MIN: Duration = Duration::from_millis(100);
 /// How long such a join counts. Above [`SLOT_TIME_MAX`], so that the next one follows in time.
 const BACKLOG_LASTS: Duration = Duration::from_millis(1_500);
-/// One turn in this many goes to the oldest request, so that no priority starves.
+/// One turn in this many goes to the priority whose next request is oldest, so that none starves.
 const OLDEST_EVERY: u64 = 8;
 /// The last request makes up this part of the average time in a slot.
 const AVERAGE_PART: u32 = 16;
@@ -85,12 +86,12 @@ impl Admission {
     }
 
     /// Admits a list of rooms within this time.
-    pub(crate) async fn list(&self, within: Duration) -> Result<Slot, Exceeded> {
+    pub(crate) async fn list(&self, user: &UserId, within: Duration) -> Result<Slot, Exceeded> {
         let queue = &self.lists;
         if queue.state.lock().waiting() >= queue.slots_max as usize * LISTS_PER_SLOT {
             return Err(queue.refuse());
         }
-        timeout(within, queue.enter(Priority::Normal)).await.map_err(|_| queue.refuse())
+        timeout(within, queue.enter(Priority::Normal, Some(user.clone()))).await.map_err(|_| queue.refuse())
     }
 }
 
@@ -117,9 +118,9 @@ pub struct Queue {
 struct State {
     slots: u32,
     running: u32,
-    /// For each priority, by ticket.
-    waiters: [BTreeMap<u64, oneshot::Sender<Slot>>; 3],
-    tickets: u64,
+    /// For each priority.
+    waiters: [FairQueue<Option<UserId>, Waiter>; 3],
+    arrivals: u64,
     turns: u64,
     /// The moving average of the time in a slot.
     slot_time: Duration,
@@ -128,33 +129,39 @@ struct State {
     backlogged_until: Option<Instant>,
 }
 
+struct Waiter {
+    arrival: u64,
+    slot: oneshot::Sender<Slot>,
+}
+
 impl State {
     fn waiting(&self) -> usize {
-        self.waiters.iter().map(BTreeMap::len).sum()
+        self.waiters.iter().map(FairQueue::len).sum()
     }
 
     fn next_waiter(&mut self) -> Option<oneshot::Sender<Slot>> {
         let mut lines = self.waiters.iter_mut().filter(|line| !line.is_empty());
         let line = if (self.turns + 1).is_multiple_of(OLDEST_EVERY) {
-            lines.min_by_key(|line| line.keys().next().copied())?
+            lines.min_by_key(|line| line.peek().map(|(next, _)| next.arrival))?
         } else {
             lines.next()?
         };
         self.turns += 1;
-        line.pop_first().map(|(_, waiter)| waiter)
+        line.pop().map(|waiter| waiter.slot)
     }
 }
 
 /// A place in a queue, which is given up when this is dropped.
-struct Ticket<'q> {
+struct Place<'q> {
     queue: &'q Queue,
     priority: Priority,
-    number: u64,
+    user: Option<UserId>,
+    ticket: Ticket,
 }
 
-impl Drop for Ticket<'_> {
+impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.queue.state.lock().waiters[self.priority as usize].remove(&self.number);
+        self.queue.state.lock().waiters[self.priority as usize].remove(&self.user, self.ticket);
     }
 }
 
@@ -165,7 +172,7 @@ impl Queue {
             slots: slots_min,
             running: 0,
             waiters: Default::default(),
-            tickets: 0,
+            arrivals: 0,
             turns: 0,
             slot_time: Duration::ZERO,
             refused: 0,
@@ -174,21 +181,21 @@ impl Queue {
         Arc::new(Self { bound, slots_min, slots_max, limited, state: Mutex::new(state) })
     }
 
-    /// Waits for a slot. Cancel-safe.
-    pub async fn enter(self: &Arc<Self>, priority: Priority) -> Slot {
+    /// Waits for a slot. Requests without a known user share one account. Cancel-safe.
+    pub async fn enter(self: &Arc<Self>, priority: Priority, user: Option<UserId>) -> Slot {
         let (waiter, slot) = oneshot::channel();
-        let _ticket = {
+        let _place = {
             let mut state = self.state.lock();
             if state.running < state.slots {
                 return self.occupy(&mut state, false);
             }
-            state.tickets += 1;
-            let number = state.tickets;
-            state.waiters[priority as usize].insert(number, waiter);
-            Ticket { queue: self, priority, number }
+            state.arrivals += 1;
+            let waiter = Waiter { arrival: state.arrivals, slot: waiter };
+            let ticket = state.waiters[priority as usize].push(user.clone(), 1, waiter);
+            Place { queue: self, priority, user, ticket }
         };
         let queued = Instant::now();
-        let slot = slot.await.expect("only the ticket removes a waiter without a slot");
+        let slot = slot.await.expect("only its place removes a waiter without a slot");
         if priority == Priority::Normal && queued.elapsed() >= BACKLOG_WAIT_MIN {
             self.state.lock().backlogged_until = Some(Instant::now() + BACKLOG_LASTS);
         }
@@ -259,7 +266,7 @@ mod tests {
 
     async fn run(queue: &Arc<Queue>, requests: usize, ms: u64) {
         let request = async |_| {
-            let _slot = queue.enter(Priority::Normal).await;
+            let _slot = queue.enter(Priority::Normal, None).await;
             sleep(Duration::from_millis(ms)).await;
         };
         join_all((0..requests).map(request)).await;
@@ -275,11 +282,23 @@ mod tests {
                 'n' => Priority::Normal,
                 _ => Priority::Low,
             };
-            let _slot = queue.enter(priority).await;
+            let _slot = queue.enter(priority, None).await;
             order.lock().push(name);
         };
         join_all("lllnnnnnnnnh".chars().map(request)).await;
         assert_eq!(*order.lock(), "lhnnnnnnlnnl");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn users_of_one_priority_take_turns() {
+        let queue = queue(1);
+        let order = Mutex::new(String::new());
+        let request = async |user: char| {
+            let _slot = queue.enter(Priority::Normal, user.to_string().parse().ok()).await;
+            order.lock().push(user);
+        };
+        join_all("eeeeeaa".chars().map(request)).await;
+        assert_eq!(*order.lock(), "eeaeaee");
     }
 
     #[tokio::test(start_paused = true)]
@@ -289,8 +308,9 @@ mod tests {
         {
             let queue = queue(1);
             run(&queue, 100, ms).await;
-            let _running = queue.enter(Priority::Normal).await;
-            let mut waiters: Vec<_> = (0..waiting).map(|_| Box::pin(queue.enter(Priority::Normal))).collect();
+            let _running = queue.enter(Priority::Normal, None).await;
+            let mut waiters: Vec<_> =
+                (0..waiting).map(|_| Box::pin(queue.enter(Priority::Normal, None))).collect();
             assert!(waiters.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
             let delay = queue.refuse().wait.unwrap();
             assert!(seconds.contains(&delay.as_secs()), "{waiting} of {ms} ms: {delay:?}");
@@ -324,10 +344,10 @@ mod tests {
     async fn slot_is_freed_by_the_reply_or_when_its_request_hangs() {
         let queue = queue(1);
         let start = Instant::now();
-        drop(queue.enter(Priority::Normal).await);
-        let _hanging = queue.enter(Priority::Normal).await;
+        drop(queue.enter(Priority::Normal, None).await);
+        let _hanging = queue.enter(Priority::Normal, None).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
-        queue.enter(Priority::Normal).await;
+        queue.enter(Priority::Normal, None).await;
         assert_eq!(start.elapsed(), SLOT_TIME_MAX);
     }
 }

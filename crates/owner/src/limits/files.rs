@@ -1,14 +1,12 @@
 //! Bounds the memory of uploads and downloads, and the embedded bytes on their way through the log.
 //!
-//! All shards of a node share one log writer, so large pieces in flight would delay every room's messages. Each queue here is first
-//! come, first served, and only one piece of each user waits for a shard, so users take turns.
+//! All shards of a node share one log writer, so large pieces in flight would delay every room's messages. The user who has sent least
+//! goes next.
 
-use std::collections::HashMap;
-use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::{FairPermit, FairSemaphore, KeyedPermit, KeyedSemaphore};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{ShardId, UserId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -40,32 +38,32 @@ pub struct FilePermit {
     _node: OwnedSemaphorePermit,
 }
 
+/// An embedded piece's part of the bytes in flight, until it is dropped.
+pub(crate) struct PiecePermit {
+    _shard: KeyedPermit,
+    _node: FairPermit<UserId>,
+}
+
 pub(super) struct FileQueues {
-    user_memory: Shares<UserId>,
+    user_memory: KeyedSemaphore<UserId>,
     /// Separate, so that slow uploads stop no download.
     upload_memory: Arc<Semaphore>,
     download_memory: Arc<Semaphore>,
-    turns: Shares<(ShardId, UserId)>,
-    shard_flight: Shares<ShardId>,
-    node_flight: Arc<Semaphore>,
+    turns: KeyedSemaphore<(ShardId, UserId)>,
+    shard_flight: KeyedSemaphore<ShardId>,
+    node_flight: FairSemaphore<UserId>,
 }
 
 impl FileQueues {
     pub(super) fn new() -> Self {
         Self {
-            user_memory: Shares::new(USER_MEMORY_BYTES),
+            user_memory: KeyedSemaphore::new(USER_MEMORY_BYTES),
             upload_memory: semaphore(NODE_MEMORY_BYTES),
             download_memory: semaphore(NODE_MEMORY_BYTES),
-            turns: Shares::new(1),
-            shard_flight: Shares::new(SHARD_FLIGHT_BYTES),
-            node_flight: semaphore(NODE_FLIGHT_BYTES),
+            turns: KeyedSemaphore::new(1),
+            shard_flight: KeyedSemaphore::new(SHARD_FLIGHT_BYTES),
+            node_flight: FairSemaphore::new(NODE_FLIGHT_BYTES),
         }
-    }
-
-    pub(super) fn sweep(&self) {
-        self.user_memory.sweep();
-        self.turns.sweep();
-        self.shard_flight.sweep();
     }
 }
 
@@ -82,7 +80,7 @@ impl Limiter {
     ) -> Result<FilePermit, Error> {
         let bytes = bytes.clamp(TRANSFER_BYTES_MIN.into(), USER_MEMORY_BYTES.into()) as u32;
         let until = Instant::now() + WAIT_MAX;
-        let share = timeout_at(until, acquire(self.files.user_memory.of(user.clone()), bytes)).await;
+        let share = timeout_at(until, self.files.user_memory.acquire(user.clone(), bytes)).await;
         let share = share.map_err(|_| {
             self.limited.of(OF_USER.kind).inc();
             Exceeded { bound: OF_USER, most: USER_MEMORY_BYTES, wait: Some(RETRY_AFTER) }
@@ -107,13 +105,14 @@ impl Limiter {
         shard: ShardId,
         user: &UserId,
         bytes: usize,
-    ) -> Result<FilePermit, Error> {
+    ) -> Result<PiecePermit, Error> {
         let bytes = bytes.min(SHARD_FLIGHT_BYTES as usize) as u32;
         let entering = async {
-            let _turn = acquire(self.files.turns.of((shard, user.clone())), 1).await;
-            let share = acquire(self.files.shard_flight.of(shard), bytes).await;
-            let node = acquire(self.files.node_flight.clone(), bytes).await;
-            FilePermit { _share: share, _node: node }
+            // Only one piece of each user waits for a shard, so users take turns there.
+            let _turn = self.files.turns.acquire((shard, user.clone()), 1).await;
+            let of_shard = self.files.shard_flight.acquire(shard, bytes).await;
+            let of_node = self.files.node_flight.acquire(user, bytes).await;
+            PiecePermit { _shard: of_shard, _node: of_node }
         };
         timeout(WAIT_MAX, entering).await.map_err(|_| {
             self.limited.of(Limit::UploadQueue).inc();
@@ -136,28 +135,6 @@ impl Limiter {
     }
 }
 
-/// A semaphore for each key that is in use.
-struct Shares<K> {
-    permits: u32,
-    shares: Mutex<HashMap<K, Arc<Semaphore>>>,
-}
-
-impl<K: Hash + Eq> Shares<K> {
-    fn new(permits: u32) -> Self {
-        Self { permits, shares: Mutex::default() }
-    }
-
-    fn of(&self, key: K) -> Arc<Semaphore> {
-        self.shares.lock().entry(key).or_insert_with(|| semaphore(self.permits)).clone()
-    }
-
-    fn sweep(&self) {
-        let mut shares = self.shares.lock();
-        shares.retain(|_, share| Arc::strong_count(share) > 1);
-        shares.shrink_to_fit();
-    }
-}
-
 fn semaphore(permits: u32) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(permits as usize))
 }
@@ -169,6 +146,7 @@ async fn acquire(semaphore: Arc<Semaphore>, permits: u32) -> OwnedSemaphorePermi
 #[cfg(test)]
 mod tests {
     use futures::future::join_all;
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::config::GatewayConfig;

@@ -9,10 +9,7 @@ mod bucket;
 mod connections;
 mod files;
 mod replies;
-mod searches;
-mod shares;
 mod starts;
-mod turns;
 mod work;
 
 use std::sync::Arc;
@@ -20,7 +17,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_types::{RoomName, ShardId, UserId};
+use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
@@ -29,7 +26,6 @@ use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
 use files::FileQueues;
 use replies::Replies;
-use shares::QueueShares;
 use starts::Starts;
 
 pub use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
@@ -38,11 +34,8 @@ pub use connections::Peer;
 pub use files::{FilePermit, SHARD_FLIGHT_BYTES};
 pub use replies::{Charge, REPLY_BYTES, reply_size};
 pub(crate) use replies::{hit_size, item_size, member_size, room_size};
-pub(crate) use searches::SearchQueue;
-pub(crate) use shares::QueueShare;
-pub(crate) use turns::Turn;
 pub use work::Payer;
-pub(crate) use work::{Bill, WorkAccounts, needs_turn};
+pub(crate) use work::{Account, Bill, Turn, WorkAccounts, needs_turn};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -62,7 +55,6 @@ pub struct Limiter {
     replies: Arc<Replies>,
     /// The work that each user has caused.
     pub work: Arc<WorkAccounts>,
-    shares: QueueShares,
     files: FileQueues,
     sessions: Starts,
     sign_ins: Starts,
@@ -90,9 +82,17 @@ pub struct Publisher<'p> {
 
 /// A limit, in words and for the metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Bound {
-    kind: Limit,
-    what: &'static str,
+pub(crate) struct Bound {
+    pub(crate) kind: Limit,
+    pub(crate) what: &'static str,
+}
+
+impl Bound {
+    /// Counts a refusal, after which the client should wait this long.
+    pub(crate) fn refuse(self, limited: &Limited, most: u32, wait: Duration) -> Exceeded {
+        limited.of(self.kind).inc();
+        Exceeded { bound: self, most, wait: Some(wait) }
+    }
 }
 
 const COMMANDS: Bound =
@@ -136,7 +136,6 @@ impl Limiter {
             connections: Arc::default(),
             replies: Replies::new(config.max_unread_bytes),
             work: WorkAccounts::new(limited.clone()),
-            shares: QueueShares::default(),
             files: FileQueues::new(),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
@@ -212,11 +211,6 @@ impl Limiter {
         Ok(())
     }
 
-    /// A user's share of a shard's queue. `None`: work has no limit.
-    pub(crate) fn queue_share(&self, shard: ShardId, user: &UserId) -> Option<QueueShare> {
-        self.work.is_limited().then(|| self.shares.of(shard, user))
-    }
-
     /// Whether any rate limits messages.
     pub fn limits_messages(&self) -> bool {
         [&self.messages, &self.user_messages, &self.room_messages].iter().any(|rate| rate.get().is_some())
@@ -273,16 +267,13 @@ impl Limiter {
             self.sessions.sweep(now);
             self.sign_ins.sweep(now);
             self.work.sweep(now);
-            self.shares.sweep();
-            self.files.sweep();
             self.users.sweep(now);
             self.rooms.sweep(now);
         }
     }
 
     fn exceeded(&self, bound: Bound, rate: Rate, wait: Duration) -> Exceeded {
-        self.limited.of(bound.kind).inc();
-        Exceeded { bound, most: rate.per_second(), wait: Some(wait) }
+        bound.refuse(&self.limited, rate.per_second(), wait)
     }
 }
 

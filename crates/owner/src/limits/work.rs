@@ -2,8 +2,8 @@
 //!
 //! Work is known only afterwards. So a command is charged when it is done, and a user in debt has to wait. The room's owner does both,
 //! whichever node the user is connected to. A subscription's node charges the pages of the log that it reads.
-//! [`roomkeeper_room::work`] defines the unit. Commands that may be expensive take [turns](super::turns), so that each one meets the debt
-//! of those before it.
+//! [`roomkeeper_room::work`] defines the unit. Only a few commands of a user that may be expensive run at once, so that
+//! the later ones meet their debt.
 //!
 //! Visitors share one name and may open any number of connections, so an account for each would bound nothing. They have two accounts
 //! instead. A connection that has read more than its share uses the second one, and so cannot delay the ordinary visitors.
@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::Identity;
+use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
 use roomkeeper_protocol::Publish;
 use roomkeeper_room::work::{FREE_UNITS, UNIT_BYTES};
 use roomkeeper_room::{Effect, Rows, RowsError, Visitor};
 use roomkeeper_types::{ItemKind, ShardId, UserId};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::bucket::{Buckets, CurrentRate, Rate};
-use super::turns::{Turn, Turns, WAIT_MAX};
 use super::{Bound, Exceeded};
 use crate::host::{Host, Route, View};
 use crate::metrics::{Limit, Limited};
@@ -37,10 +37,13 @@ const SCANNED_ROW_BYTES: u64 = 256;
 const DELIVERED_ITEM_BYTES: u64 = 1 << 10;
 /// The work of a write counts this often: three replicas do it, and rewriting an item takes longer than reading it.
 const WRITE_FACTOR: u64 = 4;
-/// A command with this much work is expensive.
-const EXPENSIVE_UNITS: u64 = 512;
+/// The commands of one account that may be expensive and run at once.
+const TURNS: u32 = 16;
 /// A visitor's connection is heavy while it has read more than this part of a user's rate allows.
 const VISIT_PART: u64 = 100;
+
+/// The right to run a command that may be expensive. Drop it after the command is charged.
+pub(crate) type Turn = KeyedPermit;
 
 /// Who pays for a read.
 pub struct Payer {
@@ -66,16 +69,16 @@ pub(crate) fn needs_turn(publish: &Publish) -> bool {
 /// Whose debt a command meets.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Account {
-    pub(super) user: UserId,
+    pub(crate) user: UserId,
     /// Set for the reads of heavy connections.
-    pub(super) is_heavy: bool,
+    pub(crate) is_heavy: bool,
 }
 
 /// The debts of a node's users.
 pub struct WorkAccounts {
     rate: CurrentRate,
     debts: Buckets<Account>,
-    turns: Turns<Account>,
+    turns: KeyedSemaphore<Account>,
     /// What each visitor's connection has read, times [`VISIT_PART`].
     visits: Buckets<NonZeroU32>,
     limited: Limited,
@@ -86,7 +89,7 @@ impl WorkAccounts {
         Arc::new(Self {
             rate: CurrentRate::default(),
             debts: Buckets::new(),
-            turns: Turns::new(),
+            turns: KeyedSemaphore::new(TURNS),
             visits: Buckets::new(),
             limited,
         })
@@ -103,7 +106,6 @@ impl WorkAccounts {
 
     pub(super) fn sweep(&self, now: Instant) {
         self.debts.sweep(now);
-        self.turns.sweep();
         self.visits.sweep(now);
     }
 
@@ -132,9 +134,6 @@ impl WorkAccounts {
         // The read that makes a connection heavy is still an ordinary one, or reconnecting would avoid every debt.
         let account = self.account_of(payer, now);
         self.debts.owe(&account, rate, units, now);
-        if units >= EXPENSIVE_UNITS {
-            self.turns.note_expensive(&account);
-        }
         if let Some(visit) = &payer.visit {
             self.visits.owe(visit, rate, units.saturating_mul(VISIT_PART), now);
         }
@@ -182,11 +181,13 @@ impl WorkAccounts {
     }
 
     fn refuse(&self, rate: Rate, wait: Duration) -> Exceeded {
-        self.limited.of(WORK.kind).inc();
-        Exceeded { bound: WORK, most: rate.per_second(), wait: Some(wait) }
+        WORK.refuse(&self.limited, rate.per_second(), wait)
     }
 
-    /// Waits for the account's turn and for a short debt. `None`: work has no limit.
+    /// Waits for the account's turn and for a short debt.
+    ///
+    /// `None`: work has no limit, or the earlier commands are slow without causing a debt. Then they wait for an election, a disk or an app,
+    /// and must not hold up the user's other rooms.
     async fn take_turn(&self, account: Account) -> Result<Option<Turn>, Exceeded> {
         let Some(rate) = self.rate.get() else { return Ok(None) };
         let debt = || {
@@ -194,8 +195,14 @@ impl WorkAccounts {
             self.check_debt(debt).map(|()| debt)
         };
         debt()?;
-        let turn = self.turns.take(account.clone(), debt).await?;
-        turn.map(Some).ok_or_else(|| self.refuse(rate, WAIT_MAX))
+        let turn = timeout(PAUSE_MAX, self.turns.acquire(account.clone(), 1)).await.ok();
+        let debt = debt()?;
+        if debt.is_zero() {
+            return Ok(turn);
+        }
+        let turn = turn.ok_or_else(|| self.refuse(rate, PAUSE_MAX))?;
+        sleep(debt).await;
+        Ok(Some(turn))
     }
 
     /// Waits until the user may make a publish that [needs a turn](needs_turn). Keep the turn until the log has decided.
@@ -231,9 +238,14 @@ pub(crate) struct Bill {
 }
 
 impl Bill {
-    /// The same rows. Reading them adds to this bill.
+    /// The same rows. Reading them adds to this bill, and takes [steps](roomkeeper_fair::Steps).
     pub(crate) fn meter(self: &Arc<Self>, rows: View) -> View {
         View::new(MeteredRows { rows, bill: self.clone() })
+    }
+
+    /// The user in whose name the read queues.
+    pub(crate) fn user(&self) -> Option<&UserId> {
+        self.payers.first().map(|payer| &payer.user)
     }
 
     pub(crate) fn units(&self) -> u64 {
@@ -242,6 +254,7 @@ impl Bill {
 
     pub(crate) fn add(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        roomkeeper_fair::spend(u32::try_from(bytes / UNIT_BYTES).unwrap_or(u32::MAX).max(1));
     }
 }
 

@@ -40,7 +40,7 @@ impl Rooms {
     /// `rate_limited`, `internal`.
     pub async fn badges(self: &Arc<Self>, asker: &Identity, ask: &Unread) -> Result<UnreadOk, Error> {
         let within = self.config().command_timeout;
-        let _slot = self.admission.list(within).await?;
+        let _slot = self.admission.list(asker.user(), within).await?;
         let across = Across {
             command: Command::Unread(ask.clone()),
             partial: Some(PARTIAL),
@@ -81,7 +81,7 @@ impl Rooms {
             looks_left: Cell::new(LOOKS_MAX),
             badges: empty_badges(asker, ask),
         };
-        self.read_rows(move || count.run(&shards)).await
+        self.read_rows_for(asker.user(), move || count.run(&shards)).await
     }
 }
 

@@ -60,7 +60,6 @@ impl LocalRoom {
             deadline,
             sequence,
             trace,
-            share: self.rooms.limiter.queue_share(self.owned.shard(), identity.user()),
             propose: Box::new(propose),
             reply,
             _place_in_order: in_checks.token(),

@@ -60,6 +60,7 @@ async fn own_rooms(
     let bill = rooms.limiter.work.admit_read(Payer::of(reader)).await?;
     let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
     let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
+    let user = reader.user();
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
     let (shards, settling) = (shards.to_vec(), rooms.config().presence_settling);
     let tails = rooms.tails.clone();
@@ -96,7 +97,7 @@ async fn own_rooms(
         }
         Ok(page)
     };
-    rooms.read_rows(read).await
+    rooms.read_rows_for(user, read).await
 }
 
 /// The first names of a shard's rooms that match and that the reader may see. Examines only names within the reader's
@@ -232,7 +233,7 @@ impl Rooms {
     /// `rate_limited`: too many lists are in progress.
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
         let within = self.config().command_timeout;
-        let _slot = self.admission.list(within).await?;
+        let _slot = self.admission.list(reader.user(), within).await?;
         let across = Across {
             command: Command::Rooms(ask.clone()),
             partial: ask.partial.then_some(PARTIAL),

@@ -216,8 +216,9 @@ impl LocalRoom {
         &self,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
+        let user = self.bill.as_deref().and_then(Bill::user).cloned();
         tokio::select! {
-            rows = self.rooms.read_rows(read) => rows,
+            rows = self.rooms.read_rows_as(user, read) => rows,
             () = self.owned.lost() => Err(errors::no_owner()),
         }
     }

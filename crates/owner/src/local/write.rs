@@ -1,7 +1,6 @@
 //! Submits commands to the shard's log, and turns a publish into such a command.
 
 use bytes::Bytes;
-use futures::future::OptionFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{self as protocol, Data, Error, ErrorCode, Publish, PublishOk};
 use roomkeeper_relay::Failure;
@@ -66,11 +65,8 @@ impl LocalRoom {
             let command = self.publish_command(identity, publish, create);
             Box::pin(room.submit_to_checks(identity, command, deadline, reservation)).await?
         } else {
-            let share = self.rooms.limiter.queue_share(self.owned.shard(), identity.user());
-            let entering = OptionFuture::from(share.as_ref().map(|share| share.enter(&publish)));
-            let place = tokio::time::timeout_at(deadline, entering).await.map_err(|_| errors::timed_out())?;
             let command = self.publish_command(identity, publish, create);
-            room.submit_until(command, deadline, (reservation, place)).await?
+            room.submit_until(command, deadline, reservation).await?
         };
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),

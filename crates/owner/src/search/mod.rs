@@ -13,6 +13,7 @@ mod cache;
 mod metrics;
 mod page;
 mod plan;
+mod queue;
 mod room;
 mod scan;
 
@@ -27,9 +28,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::fanout::Hub;
-use crate::limits::SearchQueue;
 use crate::metrics::Limited;
 use cache::FilterCache;
+use queue::SearchQueue;
 
 pub use page::SearchPage;
 pub(crate) use plan::Plan;

@@ -62,6 +62,15 @@ impl StoredBatch {
         }
     }
 
+    /// Its commands, or none if it has format 1.
+    #[must_use]
+    pub fn commands(&self) -> &[Command] {
+        match &self.0 {
+            Form::Present(batch) => &batch.commands,
+            Form::Format1 { .. } => &[],
+        }
+    }
+
     /// The entry's stamp.
     #[must_use]
     pub fn time(&self) -> Timestamp {

@@ -151,16 +151,16 @@ async fn reader_that_asks_for_one_page_at_a_time_is_slowed_down_but_not_refused(
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_connections_of_one_user_cannot_start_expensive_commands_together() {
+async fn many_connections_of_one_user_start_only_sixteen_expensive_commands_together() {
     let (cluster, node) = one_node_with(|config| config.rates = RateLimits::NONE).await;
     let mut eve = Writer::new(&node, "eve").await;
     let mut redactions = Vec::new();
-    for _ in 0..8 {
-        let stream = eve.stream(600, 1).await;
+    for _ in 0..16 + 7 {
+        let stream = eve.stream(100, 1).await;
         redactions.push(json!({ "room": "a", "messages": [{ "id": uuid(), "ref": stream }] }));
     }
     limit_work(&node, 100);
-    // The first command is still under way when the others arrive.
+    // The first commands are still under way when the others arrive.
     cluster.set_log(cluster.shard_of("a"), Log::Stalls);
     let mut connections = Vec::new();
     for _ in 0..redactions.len() {

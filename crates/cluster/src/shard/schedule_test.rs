@@ -1,0 +1,104 @@
+//! Traces of a shard's schedule. `eve@a:200` is Eve's command of 200 units for the room `a`.
+
+use roomkeeper_room::{AppFence, Delete, HoldRef};
+use roomkeeper_types::{Epoch, LogIndex, LogPosition};
+
+use super::*;
+use crate::shard::contention::ACTIVE_FOR;
+
+struct Job(String, Command);
+
+impl AsRef<Command> for Job {
+    fn as_ref(&self) -> &Command {
+        &self.1
+    }
+}
+
+fn command(who: &str, room: &str) -> Command {
+    let room = room.parse().unwrap();
+    let at = LogPosition { epoch: Epoch(1), index: LogIndex(1) };
+    match who {
+        "delete" => Command::Delete(Delete { room, life: None }),
+        "fence" => Command::FenceApp(AppFence { app: "quiz".parse().unwrap(), at }),
+        user => Command::Confirm(HoldRef { room, life: None, from: user.parse().unwrap(), ids: vec![] }),
+    }
+}
+
+struct Shard {
+    schedule: Schedule<Job>,
+    contention: Contention,
+    now: Instant,
+}
+
+impl Shard {
+    fn new() -> Self {
+        Self { schedule: Schedule::new(), contention: Contention::default(), now: Instant::now() }
+    }
+
+    /// Adds the commands, and returns the senders of the next entry.
+    fn entry(&mut self, commands: &str) -> String {
+        for word in commands.split_whitespace() {
+            let [who, room, units] = word.split(['@', ':']).collect::<Vec<_>>()[..] else { panic!("{word}") };
+            self.schedule.push(Job(who.to_owned(), command(who, room)), units.parse().unwrap());
+        }
+        self.schedule.begin_entry(&mut self.contention, self.now);
+        let mut senders = Vec::new();
+        while self.schedule.peek().is_some() {
+            senders.push(self.schedule.pop().unwrap().job.0);
+        }
+        self.schedule.end_entry();
+        senders.join(" ")
+    }
+}
+
+#[test]
+fn heavy_users_alone_run_at_full_speed_despite_their_own_light_commands() {
+    let mut shard = Shard::new();
+    for _ in 0..2 {
+        assert_eq!(shard.entry("eve@a:1"), "eve");
+        assert_eq!(shard.entry("eve@a:900 eve@a:900 max@a:900"), "eve max eve");
+    }
+}
+
+#[test]
+fn light_user_waits_for_one_step_and_steps_end_when_it_has_left() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry(&("eve@a:100 ".repeat(9) + "ann@a:1")), "ann eve eve");
+    assert_eq!(shard.entry("ann@a:1 bob@b:1"), "ann bob");
+    assert_eq!(shard.entry("ann@a:1"), "ann eve eve");
+    assert_eq!(shard.entry(""), "eve eve");
+    shard.now += ACTIVE_FOR;
+    assert_eq!(shard.entry(""), "eve eve eve");
+    assert!(shard.schedule.rooms.is_empty());
+}
+
+#[test]
+fn command_above_a_step_gets_its_turn_and_pays_for_it() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry("ann@a:1 eve@a:500 eve@a:500 max@b:200 max@b:200 max@b:200 max@b:200"), "ann max");
+    assert_eq!([(); 5].map(|()| shard.entry("")), ["eve", "max", "max", "eve", "max"]);
+}
+
+#[test]
+fn light_user_of_another_owner_counts_until_it_turns_out_heavy() {
+    let mut shard = Shard::new();
+    shard.contention.note_entry(&[command("ann", "b")], shard.now);
+    assert_eq!(shard.entry("eve@a:200 eve@a:200 eve@a:200"), "eve");
+    shard.contention.note_entry(&vec![command("ann", "b"); 20], shard.now);
+    assert_eq!(shard.entry(""), "eve eve");
+}
+
+#[test]
+fn command_without_a_user_keeps_its_place_in_its_room() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry("eve@a:200 eve@a:200 delete@a:1 bob@a:1 delete@a:1 ann@b:1"), "ann eve");
+    assert_eq!(shard.entry(""), "eve delete bob delete");
+    assert!(shard.schedule.rooms.is_empty());
+}
+
+#[test]
+fn fence_follows_all_earlier_commands_and_holds_up_no_later_one() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry("eve@a:200 eve@b:200 fence@x:1 fence@x:1 ann@c:1"), "ann eve");
+    assert_eq!(shard.entry(""), "eve fence fence");
+}

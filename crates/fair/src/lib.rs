@@ -1,0 +1,27 @@
+//! Shares a node between its users. `docs/decisions/0036-one-fair-queue.md` gives the reasons.
+//!
+//! - [`FairQueue`] decides who goes next: the key that has used least.
+//! - [`FairSemaphore`] hands out shared permits in that order.
+//! - [`KeyedSemaphore`] gives each key its own permits.
+//! - [`Steps`] makes long work on blocking threads take turns.
+//!
+//! All of them forget unused keys by themselves. Their callers bound how many requests wait.
+
+mod keyed;
+mod queue;
+mod semaphore;
+mod steps;
+
+pub use keyed::{KeyedPermit, KeyedSemaphore};
+pub use queue::{FairQueue, Lane, Ticket};
+pub use semaphore::{FairPermit, FairSemaphore};
+pub use steps::{Steps, spend};
+
+/// Bytes that cost as much to decode, replicate and store as one short message.
+const UNIT_BYTES: usize = 512;
+
+/// The cost of a command with this many items and bytes, in **units**. A short message is one unit.
+#[must_use]
+pub fn cost(items: usize, bytes: usize) -> u32 {
+    u32::try_from(items.max(1).saturating_add(bytes / UNIT_BYTES)).unwrap_or(u32::MAX)
+}
