@@ -17,23 +17,23 @@ export interface SearchResults<T = Json> extends SearchSnapshot<T>, Pick<Search<
 
 const IDLE: SearchSnapshot<never> = { status: "idle", hits: [], hasMore: false };
 
-/** The server's limits. */
+/** The server's limit. */
 const QUERY_BYTES_MAX = 256;
-const TERMS_MAX = 8;
 const TERM = /-?"[^"]*"?|\S+/g;
 /** An exclusion, or at most one letter. One ideograph or emoji is a word. */
 const VAGUE = /^-[^-]|^"?\s*(\p{ASCII}|(?![\p{sc=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}])[\p{L}\p{N}])?\s*"?$/u;
+const TWO_LETTERS = /[\p{L}\p{N}].*[\p{L}\p{N}]/su;
 
 /** The start of `typed` that the server accepts, or nothing while it has no word to look for. */
 function toQuery(typed: string, needsWord: boolean): string {
   const fitting = typed.slice(0, new TextEncoder().encodeInto(typed, new Uint8Array(QUERY_BYTES_MAX)).read);
-  const terms = (fitting.match(TERM) ?? []).slice(0, TERMS_MAX);
-  return needsWord && terms.every((term) => VAGUE.test(term)) ? "" : terms.join(" ");
+  const hasWord = TWO_LETTERS.test(fitting) || fitting.match(TERM)?.some((term) => !VAGUE.test(term));
+  return needsWord && !hasWord ? "" : fitting.trim();
 }
 
 /**
- * Searches messages as the user types, for the first eight words. The hits always belong to the current query. Without `has`, the search
- * is `idle` until a word has two letters.
+ * Searches messages as the user types. The hits always belong to the current query. Without `has`, the search
+ * is `idle` until the query has two letters.
  * @param options need not be the same object each time
  */
 export function useSearch<T = Json>(typed: string, options: UseSearchOptions = {}): SearchResults<T> {

@@ -50,10 +50,12 @@ test("a search starts when typing pauses, and never shows the answer to an earli
 
 test.each([
   ["l", ""],
-  ['é "a" -soup', ""],
+  ['"é" -', ""],
+  ["-Wall ", "-Wall"],
+  ['key "a": -n', 'key "a": -n'],
   ["海", "海"],
   ["--force", "--force"],
-  ['"on friday" 2 3 4 5 6 7 8 9', '"on friday" 2 3 4 5 6 7 8'],
+  ['"on friday" 2 3 4 5 6 7 8 9', '"on friday" 2 3 4 5 6 7 8 9'],
   ["海".repeat(90), "海".repeat(85)],
 ])("typing %j searches only for what the server accepts", (typed, sent) => {
   const search = vi.fn(() => new Cell<SearchSnapshot>({ status: "idle", hits: [], hasMore: false }));

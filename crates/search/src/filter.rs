@@ -1,7 +1,7 @@
 //! Bloom filters over the text of many messages. A filter only rules messages out: the others still have to match.
 //!
-//! A filter holds **grams**: four neighbouring letters of a word, where the word's start counts as a letter, or two CJK characters.
-//! A text has all grams of each term that matches it. Words of one or two letters have none.
+//! A filter holds **grams**: four neighbouring letters of a word, where the word's start counts as a letter, three Arabic or Hebrew
+//! letters, or two CJK characters. A text has all grams of each term that matches it. Words of one or two letters have none.
 
 use roomkeeper_types::UserId;
 use xxhash_rust::xxh3::xxh3_64;
@@ -23,10 +23,10 @@ type Gram = u32;
 const FILE_GRAM: Gram = 0;
 
 /// The grams and authors of some messages.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
     /// Never empty.
-    words: Box<[u64]>,
+    pub(crate) words: Box<[u64]>,
 }
 
 /// Collects the messages of a [`Filter`].
@@ -38,7 +38,8 @@ pub struct FilterBuilder {
 /// What a filter must contain if one of its messages matches a search.
 #[derive(Debug)]
 pub struct Probe {
-    grams: Vec<Gram>,
+    /// A filter needs all grams of one of these.
+    alternatives: Vec<Vec<Gram>>,
 }
 
 impl FilterBuilder {
@@ -76,19 +77,23 @@ impl Probe {
     /// For the messages that match a query, and that have this author if one is named.
     #[must_use]
     pub fn new(query: &Query, author: Option<&UserId>) -> Self {
-        let mut grams = Vec::new();
-        for term in &query.required {
-            push_grams(&term.folded, term.starts_word, &mut grams);
+        let mut alternatives = Vec::new();
+        for reading in &query.readings {
+            let mut grams = Vec::new();
+            for term in &reading.required {
+                push_grams(&term.folded, term.starts_word, &mut grams);
+            }
+            grams.extend(author.map(author_gram));
+            grams.extend(query.needs_file.then_some(FILE_GRAM));
+            alternatives.push(grams);
         }
-        grams.extend(author.map(author_gram));
-        grams.extend(query.needs_file.then_some(FILE_GRAM));
-        Self { grams }
+        Self { alternatives }
     }
 
     /// Whether no filter can rule anything out for it.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.grams.is_empty()
+        self.alternatives.iter().any(Vec::is_empty)
     }
 }
 
@@ -97,7 +102,8 @@ impl Filter {
     #[must_use]
     pub fn rules_out(&self, probe: &Probe) -> bool {
         let is_clear = |bit: usize| self.words[bit / 64] & (1 << (bit % 64)) == 0;
-        probe.grams.iter().any(|gram| bits(*gram, self.words.len()).any(is_clear))
+        let is_absent = |gram: &Gram| bits(*gram, self.words.len()).any(is_clear);
+        probe.alternatives.iter().all(|grams| grams.iter().any(is_absent))
     }
 
     /// Its memory on the heap.
@@ -148,8 +154,9 @@ fn push_unicode_grams(folded: &str, starts_word: bool, grams: &mut Vec<Gram>) {
         len += 1;
         match class {
             Class::Spaced | Class::Unspaced if len >= 4 => grams.push(mix(window) as Gram),
+            Class::Prefixed if len >= 3 => grams.push(mix(window & 0xffff_ffff_ffff) as Gram),
             Class::Cjk if len >= 2 => grams.push(mix(window & 0xffff_ffff) as Gram),
-            Class::Separator | Class::Spaced | Class::Unspaced | Class::Cjk => {}
+            Class::Separator | Class::Spaced | Class::Prefixed | Class::Unspaced | Class::Cjk => {}
         }
     }
 }
@@ -200,14 +207,14 @@ mod tests {
 
     #[test]
     fn no_term_that_matches_is_ruled_out() {
-        let original = "Redeploy c++ at 10.0.0.1, 买iPhone了上海 กินข้าวแล้วok Straße коробка 이파일을 𠮷野家";
+        let original = "Redeploy c++ at 10.0.0.1, 买iPhone了上海 กินข้าวแล้วok Straße коробка 이파일을 𠮷野家 pods -n prod الملف הספר2go ㅋㅋㅠㅠ";
         let json = serde_json::Value::from(original).to_string();
         let filter = filter_of("ann", &json).unwrap();
         let mut text = Text::default();
         text.add(json.as_bytes());
         let chars: Vec<char> = original.chars().collect();
         let mut matches = 0;
-        for piece in (1..=9).flat_map(|len| chars.windows(len)).map(String::from_iter) {
+        for piece in (1..=14).flat_map(|len| chars.windows(len)).map(String::from_iter) {
             for typed in [format!("\"{piece}\""), piece] {
                 if let Some(query) = Query::parse(&typed, &[]).ok().filter(|query| query.matches(&text)) {
                     assert!(!filter.rules_out(&Probe::new(&query, None)), "{typed}");

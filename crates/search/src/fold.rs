@@ -2,10 +2,28 @@
 //!
 //! Most marks stay, because they tell words apart in Japanese, Thai, Hindi and Russian.
 
+use std::sync::LazyLock;
+
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
+use icu_properties::CodePointSetData;
+use icu_properties::props::{DefaultIgnorableCodePoint, Script};
 use unicase::UniCase;
 
-use crate::script::is_mark;
+use crate::script::{is_mark, script};
+
+/// Stretches an Arabic word.
+const TATWEEL: char = '\u{640}';
+
+/// The letters and digits that Unicode's collation equates with others, although they do not decompose. Sorted.
+static LETTERS: LazyLock<Vec<(char, &str)>> = LazyLock::new(|| {
+    let mut letters = Vec::new();
+    for line in include_str!("letters.txt").lines().skip(1) {
+        let (plain, others) = line.split_once(' ').expect("each line has several letters");
+        letters.extend(others.chars().filter(|c| *c != ' ').map(|c| (c, plain)));
+    }
+    letters.sort_unstable();
+    letters
+});
 
 pub(crate) fn fold(text: &str) -> String {
     let mut folded = String::with_capacity(text.len());
@@ -26,23 +44,35 @@ pub(crate) fn fold_into(text: &str, folded: &mut String) {
         folded[start..].make_ascii_lowercase();
         return;
     }
+    // Normalising would fuse separate Korean letters with their neighbours into syllables.
+    let mut start = 0;
+    for (at, letter) in text.match_indices(is_separate_jamo) {
+        fold_unicode(&text[start..at], folded);
+        fold_unicode(letter, folded);
+        start = at + letter.len();
+    }
+    fold_unicode(&text[start..], folded);
+}
+
+fn fold_unicode(text: &str, folded: &mut String) {
     let decomposed = DecomposingNormalizerBorrowed::new_nfkd().normalize(text);
     let caseless = UniCase::unicode(&*decomposed).to_folded_case();
     let mut plain = String::with_capacity(caseless.len());
     for c in caseless.chars() {
         match c {
+            _ if c.is_ascii() => plain.push(c),
             _ if is_ignored(c) => {}
-            '\u{300}'..='\u{36f}' if plain.ends_with(drops_accents) => {}
-            'ø' => plain.push('o'),
-            'ł' => plain.push('l'),
-            'đ' => plain.push('d'),
+            _ if is_mark(c) && plain.ends_with(|base: char| is_optional_mark(base, c)) => {}
+            // The lower case of a Turkish `I`.
             'ı' => plain.push('i'),
-            'æ' => plain.push_str("ae"),
-            'œ' => plain.push_str("oe"),
-            // Phones replace the quotes that users type.
-            '\u{2018}' | '\u{2019}' => plain.push('\''),
-            '\u{201c}'..='\u{201e}' => plain.push('"'),
-            _ => plain.push(c),
+            // Phones and word processors replace the quotes and hyphens that users type.
+            '\u{2018}'..='\u{201b}' | '\u{2bc}' | '\u{5f3}' => plain.push('\''),
+            '\u{201c}'..='\u{201f}' | '\u{5f4}' => plain.push('"'),
+            '\u{2010}' => plain.push('-'),
+            _ => match LETTERS.binary_search_by_key(&c, |(letter, _)| *letter) {
+                Ok(index) => plain.push_str(LETTERS[index].1),
+                Err(_) => plain.push(c),
+            },
         }
     }
     push_spaced(ComposingNormalizerBorrowed::new_nfc().normalize(&plain).chars(), folded);
@@ -68,21 +98,27 @@ fn push_spaced(chars: impl Iterator<Item = char>, folded: &mut String) {
     }
 }
 
-/// Latin and Greek letters, and the Cyrillic one that `ё` is made of.
-fn drops_accents(base: char) -> bool {
-    matches!(base, 'a'..='z' | '\u{df}'..='\u{2af}' | '\u{370}'..='\u{3ff}' | '\u{435}')
+/// Whether people commonly leave out this mark of this letter.
+fn is_optional_mark(base: char, mark: char) -> bool {
+    match script(base) {
+        Script::Latin | Script::Greek | Script::Arabic | Script::Hebrew | Script::Syriac => true,
+        // Stress marks, and the dots of `ё`.
+        Script::Cyrillic => matches!(mark, '\u{300}' | '\u{301}') || base == '\u{435}',
+        _ => false,
+    }
 }
 
 fn is_ignored(c: char) -> bool {
-    let is_hebrew_point = matches!(c, '\u{591}'..='\u{5bd}' | '\u{5bf}' | '\u{5c1}' | '\u{5c2}' | '\u{5c7}');
-    let is_arabic_point = matches!(c, '\u{640}' | '\u{64b}'..='\u{655}' | '\u{670}');
-    let is_invisible =
-        matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{fe00}'..='\u{fe0f}' | '\u{feff}');
-    is_hebrew_point || is_arabic_point || is_invisible
+    c == TATWEEL || CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c)
+}
+
+/// The blocks of Korean letters that stand outside a syllable, in full and in half width.
+fn is_separate_jamo(c: char) -> bool {
+    matches!(c, '\u{3131}'..='\u{318e}' | '\u{ffa1}'..='\u{ffdc}')
 }
 
 fn is_attached(c: char) -> bool {
-    let ends_hangul_syllable = matches!(c, '\u{1160}'..='\u{11ff}' | '\u{314f}'..='\u{3163}');
+    let ends_hangul_syllable = matches!(c, '\u{1160}'..='\u{11ff}');
     let is_halfwidth_voicing = matches!(c, '\u{ff9e}' | '\u{ff9f}');
     ends_hangul_syllable || is_halfwidth_voicing || is_ignored(c) || is_mark(c)
 }
@@ -106,10 +142,24 @@ mod tests {
         ("Ørsted Œuvre", "orsted oeuvre"),
         ("\u{1112}\u{1161}\u{11ab}", "한"),
         ("don\u{2019}t", "don't"),
+        ("\u{6a9}\u{6cc}\u{641}\u{6cc}\u{62a}", "\u{643}\u{64a}\u{641}\u{64a}\u{62a}"),
+        ("٢٠٢٧ २०", "2027 20"),
+        ("\u{202d}555\u{2011}0100\u{202c}", "555-0100"),
+        ("Ħamrun Guðrún", "hamrun gudrun"),
+        ("ガス", "がす"),
+        ("за\u{301}мок", "замок"),
+        ("שלום", "שלומ"),
         ("hy\u{ad}phen", "hyphen"),
         ("a \n\tb\u{a0}\u{3000}c", "a b c"),
     ];
-    const DIFFERENT: &[(&str, &str)] = &[("ガス", "カス"), ("ข้าว", "ขาว"), ("कुल", "कल"), ("мой", "мои")];
+    const DIFFERENT: &[(&str, &str)] = &[
+        ("ガス", "カス"),
+        ("ข้าว", "ขาว"),
+        ("कुल", "कल"),
+        ("мой", "мои"),
+        ("きって", "きつて"),
+        ("ㅋㅠ", "큐"),
+    ];
 
     #[test]
     fn spellings_of_one_word_fold_alike() {

@@ -9,9 +9,10 @@ use crate::script::{Class, is_word_boundary};
 use crate::text::{Field, Text, Value};
 
 const BYTES_MAX: usize = 256;
-const TERMS_MAX: usize = 8;
 /// A term with fewer characters matches only at the start of a word. Inside words it would match nearly every message.
 const INFIX_CHARS_MIN: usize = 4;
+/// A query of this length may be pasted, and so may begin inside any word. A shorter one would leave the filters too few grams.
+const PASTED_CHARS_MIN: usize = 12;
 /// Where a search looks unless it names fields.
 const FIELDS_DEFAULT: [&str; 2] = ["", "/text"];
 
@@ -21,11 +22,8 @@ pub enum QueryError {
     /// The text is too long.
     #[error("q: expected at most {} bytes", BYTES_MAX)]
     TooLong,
-    /// It has too many terms.
-    #[error("q: expected at most {} words or phrases", TERMS_MAX)]
-    TooManyTerms,
-    /// It has only single letters and exclusions, or nothing.
-    #[error("q: expected a word of at least two letters that is not excluded")]
+    /// It has at most one letter.
+    #[error("q: expected at least two letters")]
     TooShort,
     /// The field at this index is malformed.
     #[error("fields[{0}]: expected a JSON pointer, such as \"/text\", or \"\" for data that is a string")]
@@ -35,12 +33,19 @@ pub enum QueryError {
 /// The terms of a search, and the fields in which they count.
 #[derive(Debug)]
 pub struct Query {
-    /// At least one, unless it needs a file.
-    pub(crate) required: Vec<Term>,
-    excluded: Vec<Term>,
+    /// A message has to match one of these: the terms, or the whole query as literal text. Never empty.
+    pub(crate) readings: Vec<Reading>,
     fields: Vec<Field>,
     /// Whether only messages with files match.
     pub(crate) needs_file: bool,
+}
+
+/// One interpretation of a query.
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
+    /// At least one, unless the query needs a file.
+    pub(crate) required: Vec<Term>,
+    excluded: Vec<Term>,
 }
 
 /// A word or a phrase.
@@ -59,8 +64,9 @@ impl Query {
     /// # Errors
     /// The query is beyond a limit, or a field is malformed.
     pub fn parse(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
-        let query = Self::parse_terms(typed, fields)?;
-        if !query.required.iter().any(Term::is_selective) {
+        let mut query = Self::parse_terms(typed, fields)?;
+        query.readings.retain(|reading| reading.required.iter().any(Term::is_selective));
+        if query.readings.is_empty() {
             return Err(QueryError::TooShort);
         }
         Ok(query)
@@ -79,31 +85,26 @@ impl Query {
             return Err(QueryError::TooLong);
         }
         let fields = parse_fields(fields)?;
-        let mut query = Self { required: Vec::new(), excluded: Vec::new(), fields, needs_file: false };
         let folded = fold(typed);
-        let mut rest = folded.trim();
-        while !rest.is_empty() {
-            // Options such as `--force` are words.
-            let negated = rest.strip_prefix('-').filter(|it| it.starts_with(|c: char| c != '-' && c != ' '));
-            let terms = if negated.is_some() { &mut query.excluded } else { &mut query.required };
-            let (term, after) = Term::parse(negated.unwrap_or(rest));
-            terms.extend(term);
-            rest = after.trim_start();
+        let whole = folded.trim();
+        let terms = Reading::of_terms(whole);
+        let is_one_term = matches!(&terms.required[..], [term] if term.folded == whole);
+        let mut readings = vec![terms];
+        if !is_one_term && whole.chars().filter(|c| c.is_alphanumeric()).count() > 1 {
+            readings.push(Reading::of_literal(whole));
         }
-        if query.required.len() + query.excluded.len() > TERMS_MAX {
-            return Err(QueryError::TooManyTerms);
-        }
-        Ok(query)
+        Ok(Self { readings, fields, needs_file: false })
     }
 
-    /// Whether each required term occurs in one of the query's fields or in a file's name, and no excluded term does.
+    /// Whether the query's fields and the files' names contain the whole query, or each required term and no excluded one.
     #[must_use]
     pub fn matches(&self, text: &Text<'_>) -> bool {
-        if self.needs_file && text.file_names.is_empty() {
-            return false;
-        }
+        (!self.needs_file || !text.file_names.is_empty()) && self.matching_reading(text).is_some()
+    }
+
+    pub(crate) fn matching_reading(&self, text: &Text<'_>) -> Option<&Reading> {
         let occurs = |term: &Term| self.values(text).any(|value| term.occurs_in(value));
-        self.required.iter().all(occurs) && !self.excluded.iter().any(occurs)
+        self.readings.iter().find(|it| it.required.iter().all(occurs) && !it.excluded.iter().any(occurs))
     }
 
     pub(crate) fn values<'t, 'j>(&self, text: &'t Text<'j>) -> impl Iterator<Item = &'t Value<'j>> {
@@ -119,6 +120,37 @@ fn parse_fields(pointers: &[String]) -> Result<Vec<Field>, QueryError> {
     indexed.map(|(index, pointer)| Field::parse(pointer).ok_or(QueryError::NotPointer(index))).collect()
 }
 
+/// Whether a word matches only at the start of another.
+fn needs_word_start(word: &str) -> bool {
+    word.chars().count() < INFIX_CHARS_MIN && !word.starts_with(|c: char| Class::of(c) == Class::Prefixed)
+}
+
+impl Reading {
+    fn of_terms(mut rest: &str) -> Self {
+        let mut reading = Self::default();
+        while !rest.is_empty() {
+            // Options such as `--force` are words.
+            let negated = rest.strip_prefix('-').filter(|it| it.starts_with(|c: char| c != '-' && c != ' '));
+            let terms = if negated.is_some() { &mut reading.excluded } else { &mut reading.required };
+            let (term, after) = Term::parse(negated.unwrap_or(rest));
+            terms.extend(term);
+            rest = after.trim_start();
+        }
+        reading
+    }
+
+    fn of_literal(whole: &str) -> Self {
+        let first_word = whole.split_once(' ').map_or(whole, |(first, _)| first);
+        let term = Term {
+            folded: whole.to_owned(),
+            starts_word: whole.chars().count() < PASTED_CHARS_MIN && needs_word_start(first_word),
+            ends_word: false,
+            finder: Finder::new(whole).into_owned(),
+        };
+        Self { required: vec![term], excluded: Vec::new() }
+    }
+}
+
 impl Term {
     /// Reads the first term, and returns the rest. A phrase may lack its closing quote, because users search while they type.
     fn parse(text: &str) -> (Option<Self>, &str) {
@@ -129,7 +161,7 @@ impl Term {
         let folded = folded.trim();
         let term = (!folded.is_empty()).then(|| Self {
             folded: folded.to_owned(),
-            starts_word: is_phrase || folded.chars().count() < INFIX_CHARS_MIN,
+            starts_word: is_phrase || needs_word_start(folded),
             ends_word: is_phrase,
             finder: Finder::new(folded).into_owned(),
         });
@@ -199,6 +231,21 @@ mod tests {
             ("\"mac\"", "买Mac了", true),
             ("ข้าว", "กินข้าวแล้ว", true),
             ("파일", "이파일을", true),
+            ("ملف", "أرسلت الملف", true),
+            ("\"ملف\"", "أرسلت الملف", false),
+            ("ספר", "קראתי את הספר", true),
+            ("ㅋㅋ", "아 ㅋㅋㅠㅠ", true),
+            ("자료", "자료ㄳ", true),
+            ("get pods -n prod", "kubectl get pods -n production", true),
+            ("get pods -n prod", "get new pods in prod", false),
+            ("-Wall", "gcc -Wall", true),
+            ("-Wall", "gcc", false),
+            ("x = 1", "let x = 1;", true),
+            ("x = 1", "1 = x", false),
+            ("ld not connect", "Could not connect", true),
+            ("an app", "human apple", false),
+            ("key \"user na", "no key \"user name\"", true),
+            ("j i h g f e d c ab", "ab c d e f g h i j", true),
             ("👍", "ok👍🏽", true),
             ("\"कल\"", "कलि", false),
         ];
@@ -243,13 +290,11 @@ mod tests {
     #[test]
     fn queries_beyond_the_limits_are_refused() {
         let error = |typed: &str| Query::parse(typed, &[]).err();
-        for typed in ["", "  ", "a", "é", "a b", "-", "\"\"", "-deploy", "\u{200b}\u{200b}"] {
+        for typed in ["", "  ", "a", "é", "-", "\"\"", "-d", "\u{200b}\u{200b}"] {
             assert_eq!(error(typed), Some(QueryError::TooShort), "{typed}");
         }
         assert_eq!(error(&"a".repeat(BYTES_MAX)), None);
         assert_eq!(error(&"a".repeat(BYTES_MAX + 1)), Some(QueryError::TooLong));
-        assert_eq!(error(&"ab ".repeat(TERMS_MAX)), None);
-        assert_eq!(error(&"ab ".repeat(TERMS_MAX + 1)), Some(QueryError::TooManyTerms));
         let fields = ["/text".to_owned(), "text".to_owned()];
         assert_eq!(Query::parse("ab", &fields).err(), Some(QueryError::NotPointer(1)));
     }

@@ -1,7 +1,7 @@
 //! Classifies characters by how their script separates words.
 
 use icu_properties::CodePointMapData;
-use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
+use icu_properties::props::{GeneralCategory, GeneralCategoryGroup, Script};
 
 /// What a character contributes to words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,6 +10,8 @@ pub(crate) enum Class {
     Separator,
     /// A letter, digit or mark of a script with spaces between words.
     Spaced,
+    /// An Arabic or Hebrew letter. Articles and prepositions join the next word, which often has only three letters.
+    Prefixed,
     /// A letter of an alphabet without such spaces: Thai, Lao, Burmese or Khmer.
     Unspaced,
     /// Chinese, Japanese or Korean, where two characters often are a word.
@@ -29,6 +31,7 @@ impl Class {
             | '\u{ac00}'..='\u{d7ff}'
             | '\u{f900}'..='\u{faff}'
             | '\u{20000}'..='\u{3ffff}' => Self::Cjk,
+            _ if matches!(script(c), Script::Arabic | Script::Hebrew) => Self::Prefixed,
             _ => Self::Spaced,
         }
     }
@@ -37,8 +40,13 @@ impl Class {
 /// Whether a word may begin or end at this byte of a text.
 pub(crate) fn is_word_boundary(text: &str, at: usize) -> bool {
     let (before, after) = text.split_at(at);
-    let is_spaced = |c: Option<char>| c.is_some_and(|c| Class::of(c) == Class::Spaced);
+    let is_spaced =
+        |c: Option<char>| c.is_some_and(|c| matches!(Class::of(c), Class::Spaced | Class::Prefixed));
     !(is_spaced(before.chars().next_back()) && is_spaced(after.chars().next()))
+}
+
+pub(crate) fn script(c: char) -> Script {
+    CodePointMapData::<Script>::new().get(c)
 }
 
 pub(crate) fn is_mark(c: char) -> bool {

@@ -5,7 +5,7 @@ use std::iter::successors;
 use std::ops::Range;
 
 use crate::fold::{cluster_end, fold_into};
-use crate::query::Query;
+use crate::query::{Query, Reading};
 use crate::text::{Text, Value};
 
 /// Most characters before the first match, and in the whole snippet.
@@ -20,12 +20,16 @@ impl Query {
     /// The text around the first match, in the field or the file's name that has the most terms. Every second string is a match.
     #[must_use]
     pub fn snippet(&self, text: &Text<'_>) -> Vec<String> {
-        let terms_in = |value: &Value<'_>| self.required.iter().filter(|term| term.occurs_in(value)).count();
+        let reading = self.matching_reading(text).unwrap_or(&self.readings[0]);
+        let terms_in =
+            |value: &Value<'_>| reading.required.iter().filter(|term| term.occurs_in(value)).count();
         let best =
             self.values(text).filter(|it| !it.original.is_empty()).min_by_key(|it| Reverse(terms_in(it)));
-        best.map_or_else(Vec::new, |value| cut(&value.original, &self.folded_matches(value.folded())))
+        best.map_or_else(Vec::new, |value| cut(&value.original, &reading.folded_matches(value.folded())))
     }
+}
 
+impl Reading {
     /// Ordered by their start. They may overlap.
     fn folded_matches(&self, folded: &str) -> Vec<Range<usize>> {
         let mut matches: Vec<Range<usize>> = Vec::new();
@@ -126,6 +130,8 @@ mod tests {
             ("deplo ploy", "redeployed", "re|deploy|ed"),
             ("strasse cafe", "Große  Straße:\n\nCafe\u{301}!", "Große  |Straße|:\n\n|Cafe\u{301}|!"),
             ("\"a b\"", "ﬃ a \n b.", "ﬃ |a \n b|."),
+            ("ls -la", "Run ls -la there", "Run |ls -la| there"),
+            ("ㅋㅋ", "아 ㅋㅋㅠㅠ", "아 |ㅋㅋ|ㅠㅠ"),
             ("gros", "Großes", "|Groß|es"),
             ("ガス", "都市ｶﾞｽです", "都市|ｶﾞｽ|です"),
         ];
