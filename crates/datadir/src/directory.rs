@@ -12,6 +12,7 @@
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
 //! bootstrap empty: `roomkeeper init` lets the next start found a cluster
 //! ballast   nothing: room that is given up when the disk is full
+//! search/   a cache of search filters, from format 6 on; may be deleted at any time
 //! scratch/  snapshots on their way; emptied at every start
 //! ```
 
@@ -49,10 +50,12 @@ pub const RESTORED: &str = "restored";
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
 /// A copy of the cluster's token keys, for the command line. From format 5 on.
 pub const TOKEN_KEYS: &str = "token-keys.json";
+/// The folder of search filters.
+pub const SEARCH_FILTERS: &str = "search";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 pub const LOST_AND_FOUND: &str = "lost+found";
 /// The entries that a node creates or expects.
-const OWN: [&str; 15] = [
+const OWN: [&str; 16] = [
     LOCK,
     LOG,
     DATA,
@@ -67,6 +70,7 @@ const OWN: [&str; 15] = [
     BOOTSTRAP_FILE,
     RESTORED,
     TOKEN_KEYS,
+    SEARCH_FILTERS,
     LOST_AND_FOUND,
 ];
 

@@ -17,6 +17,7 @@ use roomkeeper_admin::Routes;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
+use roomkeeper_relay::SEARCHED_ROOMS_PATH;
 use roomkeeper_relay::link::{CHANNEL_PATH, FILES_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
@@ -127,6 +128,7 @@ pub(crate) fn link(edge: Arc<Edge>) -> Router {
         .route(&format!("{MIRRORS_PATH}/{{shard}}"), post(link::mirror))
         .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(link::summaries))
         .route(&format!("{FILES_PATH}/{{room}}"), post(files::relayed_step))
+        .route(SEARCHED_ROOMS_PATH, post(search::index_announced))
         .merge(centrifuge::link_paths())
         .with_state(edge.clone());
     client(edge).merge(channels).layer(map_response(word_refusal))

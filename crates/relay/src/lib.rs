@@ -15,6 +15,7 @@ mod files;
 pub mod link;
 mod outcome;
 mod peers;
+mod searched_rooms;
 
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
@@ -22,3 +23,4 @@ pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url}
 pub use exchange::{Done, FRAME_MAX, Listener, Protobuf};
 pub use outcome::{Misdirected, OwnerElsewhere, RelayError, Relayed, ResponseBody};
 pub use peers::{CAUSE_HEADER, CONNECTION_HEADER, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER};
+pub use searched_rooms::SEARCHED_ROOMS_PATH;

@@ -23,6 +23,7 @@ use nix::sys::stat::{Mode, umask};
 use roomkeeper_auth::Vouching;
 use roomkeeper_backup::{Error as BackupError, Metrics as BackupMetrics, Service};
 use roomkeeper_cluster::{Node, StartError, has_identity};
+use roomkeeper_datadir::SEARCH_FILTERS;
 use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_monitoring::doctor::Monitor;
 use roomkeeper_monitoring::{Log, export_traces, metrics};
@@ -367,6 +368,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         scrub_interval: config.disk.scrub_interval.into(),
         ..SearchConfig::default()
     });
+    rooms.store_search_filters(config.data_dir.join(SEARCH_FILTERS));
     if let Some((collector, one_in)) = collector {
         tokio::spawn(export_traces(
             rooms.tracer().enable(one_in),

@@ -3,7 +3,7 @@
 //! A [`Query`] matches the [`Text`] of one message, and cuts its snippet. A [`Filter`] rules out many messages at once. A [`Position`]
 //! orders the hits, and is the cursor between pages.
 //!
-//! Absent here: ranking, stemming, and anything that is stored.
+//! Absent here: ranking and stemming.
 
 mod fold;
 mod query;
@@ -13,13 +13,15 @@ mod text;
 
 mod filter;
 mod position;
+mod stored;
 mod timeline;
 
 pub use filter::{Filter, FilterBuilder, Probe};
 pub use position::{InvalidCursor, Position};
 pub use query::{Query, QueryError};
+pub use stored::{
+    Anchor, Coverage, Manifest, SEGMENT_ITEMS, SPAN_ITEMS, Segment, Segments, Span, Spans, segment_start,
+    span_start,
+};
 pub use text::Text;
-pub use timeline::{is_near_path, last_up_to};
-
-/// Consecutive offsets of a room that share one filter.
-pub const SPAN_ITEMS: u64 = 64;
+pub use timeline::last_up_to;

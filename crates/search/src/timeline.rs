@@ -10,8 +10,6 @@ use std::ops::Range;
 
 use roomkeeper_types::{Offset, Timestamp};
 
-use crate::SPAN_ITEMS;
-
 /// Finds the last item of a room that is not greater than a target, and returns its clamped time and its offset.
 ///
 /// `time_of` reads an item's stored time. `compare` orders an item, by its clamped time and its offset, against the target.
@@ -46,14 +44,6 @@ pub fn last_up_to<E>(
         }
     }
     Ok(found)
-}
-
-/// Whether an item is at most a span away from `target`, or one of the at most two items of each higher level that enclose it.
-/// Those include all ancestors of `target`.
-#[must_use]
-pub fn is_near_path(offset: Offset, target: Offset) -> bool {
-    let reach: u64 = 1 << offset.next().get().trailing_zeros();
-    offset.get().abs_diff(target.get()) <= reach.max(SPAN_ITEMS)
 }
 
 #[cfg(test)]

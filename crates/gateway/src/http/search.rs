@@ -8,6 +8,7 @@ use axum::response::Response;
 use http::StatusCode;
 use roomkeeper_owner::SingleCommand;
 use roomkeeper_protocol::{Command, Error, Reply, decode_search_json, encode_reply_json};
+use roomkeeper_types::LifeId;
 use serde::Deserialize;
 
 use super::credentials::{self, Caller};
@@ -45,4 +46,17 @@ pub(crate) async fn across_rooms(
         encode_reply_json(&Reply::Search(edge.rooms.search(&identity, &search).await?))
     };
     Ok(json_bytes(StatusCode::OK, accepted.hold_reply(reply)))
+}
+
+/// On a link: another replica names rooms that are searched.
+pub(crate) async fn index_announced(
+    State(edge): State<Arc<Edge>>,
+    unread: Body,
+) -> Result<StatusCode, Rejection> {
+    let bytes = body(&edge, edge.rooms.limits(true).max_frame, unread).await?;
+    let (lives, []) = bytes.as_chunks::<{ LifeId::LEN }>() else {
+        return Err(Error::bad_request("expected lives of 16 bytes each").into());
+    };
+    edge.rooms.index_announced(&lives.iter().copied().map(LifeId::from_bytes).collect::<Vec<_>>())?;
+    Ok(StatusCode::NO_CONTENT)
 }

@@ -63,6 +63,7 @@ mod room_socket;
 mod rooms;
 mod routes;
 mod search;
+mod search_filters;
 mod session;
 mod sessions;
 mod signals;

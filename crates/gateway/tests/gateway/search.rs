@@ -15,14 +15,14 @@ use crate::grants::{assert_no_grant, create, rest, revoke};
 use crate::transfer::{export, restore};
 
 const ACROSS: &str = "/v1/search";
-const TEAM: &str = "/v1/rooms/team/search";
+pub(crate) const TEAM: &str = "/v1/rooms/team/search";
 
-async fn socket(node: &Served, user: &str) -> Client {
+pub(crate) async fn socket(node: &Served, user: &str) -> Client {
     node.client(&format!("/v1/ws?user={user}")).await
 }
 
 /// Publishes a message with these fields, and returns its id.
-async fn send(client: &mut Client, room: &str, mut message: Value) -> String {
+pub(crate) async fn send(client: &mut Client, room: &str, mut message: Value) -> String {
     let id = uuid();
     message["id"] = json!(id);
     client.ok("publish", json!({ "room": room, "messages": [message] })).await;
@@ -35,21 +35,21 @@ async fn send_all(client: &mut Client, room: &str, texts: Vec<String>) {
     client.ok("publish", json!({ "room": room, "messages": messages })).await;
 }
 
-async fn fill(client: &mut Client, room: &str, count: usize) {
+pub(crate) async fn fill(client: &mut Client, room: &str, count: usize) {
     send_all(client, room, vec!["filler".to_owned(); count]).await;
 }
 
-async fn edit(client: &mut Client, room: &str, target: &str, text: &str) {
+pub(crate) async fn edit(client: &mut Client, room: &str, target: &str, text: &str) {
     let edit = json!({ "id": uuid(), "ref": target, "data": { "text": text } });
     client.ok("edit", json!({ "room": room, "messages": [edit] })).await;
 }
 
-async fn redact(client: &mut Client, room: &str, target: &str) {
+pub(crate) async fn redact(client: &mut Client, room: &str, target: &str) {
     client.ok("redact", json!({ "room": room, "messages": [{ "id": uuid(), "ref": target }] })).await;
 }
 
 /// All pages of a search.
-async fn pages(node: &Served, user: &str, path: &str, mut search: Value) -> Vec<Value> {
+pub(crate) async fn pages(node: &Served, user: &str, path: &str, mut search: Value) -> Vec<Value> {
     let http = rest(node, user);
     let mut pages = Vec::new();
     loop {
@@ -65,7 +65,7 @@ async fn pages(node: &Served, user: &str, path: &str, mut search: Value) -> Vec<
     }
 }
 
-async fn hits(node: &Served, user: &str, path: &str, search: Value) -> Vec<Value> {
+pub(crate) async fn hits(node: &Served, user: &str, path: &str, search: Value) -> Vec<Value> {
     let pages = pages(node, user, path, search).await;
     pages.iter().flat_map(|page| page["hits"].as_array().unwrap().clone()).collect()
 }
@@ -312,19 +312,21 @@ async fn hits_of_several_nodes_merge_by_time_and_a_cursor_outlasts_a_failover() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn short_terms_across_rooms_read_little_beyond_the_end_of_each_page() {
+async fn pages_across_rooms_read_each_message_once_when_filters_cannot_help() {
     let (_cluster, node) = one_node().await;
-    // A page reads about 70 of the 240 messages. In whole spans, that would not reach each of the rooms.
+    // A page reads about 70 of the 240 messages. That does not reach each of the rooms.
     node.rooms.searches().configure(SearchConfig { page_bytes: 80_000, ..SearchConfig::default() });
     let mut ann = socket(&node, "ann").await;
     for _ in 0..30 {
         for room in 0..8 {
-            send_all(&mut ann, &format!("r{room}"), vec![format!("ok {}", "x".repeat(1_000))]).await;
+            send_all(&mut ann, &format!("r{room}"), vec![format!("ok release notes {}", "x".repeat(1_000))])
+                .await;
         }
         sleep(Duration::from_millis(1)).await;
     }
-    let empty_pages = pages(&node, "ann", ACROSS, json!({ "q": "zz" })).await.len();
-    assert!(empty_pages <= 12, "{empty_pages}");
+    for q in ["zz", "\"notes release\""] {
+        assert_eq!(pages(&node, "ann", ACROSS, json!({ "q": q })).await.len(), 3, "{q}");
+    }
     assert_eq!(hits(&node, "ann", ACROSS, json!({ "q": "ok", "limit": 100 })).await.len(), 240);
 }
 
@@ -358,21 +360,19 @@ async fn cold_pages_across_rooms_find_their_starts_without_reading_messages_agai
 }
 
 #[tokio::test(start_paused = true)]
-async fn cold_search_reads_several_spans_in_one_scan_and_builds_the_filter_of_each() {
-    let (cluster, node) = one_node().await;
+async fn earlier_cursor_gives_its_hits_again() {
+    let (_cluster, node) = one_node().await;
     let mut ann = socket(&node, "ann").await;
-    for span in 0..20 {
-        fill(&mut ann, "team", 63).await;
-        send(&mut ann, "team", json!({ "data": if span % 9 == 0 { "xylophonists" } else { "filler" } }))
-            .await;
+    for room in ["a", "b", "c"].repeat(6) {
+        fill(&mut ann, room, 1).await;
+        sleep(Duration::from_millis(1)).await;
     }
-    let scans_before = cluster.scans();
-    assert_eq!(hits(&node, "ann", TEAM, json!({ "q": "xylophon" })).await.len(), 3);
-    let scans = cluster.scans() - scans_before;
-    assert!(scans < 14, "{scans}");
-
-    take_single_steps(&node);
-    assert_eq!(pages(&node, "ann", TEAM, json!({ "q": "jabberwockies" })).await.len(), 1);
+    let all = pages(&node, "ann", ACROSS, json!({ "q": "filler", "limit": 2 })).await;
+    assert_eq!(all.len(), 9);
+    for page in [7, 0, 0, 1, 6, 3] {
+        let again = ann.ok("search", json!({ "q": "filler", "limit": 2, "after": all[page]["next"] })).await;
+        assert_eq!(again["hits"], all[page + 1]["hits"], "{page}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -428,8 +428,7 @@ async fn bad_searches_are_refused_with_the_field_at_fault() {
     let http = rest(&node, "ann");
     let table = [
         (json!({ "q": "a" }), "q:"),
-        (json!({ "q": "-soup" }), "q:"),
-        (json!({ "q": "ab ".repeat(9) }), "q:"),
+        (json!({ "q": "-s" }), "q:"),
         (json!({ "q": "soup", "after": "forged" }), "after:"),
         (json!({ "q": "soup", "after": "A".repeat(60) }), "after:"),
     ];

@@ -49,7 +49,7 @@ impl Admitted {
         if !shards.iter().all(|owned| owned.is_current()) {
             return Err(errors::no_owner());
         }
-        let shards = shards.iter().map(|owned| (owned.clone(), bill.meter(owned.uncached_view()))).collect();
+        let shards = shards.iter().map(|owned| (owned.clone(), bill.meter(owned.view()))).collect();
         Ok(Self { shards, _slot: slot, _turn: turn })
     }
 
@@ -62,7 +62,7 @@ impl Admitted {
         life: LifeId,
     ) -> Result<SearchPage, RowsError> {
         let room = searchable(&self.shards[0], reader, life)?;
-        rooms.searches.scan(plan, room.as_slice(), Instant::now())
+        rooms.searches.scan(reader.user(), plan, room.as_slice(), Instant::now())
     }
 
     /// Searches the rooms that a list would show. `None`: they are too many, and the search is not partial.
@@ -90,7 +90,7 @@ impl Admitted {
             return Ok(None);
         }
         searched.truncate(ROOMS_MAX);
-        let mut found = rooms.searches.scan(plan, &searched, begun)?;
+        let mut found = rooms.searches.scan(reader.user(), plan, &searched, begun)?;
         found.incomplete = is_cut;
         Ok(Some(found))
     }

@@ -1,23 +1,34 @@
-//! Searches rooms at their owner: scans their logs backward, and skips most of them with Bloom filters that are only in memory.
+//! Searches rooms at their owner: scans their logs backward, and skips most of them with Bloom filters.
 //! `docs/decisions/0032-search-scans-at-the-owner.md` gives the reasons.
 //!
 //! - `plan`: a checked command.
 //! - `scan`: one page of the rooms of one node.
 //! - `room`: the steps through one room's log.
-//! - `cache`: the filters.
+//! - `span`: reading the items of one filter.
+//! - `bookmarks`: where the next page continues in each room.
+//! - `filters`: one room's filters, from `cache` in memory or from `store` on disk.
+//! - `indexer`: runs an `update` of each room's files in the background, while `announcer` tells the other replicas.
 //! - `page`: a page of hits, and how the pages of several nodes merge.
 //!
 //! Absent here: which rooms a reader may search. `local/search.rs` decides that.
 
+mod announcer;
+mod bookmarks;
 mod cache;
+mod filters;
+mod indexer;
 mod metrics;
 mod page;
 mod plan;
 mod queue;
 mod room;
 mod scan;
+mod span;
+mod store;
+mod update;
 
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -29,8 +40,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::fanout::Hub;
 use crate::metrics::Limited;
+use crate::rooms::Rooms;
+use bookmarks::Bookmarks;
 use cache::FilterCache;
 use queue::SearchQueue;
+use indexer::Indexer;
+use store::FilterStore;
 
 pub use page::SearchPage;
 pub(crate) use plan::Plan;
@@ -41,7 +56,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(60);
 /// The settings of search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SearchConfig {
-    /// Most bytes of filters.
+    /// Most bytes of filters in memory.
     pub memory: u64,
     /// How long a filter may keep traces of removed text.
     pub scrub_interval: Duration,
@@ -59,6 +74,9 @@ impl Default for SearchConfig {
 pub struct Searches {
     config: Mutex<SearchConfig>,
     cache: Arc<FilterCache>,
+    bookmarks: Bookmarks,
+    /// Unset: filters are only in memory.
+    indexer: OnceLock<Arc<Indexer>>,
     pub(crate) queue: SearchQueue,
 }
 
@@ -78,7 +96,13 @@ impl Searches {
                 }
             }
         }));
-        Self { config: Mutex::default(), cache, queue: SearchQueue::new(limited) }
+        Self {
+            config: Mutex::default(),
+            cache,
+            bookmarks: Bookmarks::new(),
+            indexer: OnceLock::new(),
+            queue: SearchQueue::new(limited),
+        }
     }
 
     /// Adds the metric `roomkeeper_search_filter_bytes`.
@@ -103,6 +127,19 @@ impl Searches {
                 tracing::error!(%error, "old search filters were not dropped");
             }
         }
+    }
+}
+
+impl Rooms {
+    /// Keeps the filters of searched rooms in this folder, until the node stops.
+    ///
+    /// # Panics
+    /// If it is called twice.
+    pub fn store_search_filters(self: &Arc<Self>, folder: PathBuf) {
+        let indexer = Arc::new(Indexer::new(FilterStore { folder }));
+        assert!(self.searches.indexer.set(indexer.clone()).is_ok(), "search filters have one folder");
+        let rooms = self.clone();
+        tokio::spawn(async move { rooms.stop().run_until_cancelled(indexer.run(&rooms)).await });
     }
 }
 

@@ -1,8 +1,9 @@
 //! A search whose query and cursor are parsed.
 
 use std::cmp::Ordering;
+use std::hash::{DefaultHasher, Hasher};
 
-use roomkeeper_protocol::{Error, Has, Search};
+use roomkeeper_protocol::{Command, Error, Has, Search, encode_command_json};
 use roomkeeper_room::read::{RoomInfo, Version};
 use roomkeeper_search::{Position, Probe, Query, Text};
 use roomkeeper_types::{MessageId, Offset, Timestamp, UserId};
@@ -17,7 +18,9 @@ pub(crate) struct Plan {
     pub(super) from_time: Timestamp,
     to_time: Timestamp,
     /// The greatest position that earlier pages have not covered.
-    start: Option<Position>,
+    pub(super) start: Option<Position>,
+    /// The same for all pages of a search.
+    pub(super) fingerprint: u64,
     /// At least 1.
     pub(crate) limit: usize,
 }
@@ -32,7 +35,13 @@ impl Plan {
         };
         let query = query.map_err(|error| Error::bad_request(error.to_string()))?;
         let start = search.after.as_deref().map(str::parse::<Position>).transpose();
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&encode_command_json(&Command::Search(Box::new(Search {
+            after: None,
+            ..search.clone()
+        }))));
         Ok(Self {
+            fingerprint: hasher.finish(),
             probe: Probe::new(&query, search.author.as_ref()),
             query,
             author: search.author.clone(),

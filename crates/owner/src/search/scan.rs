@@ -1,14 +1,18 @@
 //! Reads one page from the rooms of one node. The room with the newest unread item takes the next step, so recent hits come first.
 
 use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::Version;
 use roomkeeper_search::Position;
+use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
-use super::room::{RoomScan, Searched};
+use super::bookmarks::{Bookmark, Resume};
+use super::filters::RoomFilters;
+use super::room::{RoomScan, Searched, Step};
 use super::{Plan, SearchPage, Searches};
 
 /// A page ends after this long, even if it has read little.
@@ -21,23 +25,28 @@ impl Searches {
     /// Blocks. Takes at least one step, so every page advances. The page's time counts from `begun`, before its rooms were listed.
     pub(crate) fn scan(
         &self,
+        user: &UserId,
         plan: &Plan,
         rooms: &[Searched],
         begun: Instant,
     ) -> Result<SearchPage, RowsError> {
-        // The next page reads again what this one has read beyond its end, which can be most of a step in each room. Usually that
-        // step has built a filter, which spares the repetition.
-        let needs_short_steps = rooms.len() > 1 && plan.probe.is_empty();
         let config = *self.config.lock();
+        let indexer = self.indexer.get().map(Arc::as_ref);
+        let mut last_page = self.bookmarks.take(user, plan);
         let mut scans = Vec::with_capacity(rooms.len());
+        let mut bookmarks = Vec::with_capacity(rooms.len());
         let mut unread: BinaryHeap<(Position, usize)> = BinaryHeap::new();
         for (index, room) in rooms.iter().enumerate() {
-            let filters = self.cache.open(&room.info, room.epoch, config.memory, Instant::now());
-            let mut scan = RoomScan::new(room, plan, filters);
-            if needs_short_steps {
-                scan.start_with_short_steps();
-            }
-            unread.extend(scan.start()?.map(|position| (position, index)));
+            let cached = self.cache.open(&room.info, room.epoch, config.memory, Instant::now());
+            let mut scan = RoomScan::new(room, plan, RoomFilters::open(cached, room.reader(), indexer)?);
+            let start =
+                match last_page.remove(&room.info.life).map_or(Resume::Unknown, |it| it.resume(room, plan)) {
+                    Resume::At(position) => Some(position),
+                    Resume::Exhausted => None,
+                    Resume::Unknown => scan.start()?,
+                };
+            unread.extend(start.clone().map(|position| (position, index)));
+            bookmarks.push(Bookmark::new(room, start));
             scans.push(scan);
         }
 
@@ -47,10 +56,12 @@ impl Searches {
         let mut bytes = 0;
         while let Some((position, index)) = unread.pop() {
             let scan = &mut scans[index];
-            let step = scan.step(position.offset, config.page_bytes - bytes)?;
-            keep_greatest(&mut candidates, plan.limit, (index, &mut *scan), step.matches)?;
-            unread.extend(scan.position_before(step.reached)?.map(|position| (position, index)));
+            let bookmark = &mut bookmarks[index];
+            let step = scan.step(position.offset)?;
             bytes += step.bytes;
+            bookmark.unread =
+                keep_greatest(&mut candidates, plan.limit, (index, scan), step, &mut bookmark.hits)?;
+            unread.extend(bookmark.unread.clone().map(|position| (position, index)));
             let last_hit = candidates.keys().nth_back(plan.limit - 1);
             let is_full = last_hit.zip(unread.peek()).is_some_and(|(hit, (next, _))| hit > next);
             if is_full || bytes >= config.page_bytes || Instant::now() >= deadline {
@@ -58,11 +69,9 @@ impl Searches {
             }
         }
 
-        // In a single room, the cursor's offset finds the start with few reads.
+        // A single room is read no further than the page's end.
         if rooms.len() > 1 {
-            for (position, index) in &unread {
-                scans[*index].keep_times(position.offset);
-            }
+            self.bookmarks.put(user, plan, rooms.iter().map(|room| room.info.life).zip(bookmarks).collect());
         }
 
         let mut found = SearchPage::ending_at(unread.pop().map(|(position, _)| position));
@@ -82,24 +91,27 @@ fn scan_time(preparation: Duration) -> Duration {
     PAGE_TIME.saturating_sub(preparation).max(preparation.min(PAGE_TIME))
 }
 
-/// Adds a room's matches, which are newest first. Keeps one hit more than a page holds, because the next page starts there.
+/// Adds a step's matches to the candidates and to the room's `hits`, and returns where the room continues. Keeps one hit more than a page
+/// holds, because the next page starts there.
 fn keep_greatest(
     candidates: &mut Candidates,
     limit: usize,
     (index, scan): (usize, &mut RoomScan<'_>),
-    matches: Vec<Version>,
-) -> Result<(), RowsError> {
-    for version in matches {
+    step: Step,
+    hits: &mut Vec<Position>,
+) -> Result<Option<Position>, RowsError> {
+    for version in step.matches {
         let Some(position) = scan.position_of_hit(&version)? else { continue };
         if candidates.len() > limit {
             if candidates.first_key_value().is_some_and(|(least, _)| position < *least) {
-                break;
+                return Ok(Some(position));
             }
             candidates.pop_first();
         }
+        hits.push(position.clone());
         candidates.insert(position, (index, version));
     }
-    Ok(())
+    scan.position_before(step.reached)
 }
 
 #[cfg(test)]

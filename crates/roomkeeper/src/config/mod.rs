@@ -257,7 +257,7 @@ settings! {
 
     /// Searching messages.
     Search {
-        /// Memory for the filters that let searches skip most messages. Messages without a filter are read again by every search.
+        /// Memory for the filters that let searches skip most messages. Searches read further filters from the disk each time.
         memory: Size = SearchConfig::default().memory.into(),
     }
 
