@@ -66,6 +66,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// Whether this node's disk has less free space than its reserve.
+    fn is_disk_full(&self) -> bool {
+        false
+    }
+
     /// The records of erasures, as far as this node has applied them.
     fn erasures(&self) -> Vec<Bytes> {
         Vec::new()
@@ -295,6 +300,11 @@ impl Host for cluster::Node {
 
     fn replica_without_upload_space(&self, shard: ShardId) -> Option<NodeId> {
         self.replica_without_upload_space(shard)
+    }
+
+    fn is_disk_full(&self) -> bool {
+        let disk = self.disk_usage();
+        disk.free < disk.reserve
     }
 
     fn erasures(&self) -> Vec<Bytes> {

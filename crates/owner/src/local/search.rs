@@ -124,8 +124,11 @@ impl LocalRoom {
         let life = room.info.life;
         let rooms = self.rooms.clone();
         let reader = identity.clone();
-        let found = self.wait_for_rows(move || admitted.scan_room(&rooms, &reader, &plan, life)).await?;
-        Ok(found.into_reply())
+        let scan = move || admitted.scan_room(&rooms, &reader, &plan, life);
+        tokio::select! {
+            found = self.rooms.read_rows_for(identity.user(), scan) => found.map(SearchPage::into_reply),
+            () = self.owned.lost() => Err(errors::no_owner()),
+        }
     }
 }
 
@@ -171,8 +174,10 @@ impl Rooms {
         };
         let admitted = Admitted::wait(self, reader, shards).await?;
         let rooms = self.clone();
+        let user = reader.user();
         let reader = reader.clone();
-        let found = self.read_rows(move || admitted.scan_listed(&rooms, &reader, &plan, &list)).await?;
+        let found =
+            self.read_rows_for(user, move || admitted.scan_listed(&rooms, &reader, &plan, &list)).await?;
         found.ok_or_else(|| {
             Error::bad_request(format!(
                 "prefix: a search covers at most {ROOMS_MAX} rooms of each node; narrow it with prefix or granted"

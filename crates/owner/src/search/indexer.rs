@@ -133,13 +133,12 @@ impl Indexer {
             return Ok(if expects_replica(rooms, life.shard) { Updated::Done } else { Updated::Obsolete });
         };
         let Some(room) = read::life(&rows, life)? else { return Ok(Updated::Obsolete) };
-        let disk = rooms.host.disk_usage();
         let update = Update {
             store: &self.store,
             cache: &rooms.searches.cache,
             reader: Reader { rows: &rows, room: &room },
             epoch,
-            has_space: disk.free >= disk.reserve,
+            has_space: !rooms.host.is_disk_full(),
         };
         update.run()
     }

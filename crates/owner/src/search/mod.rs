@@ -43,8 +43,8 @@ use crate::metrics::Limited;
 use crate::rooms::Rooms;
 use bookmarks::Bookmarks;
 use cache::FilterCache;
-use queue::SearchQueue;
 use indexer::Indexer;
+use queue::SearchQueue;
 use store::FilterStore;
 
 pub use page::SearchPage;
