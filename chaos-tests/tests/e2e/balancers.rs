@@ -43,6 +43,7 @@ fn program(name: &str) -> Command {
 
 /// Starts nginx with this content of its `http` block.
 pub(crate) fn start_nginx(http: &str, folder: &Path) -> Process {
+    let http = http.replace("/var/log/nginx/", "");
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};"));
     let config = format!(

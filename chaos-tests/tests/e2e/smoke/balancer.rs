@@ -98,6 +98,17 @@ async fn one_address_under_a_path_is_enough() {
     .await;
     assert!(run(&["upgrade", "status"]).unwrap().contains("n3"), "the admin ports are reached");
 
+    http.get("/v1/rooms/room0/files/unknown?ticket=secret").await.unwrap();
+    until("a link is logged without its ticket", async || {
+        let log = fs::read_to_string(folder.path().join("roomkeeper.log")).unwrap();
+        if log.contains("/rk/v1/rooms/room0/files/unknown") && !log.contains("secret") {
+            Ok(())
+        } else {
+            Err(log)
+        }
+    })
+    .await;
+
     cluster.stop(2).await.unwrap();
     until("status tells the stopped node from the others", async || match run(&["status"]) {
         Err(said) if said.contains("degraded: 2 of 3 nodes ready") && !said.contains("recover") => Ok(()),
