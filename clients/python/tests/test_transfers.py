@@ -73,6 +73,12 @@ def test_upload_asks_another_node_and_resends_no_stored_byte(fake: FakeNodes, cl
     assert fake.received[3].port != fake.received[4].port
 
 
+def test_upload_that_was_attached_meanwhile_is_complete(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, CREATED, CUT, Answer(410, headers={"upload-offset": 10})]
+    assert client.upload("room", DIGITS)["size"] == 10
+    assert methods(fake) == "POST PATCH HEAD"
+
+
 def test_upload_repeats_its_creation_and_renews_its_token(fake: FakeNodes, client: Client) -> None:
     fake.answers = [FORMAT_5, CUT, CREATED, CUT, Answer(401), at(0), at(1)]
     assert client.upload("room", File(b"x", "a", type="Text/Plain; charset=utf-8"))["type"] == "text/plain"
@@ -198,6 +204,13 @@ def test_path_is_replaced_only_by_a_whole_file(fake: FakeNodes, client: Client, 
         client.download("room", "id", path)
     assert (list(tmp_path.iterdir()), path.read_bytes()) == ([path], b"old")
     assert (client.download("room", "id", str(path)), path.read_bytes()) == (0, b"")
+
+
+def test_download_outlasts_its_tokens(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [FORMAT_5, whole("0123"), Answer(401), rest(4, "456"), Answer(401), rest(7, "789")]
+    file = io.BytesIO()
+    assert (client.download("room", "id", file), file.getvalue()) == (10, b"0123456789")
+    assert (fake.received[-1].headers["range"], fake.received[-1].authorization) == ("bytes=7-", "Bearer token2")
 
 
 def test_download_without_progress_ends_and_can_go_on(fake: FakeNodes, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,7 +72,9 @@ class Nodes:
         """Makes one attempt. Raises `RefusedError`, `AttemptError` or an error of httpx."""
         response = await self.io.send(encoded)
         try:
-            if not 200 <= response.status < 300:
+            # Another attempt of the same publish has attached the upload. The response still has its offset.
+            is_attached = request.method == "HEAD" and response.status == 410
+            if not (200 <= response.status < 300 or is_attached):
                 raise read_head_error(response) if request.method == "HEAD" else await read_error(response)
             if request.decode is None:
                 return response

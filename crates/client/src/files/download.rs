@@ -137,7 +137,8 @@ impl Answer {
             let url = at(&node, path, &[("download", "1".to_owned())]);
             let request = client.http.get(url.clone());
             let request = if start > 0 { request.header(RANGE, format!("bytes={start}-")) } else { request };
-            let patience = client.config().handshake_timeout;
+            // The node answers once it has the first piece, which may wait for a slow line to S3.
+            let patience = silence_max(client);
             let response = client.respond(&url, request, async { sleep(patience).await }).await?;
             let is_range = response.status() == StatusCode::PARTIAL_CONTENT;
             let range = header(&response, "content-range");

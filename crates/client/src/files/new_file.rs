@@ -70,7 +70,11 @@ impl NewFile {
 
     fn new(name: &str, size: u64, source: Box<dyn Source>) -> Self {
         let name = clean_file_name(name);
-        let guess = mime_guess::from_path(&name).first_raw();
+        let guess = match mime_guess::from_path(&name).first_raw() {
+            // This type is not registered, and nodes do not let browsers play it.
+            Some("audio/m4a") => Some("audio/mp4"),
+            guess => guess,
+        };
         let attachment = Attachment {
             id: FileId::generate(),
             name,
@@ -147,9 +151,11 @@ mod tests {
 
     #[test]
     fn name_is_cleaned_and_gives_the_media_type() {
-        for (given, name, media_type) in
-            [("../photos/a\n.JPG", "a_.JPG", "image/jpeg"), ("", "file", MEDIA_TYPE_DEFAULT)]
-        {
+        for (given, name, media_type) in [
+            ("../photos/a\n.JPG", "a_.JPG", "image/jpeg"),
+            ("a.m4a", "a.m4a", "audio/mp4"),
+            ("", "file", MEDIA_TYPE_DEFAULT),
+        ] {
             let file = NewFile::from_bytes(given, "");
             assert_eq!(file.attachment.name, name);
             assert_eq!(file.attachment.media_type, media_type);

@@ -156,6 +156,23 @@ async fn download_resumes_with_or_without_ranges() {
 }
 
 #[tokio::test]
+async fn download_outlasts_its_token() {
+    let cluster = cluster_with_files().await;
+    let id = store(&cluster, 1_000);
+    cluster.files().cuts = 1;
+    cluster.ask_for_token(&token_for("ann", 1), PATIENCE);
+    let calls = AtomicU32::new(0);
+    // The third request asks for the rest.
+    let source = move || {
+        let is_expired = calls.fetch_add(1, Ordering::SeqCst) == 2;
+        std::future::ready(Ok::<String, Error>(token_for("ann", u32::from(!is_expired))))
+    };
+    let (client, _) = open(&cluster, |config| config.token = Some(TokenSource::fresh(source)));
+    assert_eq!(read_all(client.download(&room(), id).await.unwrap()).await.unwrap(), content(1_000));
+    assert_eq!(cluster.files().requests, ["GET 0", "GET 500"]);
+}
+
+#[tokio::test]
 async fn download_never_joins_two_files() {
     let cluster = cluster_with_files().await;
     let id = store(&cluster, 1_000);
