@@ -27,6 +27,9 @@ class Format5(Format4):
         self.fill_uploads(f"uploads-{part}")
         self.fill_limits(f"customer-{part}")
         self.retire_key(f"old-{part}")
+        # A cluster with a place refuses an id that is unknown there.
+        if not self.cluster.file_settings:
+            self.cluster.ask_admin("PUT", f"/v1/files/adopted/{uuid.uuid4()}")
 
     def fill_conversation(self, room: str) -> None:
         path = f"/v1/rooms/{room}"
@@ -154,8 +157,7 @@ class Format5(Format4):
         return {"type": "room.unread", "data": {"meta": {"title": "News"}, "messages": [{"data": "pending"}], "users": users}}
 
     def admin_reads(self) -> list[Json]:
-        """Adopts a former cluster's files. Returns the lists of the admin port, without the fields that change by themselves."""
-        self.cluster.ask_admin("PUT", f"/v1/files/adopted/{uuid.uuid4()}")
+        """Returns the lists of the admin port, without the fields that change by themselves."""
         limits = self.cluster.ask_admin("GET", "/v1/limits")["limits"]
         for limit in limits:
             if limit["usage"]:

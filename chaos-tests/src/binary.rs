@@ -31,7 +31,9 @@ pub fn roomkeeper() -> Result<PathBuf> {
 /// Keeps the tester's own variables from a `roomkeeper`, except for a sabotage switch. It would apply them as settings, or refuse
 /// an unknown one such as `ROOMKEEPER_BIN`.
 pub(crate) fn remove_inherited_settings(command: &mut Command) {
-    let is_setting = |name: &str| name.starts_with("ROOMKEEPER_") && name != roomkeeper_sabotage::VARIABLE;
+    let is_setting = |name: &str| {
+        (name.starts_with("ROOMKEEPER_") || name.starts_with("AWS_")) && name != roomkeeper_sabotage::VARIABLE
+    };
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(is_setting) {
             command.env_remove(name);

@@ -106,8 +106,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs `roomkeeper` as an operator who knows the running nodes and the cluster's secret: its exit code, and what it
-    /// says.
+    /// Runs `roomkeeper` as an operator who knows the running nodes, the cluster's secret and its credentials for S3: its exit
+    /// code, and what it says.
     ///
     /// # Errors
     /// It cannot be run, or was killed.
@@ -119,6 +119,7 @@ impl Cluster {
         command
             .env("ROOMKEEPER_TOKEN", crate::admission::token()?)
             .env("ROOMKEEPER_CLUSTER_SECRET", &self.secret);
+        command.envs(self.settings.iter().filter(|(name, _)| name.starts_with("AWS_")).cloned());
         command.env(MARKER, marker()?).stdin(Stdio::null()).kill_on_drop(true);
         let output = command.output().await?;
         let said = [output.stdout, output.stderr].concat();

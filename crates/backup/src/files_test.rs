@@ -150,7 +150,7 @@ async fn missing_object_is_reported_and_fails_an_export_unless_its_file_is_left_
     store.discard(object).await;
     let checked = repository.check_files(manifest, Some(store)).await.unwrap();
     assert_eq!(checked.lost, [IN_S3]);
-    assert!(checked.first_loss.unwrap().contains(object.as_str()));
+    assert_eq!(checked.first_loss.unwrap(), format!("memory/{object} is missing (room chat, offset 1)"));
 
     assert!(matches!(backup.exported(backup.source(Vec::new())).await, Err(Error::File(_))));
     let lost = repository.check_files_of(manifest, &room(), Some(store)).await.unwrap().lost;

@@ -6,6 +6,7 @@
 
 // Operations on a repository.
 mod create;
+mod file_check;
 mod files;
 #[cfg(test)]
 mod files_test;
@@ -31,6 +32,7 @@ mod protocol;
 
 pub use create::{Created, Sharing};
 pub use error::Error;
+pub use file_check::CurrentFileStore;
 pub use files::CheckedFiles;
 pub use newer::OwnKeys;
 pub use node::Service;

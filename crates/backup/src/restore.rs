@@ -9,7 +9,8 @@ use roomkeeper_cluster::{ReplicaStore, RestoreDir};
 use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
 use roomkeeper_export::removals::{Erased, redacted_event};
 use roomkeeper_meta::{
-    FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, pause, read_records, refound,
+    FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, file_place, pause,
+    read_records, refound,
 };
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
@@ -73,6 +74,11 @@ impl Repository {
             let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
             let mut later = self.later_removals(id, manifest, &own_keys).await?;
             later.writes.push(pause::write(is_paused));
+            let former = manifest.cluster;
+            let meta = self.rows_of(&manifest.meta).await?;
+            later
+                .writes
+                .push(meta.read(move |rows| file_place::add_former(&read_records(rows)?, former)).await?);
             let token_keys = later.token_keys.clone();
             self.fill(manifest, &dir, founded, later, erase, on_progress)
                 .await

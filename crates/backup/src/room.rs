@@ -2,7 +2,7 @@
 //!
 //! An index does not say which keys a chunk has, but its chunks are sorted. So each range of the room's rows is found by a binary search.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -25,6 +25,7 @@ use crate::store::{Index, Manifest, Part, Repository};
 const PAGE_BYTES: usize = 4 << 20;
 /// A scan reads one chunk, then twice as many each time, up to this number.
 const READ_AHEAD_MAX: usize = 64;
+const RECENT_CHUNKS_MAX: usize = 32;
 
 /// Where the export of a room gets the files that the backup only names.
 #[derive(Debug, Clone, Default)]
@@ -83,7 +84,13 @@ impl Repository {
     pub(crate) async fn rows_of(&self, part: &Part) -> Result<Arc<Shard>, Error> {
         let index = self.index(part).await?;
         let (repository, runtime) = (self.clone(), Handle::current());
-        Ok(Arc::new(Shard { repository, index, runtime, first_keys: Mutex::default() }))
+        Ok(Arc::new(Shard {
+            repository,
+            index,
+            runtime,
+            first_keys: Mutex::default(),
+            recent: Mutex::default(),
+        }))
     }
 }
 
@@ -106,6 +113,8 @@ pub(crate) struct Shard {
     runtime: Handle,
     /// Of the chunks that searches have read.
     first_keys: Mutex<HashMap<usize, Bytes>>,
+    /// The chunks that were last read alone, so that lookups of neighbouring keys read theirs once.
+    recent: Mutex<VecDeque<(usize, Bytes)>>,
 }
 
 impl Shard {
@@ -126,10 +135,27 @@ impl Shard {
         })
     }
 
+    fn chunks(&self, range: Range<usize>) -> Result<Vec<Bytes>, RowsError> {
+        let first = range.start;
+        if range.len() == 1
+            && let Some((_, chunk)) = self.recent.lock().iter().find(|(number, _)| *number == first)
+        {
+            return Ok(vec![chunk.clone()]);
+        }
+        let reads = self.repository.some_chunks(&self.index, range).try_concat();
+        let chunks = self.runtime.block_on(reads).map_err(|error| RowsError::Io(error.into()))?;
+        if let [chunk] = &chunks[..] {
+            let mut recent = self.recent.lock();
+            recent.retain(|(number, _)| *number != first);
+            recent.push_front((first, chunk.clone()));
+            recent.truncate(RECENT_CHUNKS_MAX);
+        }
+        Ok(chunks)
+    }
+
     /// The rows of these chunks.
     fn rows(&self, chunks: Range<usize>) -> Result<Vec<(Bytes, Bytes)>, RowsError> {
-        let reads = self.repository.some_chunks(&self.index, chunks).try_concat();
-        let chunks = self.runtime.block_on(reads).map_err(|error| RowsError::Io(error.into()))?;
+        let chunks = self.chunks(chunks)?;
         let rows: Option<Vec<_>> = chunks.into_iter().map(chunk::rows).collect();
         Ok(rows.ok_or_else(|| RowsError::Io("a chunk is malformed".into()))?.concat())
     }

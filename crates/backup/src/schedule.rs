@@ -16,9 +16,10 @@ use tokio_util::sync::CancellationToken;
 use crate::choice::{Origin, seems_replaced};
 use crate::create::{Created, Sharing};
 use crate::error::{Error, blocking};
+use crate::file_check::{CurrentFileStore, FileCheck, Verdict};
 use crate::node::Service;
 use crate::prune::Selection;
-use crate::store::{BackupId, Lock, Repository};
+use crate::store::{BackupId, Lock, Manifest, Repository};
 
 /// Longest pause after a failure, or between two looks at the place.
 const PAUSE_MAX: Duration = Duration::from_secs(10 * 60);
@@ -85,11 +86,19 @@ pub struct Schedule {
 
 impl Schedule {
     /// Runs until `stop`.
-    pub async fn run(self, node: Node, service: Arc<Service>, metrics: Metrics, stop: CancellationToken) {
+    pub async fn run(
+        self,
+        node: Node,
+        service: Arc<Service>,
+        file_store: CurrentFileStore,
+        metrics: Metrics,
+        stop: CancellationToken,
+    ) {
         metrics.interval.set(self.every.as_secs() as i64);
         let every = self.every;
         let mut runner = Runner {
             schedule: self,
+            files: FileCheck::new(node.clone(), file_store),
             node,
             service,
             metrics,
@@ -125,6 +134,7 @@ impl Schedule {
 /// A running schedule.
 struct Runner {
     schedule: Schedule,
+    files: FileCheck,
     node: Node,
     service: Arc<Service>,
     metrics: Metrics,
@@ -135,12 +145,20 @@ struct Runner {
     damaged: Option<(BackupId, Error)>,
 }
 
+/// The work that a place needs.
+struct Inspection {
+    /// The time until the next backup.
+    until_due: Duration,
+    /// The newest backup, if nobody has checked its files in S3.
+    unchecked: Option<Manifest>,
+}
+
 impl Runner {
     fn job(&self, kind: JobKind) -> Job {
         self.node.jobs().job(kind, "")
     }
 
-    /// Creates a backup and prunes, as far as they are due. Returns how long to wait, or the job that failed.
+    /// Creates a backup, prunes and checks files, as far as they are due. Returns how long to wait, or the job that failed.
     async fn step(&mut self) -> Result<Duration, (JobKind, Error)> {
         // A clock that has jumped would make a backup due, and with it the prune of an older one.
         if self.node.ready().is_err() || self.node.clock().unconfirmed_ms() != 0 {
@@ -148,17 +166,28 @@ impl Runner {
         }
         let of_backup = |error| (JobKind::Backup, error);
         let repository = self.unless_stopped(self.open()).await.map_err(of_backup)?;
-        let until_due = self.unless_stopped(self.inspect(&repository)).await.map_err(of_backup)?;
-        if !until_due.is_zero() && !self.is_prune_due {
+        let Inspection { until_due, unchecked } =
+            self.unless_stopped(self.inspect(&repository)).await.map_err(of_backup)?;
+        if !until_due.is_zero() && !self.is_prune_due && unchecked.is_none() {
             return Ok(until_due);
         }
-        let waiting = if until_due.is_zero() { JobKind::Backup } else { JobKind::Prune };
+        let waiting = if until_due.is_zero() {
+            JobKind::Backup
+        } else if self.is_prune_due {
+            JobKind::Prune
+        } else {
+            JobKind::VerifyFiles
+        };
         let lock = self.unless_stopped(Lock::take(&repository)).await.map_err(|error| (waiting, error))?;
         let created = self.create_if_due(&repository, &lock).await.map_err(of_backup);
         // Even after a failure, because the leftovers of a killed backup may have filled the disk.
         let pruned = self.prune_if_due(&repository, &lock).await.map_err(|error| (JobKind::Prune, error));
+        let checked = match &created {
+            Ok(()) => self.check_files_if_due(&repository, &lock).await,
+            Err(_) => Ok(()),
+        };
         lock.release().await;
-        created.and(pruned).map(|()| Duration::ZERO)
+        created.and(pruned).and(checked).map(|()| Duration::ZERO)
     }
 
     async fn open(&self) -> Result<Repository, Error> {
@@ -177,7 +206,7 @@ impl Runner {
 
     async fn create_if_due(&mut self, repository: &Repository, lock: &Lock<'_>) -> Result<(), Error> {
         // Another node may have just finished one.
-        if !lock.during(&self.stop, self.inspect(repository)).await?.is_zero() {
+        if !lock.during(&self.stop, self.inspect(repository)).await?.until_due.is_zero() {
             return Ok(());
         }
         self.is_prune_due = true;
@@ -203,8 +232,37 @@ impl Runner {
         Ok(())
     }
 
-    /// Reports what the place holds. Returns the time until the next backup is due.
-    async fn inspect(&self, repository: &Repository) -> Result<Duration, Error> {
+    /// The lock keeps other nodes from doing the same meanwhile.
+    async fn check_files_if_due(
+        &mut self,
+        repository: &Repository,
+        lock: &Lock<'_>,
+    ) -> Result<(), (JobKind, Error)> {
+        let inspection = lock.during(&self.stop, self.inspect(repository)).await;
+        if let Some(manifest) = inspection.map_err(|error| (JobKind::Backup, error))?.unchecked {
+            let checked = lock.during(&self.stop, self.files.run(repository, &manifest)).await;
+            checked.map_err(|error| (JobKind::VerifyFiles, error))?;
+            self.report(Some(manifest)).await;
+        }
+        Ok(())
+    }
+
+    /// Tells the cluster whether the newest backup is verified. Returns it if that is not known yet.
+    async fn report(&self, newest: Option<Manifest>) -> Option<Manifest> {
+        let time = newest.as_ref().map(|manifest| manifest.time);
+        let verified = match time.map(|time| self.files.verdict(time)) {
+            Some(Verdict::Unchecked) => return newest,
+            Some(Verdict::Complete) => time,
+            Some(Verdict::LacksFiles) | None => None,
+        };
+        if let Err(error) = Box::pin(self.node.report_scheduled_backup(verified, self.schedule.every)).await {
+            tracing::warn!(%error, "the cluster does not know of the newest backup yet");
+        }
+        None
+    }
+
+    /// Reports what the place holds.
+    async fn inspect(&self, repository: &Repository) -> Result<Inspection, Error> {
         let listed = repository.list().await?;
         let found = self.damaged.as_ref().filter(|(id, _)| listed.iter().any(|listed| listed.id == *id));
         let unreadable = || listed.iter().find_map(|listed| listed.manifest.as_ref().err());
@@ -215,15 +273,13 @@ impl Runner {
         let origins: Vec<Origin> =
             listed.iter().filter_map(|listed| listed.manifest.as_ref().ok()).map(Origin::of).collect();
         let mut manifests = listed.into_iter().rev().filter_map(|listed| listed.manifest.ok());
-        let newest =
-            manifests.find(|manifest| manifest.cluster == self.node.identity().cluster).map(|it| it.time);
+        let manifest = manifests.find(|manifest| manifest.cluster == self.node.identity().cluster);
+        let newest = manifest.as_ref().map(|manifest| manifest.time);
         self.metrics.newest.set(newest.map_or(0, seconds));
-        if let Err(error) = Box::pin(self.node.report_scheduled_backup(newest, self.schedule.every)).await {
-            tracing::warn!(%error, "the cluster does not know of the newest backup yet");
-        }
+        let unchecked = self.report(manifest).await;
         // Until this cluster backs up again, a restore would choose the backup of a drill.
         if seems_replaced(self.node.identity().cluster, &origins, self.node.clock().now()) {
-            return Ok(Duration::ZERO);
+            return Ok(Inspection { until_due: Duration::ZERO, unchecked });
         }
         // A backup from the future, after a clock was wrong, must not hold up the next ones.
         let age = newest
@@ -232,7 +288,7 @@ impl Runner {
         if !until_due.is_zero() {
             self.job(JobKind::Backup).clear_error();
         }
-        Ok(until_due)
+        Ok(Inspection { until_due, unchecked })
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {

@@ -6,8 +6,11 @@
 //!
 //! A restore copies these records. They count only for the cluster that wrote them, or a drill would sweep what production has adopted.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use bytes::Bytes;
 use roomkeeper_cluster::{Node, OperateError, RecordTable, Records};
+use roomkeeper_objects::{Error, FileStore};
 use roomkeeper_types::{ClusterId, Timestamp};
 
 pub(crate) const TABLE: RecordTable = RecordTable::Files;
@@ -19,6 +22,55 @@ pub(crate) struct Adoption {
     pub(crate) cluster: ClusterId,
     /// None of its folders is deleted until `files.keep_removed` after this.
     pub(crate) time: Timestamp,
+}
+
+impl Adoption {
+    pub(crate) fn system_time(self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.time.millis())
+    }
+
+    /// Fails if the cluster has run since its adoption. It may only have been frozen or cut off then.
+    pub(crate) async fn check_silence(self, store: &FileStore) -> Result<(), Error> {
+        let heartbeat = store.cluster_folder(&self.cluster.to_string()).await?.heartbeat;
+        if heartbeat.is_some_and(|heartbeat| heartbeat.time > self.system_time()) {
+            return Err(Error::StillWritten(format!("the heartbeat of {}", self.cluster)));
+        }
+        Ok(())
+    }
+}
+
+/// A request to adopt a cluster.
+pub(crate) struct Candidate {
+    pub(crate) cluster: ClusterId,
+    pub(crate) adopter: ClusterId,
+    /// Whether the adopter is known to be restored from it.
+    pub(crate) is_former: bool,
+}
+
+impl Candidate {
+    /// Why it cannot be adopted, at this time of the storage's clock.
+    pub(crate) async fn refusal(&self, store: &FileStore, now: SystemTime) -> Result<Option<String>, Error> {
+        let cluster = self.cluster;
+        let folder = store.cluster_folder(&cluster.to_string()).await?;
+        if folder.is_empty && !self.is_former {
+            let place = store.place();
+            return Ok(Some(format!(
+                "cluster {cluster} is unknown in {place}: `roomkeeper files status` shows the former clusters"
+            )));
+        }
+        if let Some(wait) = folder.heartbeat.and_then(|heartbeat| heartbeat.remaining(now)) {
+            let seconds = wait.as_secs() + 1;
+            return Ok(Some(format!(
+                "cluster {cluster} still runs. If it has just stopped for good, try again in {seconds} s"
+            )));
+        }
+        let Some(other) = folder.adopter.filter(|other| *other != self.adopter.to_string()) else {
+            return Ok(None);
+        };
+        let wait =
+            store.cluster_folder(&other).await?.heartbeat.and_then(|heartbeat| heartbeat.remaining(now));
+        Ok(wait.map(|_| format!("cluster {other} has adopted {cluster}, and still runs")))
+    }
 }
 
 fn record_by(adopter: ClusterId, time: Timestamp) -> Bytes {
@@ -68,6 +120,37 @@ fn record_of(node: &Node, cluster: ClusterId) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const LEASE: Duration = Duration::from_secs(180);
+
+    #[tokio::test]
+    async fn only_a_known_cluster_whose_files_nobody_serves_is_adopted() {
+        let [cluster, adopter, other] = [1, 2, 3].map(|byte| ClusterId([byte; 16]));
+        let store = FileStore::in_memory();
+        let refusal = async |is_former: bool, now: SystemTime| {
+            Candidate { cluster, adopter, is_former }.refusal(&store, now).await.unwrap()
+        };
+        assert!(refusal(false, UNIX_EPOCH).await.unwrap().contains("is unknown"));
+        assert_eq!(refusal(true, UNIX_EPOCH).await, None);
+
+        let time = store.write_heartbeat(&cluster.to_string(), LEASE).await.unwrap();
+        assert!(refusal(true, time).await.unwrap().contains("still runs"));
+        assert_eq!(refusal(false, time + 2 * LEASE).await, None);
+
+        let time = store.write_heartbeat(&other.to_string(), 3 * LEASE).await.unwrap();
+        store.set_adopter(&cluster.to_string(), Some(&other.to_string())).await.unwrap();
+        assert!(refusal(true, time + 2 * LEASE).await.unwrap().contains("has adopted"));
+        assert_eq!(refusal(true, time + 4 * LEASE).await, None);
+    }
+
+    #[tokio::test]
+    async fn heartbeat_after_an_adoption_stops_its_sweeps() {
+        let store = FileStore::in_memory();
+        let adoption = Adoption { cluster: ClusterId([1; 16]), time: Timestamp(7) };
+        assert_eq!(adoption.check_silence(&store).await, Ok(()));
+        store.write_heartbeat(&adoption.cluster.to_string(), LEASE).await.unwrap();
+        assert!(matches!(adoption.check_silence(&store).await, Err(Error::StillWritten(_))));
+    }
 
     #[test]
     fn restored_cluster_inherits_no_adoption() {

@@ -1,7 +1,8 @@
-//! The upkeep of files: sweeps the objects of removed ones from S3, and measures the embedded ones.
+//! The upkeep of files: follows the cluster's place, sweeps the objects of removed ones from S3, and measures the embedded ones.
 //!
 //! Absent here: uploads and downloads (`gateway`, `rooms`), rows (`room`), and what a sweep does in the bucket (`objects`).
 
+mod place;
 mod routes;
 mod sweeper;
 
@@ -17,22 +18,24 @@ use roomkeeper_cluster::Node;
 use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
+pub use place::{OpenPlace, PlaceSetting};
 pub use routes::{NodeUsage, PATH, Status, adoption_path};
 pub use usage::{FixedSettings, ShardUsage, Usage};
 
-/// Starts this node's part, and returns the routes for the admin port. Call it after [`Rooms::use_file_store`].
+/// Starts this node's part, and returns the routes for the admin port. Call it before the node serves.
 pub fn start(
     node: Node,
     rooms: Arc<Rooms>,
+    place: PlaceSetting,
     fixed: FixedSettings,
     registry: &mut Registry,
     stop: CancellationToken,
 ) -> Routes {
-    if let Some(store) = rooms.file_store().cloned() {
-        let sweeper = sweeper::Sweeper::new(node.clone(), rooms.clone(), store);
-        tokio::spawn(stop.clone().run_until_cancelled_owned(sweeper.run()));
-    }
-    let meter = usage::Meter::new(node.clone(), rooms, fixed, registry);
+    let keeper = place::PlaceKeeper::new(node.clone(), rooms.clone(), place);
+    tokio::spawn(stop.clone().run_until_cancelled_owned(keeper.run()));
+    let sweeper = sweeper::Sweeper::new(node.clone(), rooms.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(sweeper.run()));
+    let meter = usage::Meter::new(node.clone(), rooms.clone(), fixed, registry);
     tokio::spawn(stop.run_until_cancelled_owned(meter.run()));
-    routes::routes(node)
+    routes::routes(node, rooms)
 }

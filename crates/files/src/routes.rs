@@ -1,5 +1,7 @@
 //! The admin routes. An adoption takes the role admin, because it leads to the deletion of objects.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -7,11 +9,14 @@ use futures::future::join_all;
 use roomkeeper_admin::Method::{Delete, Get, Put};
 use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
-use roomkeeper_cluster::{Node, NodeEntry};
+use roomkeeper_cluster::{Node, NodeEntry, file_place};
+use roomkeeper_objects::Error;
+use roomkeeper_owner::Rooms;
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::adoption;
+use crate::adoption::{self, Candidate};
+use crate::place::write_heartbeat;
 use crate::usage::Usage;
 
 /// The admin route that answers with a [`Status`].
@@ -22,13 +27,13 @@ const STATUS: Route = Route::new(
     Get,
     PATH,
     Role::Viewer,
-    "The `adopted` clusters, and for each of the `nodes` its `usage` of files, with its settings and its `shards`, or an `error`.",
+    "The cluster's `place`, its `former` and `adopted` clusters, and for each of the `nodes` its `usage` of files, with its settings and its `shards`, or an `error`.",
 );
 const ADOPT: Route = Route::new(
     Put,
     ADOPTION_PATH,
     Role::Admin,
-    "Adopts the files of a former cluster: sweeps then delete its objects in S3 that no file of this cluster needs.",
+    "Adopts the files of a former cluster: sweeps then delete its objects in S3 that no file of this cluster needs. Refuses a cluster that still runs, or is unknown in S3.",
 );
 const DISOWN: Route = Route::new(Delete, ADOPTION_PATH, Role::Admin, "Ends an adoption.");
 
@@ -43,6 +48,11 @@ pub fn adoption_path(cluster: ClusterId) -> String {
 pub struct Status {
     /// The cluster, whose id begins the names of its objects.
     pub cluster: ClusterId,
+    /// The place that it has recorded.
+    pub place: Option<String>,
+    /// The clusters that it was restored from, newest first.
+    #[serde(default)]
+    pub former: Vec<ClusterId>,
     /// The other clusters whose objects it sweeps.
     pub adopted: Vec<ClusterId>,
     /// Its number of shards.
@@ -64,8 +74,17 @@ pub struct NodeUsage {
     pub error: Option<String>,
 }
 
-pub(crate) fn routes(node: Node) -> Routes {
-    Routes::default().route(STATUS, status).route(ADOPT, adopt).route(DISOWN, disown).with_state(node)
+#[derive(Clone)]
+struct Adopter {
+    node: Node,
+    rooms: Arc<Rooms>,
+}
+
+pub(crate) fn routes(node: Node, rooms: Arc<Rooms>) -> Routes {
+    let reading = Routes::default().route(STATUS, status).with_state(node.clone());
+    reading.merge(
+        Routes::default().route(ADOPT, adopt).route(DISOWN, disown).with_state(Adopter { node, rooms }),
+    )
 }
 
 async fn status(State(node): State<Node>) -> Result<Json<Status>, Refused> {
@@ -73,7 +92,10 @@ async fn status(State(node): State<Node>) -> Result<Json<Status>, Refused> {
     let nodes = join_all(questions).await;
     let cluster = node.identity().cluster;
     let adopted = adoption::adopted(&node).iter().map(|adoption| adoption.cluster).collect();
-    Ok(Json(Status { cluster, adopted, shards: node.shards().get(), nodes }))
+    let records = node.records().borrow().clone();
+    let place = file_place::read(&records).map_err(unavailable)?;
+    let former = file_place::former_clusters(&records).map_err(unavailable)?;
+    Ok(Json(Status { cluster, place, former, adopted, shards: node.shards().get(), nodes }))
 }
 
 async fn ask(node: &Node, other: NodeEntry) -> NodeUsage {
@@ -87,14 +109,52 @@ async fn ask(node: &Node, other: NodeEntry) -> NodeUsage {
     }
 }
 
-async fn adopt(State(node): State<Node>, Path(id): Path<String>) -> Result<StatusCode, Refused> {
+/// A cluster without a place can check nothing, and deletes nothing. If it gets one later, each sweep checks the heartbeat.
+async fn adopt(
+    State(Adopter { node, rooms }): State<Adopter>,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Refused> {
     let cluster = other_cluster(&node, &id)?;
+    let records = node.records().borrow().clone();
+    if let Some(store) = rooms.file_store() {
+        let adopter = node.identity().cluster;
+        let is_former = file_place::former_clusters(&records).map_err(unavailable)?.contains(&cluster);
+        let candidate = Candidate { cluster, adopter, is_former };
+        let now = write_heartbeat(&node, &rooms, &store).await.map_err(unavailable)?;
+        if let Some(why) = candidate.refusal(&store, now).await.map_err(unavailable)? {
+            return Err(Refused::conflict(why));
+        }
+        store.set_adopter(&cluster.to_string(), Some(&adopter.to_string())).await.map_err(unavailable)?;
+    } else if let Some(place) = file_place::read(&records).map_err(unavailable)? {
+        return Err(unavailable(format!("this node cannot open {place}: `roomkeeper doctor` says why")));
+    }
     changed(adoption::add(&node, cluster).await?)
 }
 
-async fn disown(State(node): State<Node>, Path(id): Path<String>) -> Result<StatusCode, Refused> {
+/// Succeeds while S3 is down too.
+async fn disown(
+    State(Adopter { node, rooms }): State<Adopter>,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Refused> {
     let cluster = other_cluster(&node, &id)?;
-    changed(adoption::remove(&node, cluster).await?)
+    let status = changed(adoption::remove(&node, cluster).await?)?;
+    if let Err(error) = remove_adopter(&node, &rooms, &cluster.to_string()).await {
+        tracing::warn!(%cluster, %error, "other clusters cannot adopt it until `files disown` is repeated");
+    }
+    Ok(status)
+}
+
+async fn remove_adopter(node: &Node, rooms: &Rooms, cluster: &str) -> Result<(), Error> {
+    if let Some(store) = rooms.file_store()
+        && store.cluster_folder(cluster).await?.adopter == Some(node.identity().cluster.to_string())
+    {
+        store.set_adopter(cluster, None).await?;
+    }
+    Ok(())
+}
+
+fn unavailable(reason: impl ToString) -> Refused {
+    Refused::new(StatusCode::SERVICE_UNAVAILABLE, reason)
 }
 
 fn other_cluster(node: &Node, id: &str) -> Result<ClusterId, Refused> {

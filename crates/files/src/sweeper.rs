@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route};
 use roomkeeper_objects::{Error, FileStore, Swept};
@@ -27,24 +27,27 @@ const PAGE_FILES: usize = 5_000;
 pub(crate) struct Sweeper {
     node: Node,
     rooms: Arc<Rooms>,
-    store: FileStore,
     schedule: Schedule,
     job: Job,
 }
 
 impl Sweeper {
-    pub(crate) fn new(node: Node, rooms: Arc<Rooms>, store: FileStore) -> Self {
+    pub(crate) fn new(node: Node, rooms: Arc<Rooms>) -> Self {
         let schedule = Schedule::new(node.shards());
         let job = node.jobs().job(JobKind::FileSweep, "");
-        Self { node, rooms, store, schedule, job }
+        Self { node, rooms, schedule, job }
     }
 
     pub(crate) async fn run(mut self) {
         loop {
             let every = self.rooms.config().files.sweep_every;
             sleep((every / self.node.shards().get()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            let Some(store) = self.rooms.file_store() else {
+                self.job.remove();
+                continue;
+            };
             if let Some(ownership) = self.choose_due(every) {
-                self.sweep_and_record(&ownership).await;
+                self.sweep_and_record(&store, &ownership).await;
             }
             self.report();
         }
@@ -61,14 +64,14 @@ impl Sweeper {
         (!due.is_empty()).then(|| due.swap_remove(rand::random_range(0..due.len())))
     }
 
-    async fn sweep_and_record(&mut self, ownership: &Ownership) {
+    async fn sweep_and_record(&mut self, store: &FileStore, ownership: &Ownership) {
         let shard = ownership.shard();
         let begun = self.node.clock().now();
         let result = tokio::select! {
             biased;
             // The next owner sweeps it.
             () = ownership.lost() => return,
-            result = self.sweep(ownership) => result,
+            result = self.sweep(store, ownership) => result,
         };
         match result {
             Ok(()) => {
@@ -82,14 +85,15 @@ impl Sweeper {
         }
     }
 
-    async fn sweep(&self, ownership: &Ownership) -> Result<(), Error> {
+    async fn sweep(&self, store: &FileStore, ownership: &Ownership) -> Result<(), Error> {
         let shard = ownership.shard();
         let mut adoptions: Vec<Option<Adoption>> = vec![None];
         adoptions.extend(adoption::adopted(&self.node).into_iter().map(Some));
         for adoption in adoptions {
             let cluster = adoption.map_or(self.node.identity().cluster, |adoption| adoption.cluster);
-            let since =
-                UNIX_EPOCH + Duration::from_millis(adoption.map_or(0, |adoption| adoption.time.millis()));
+            if let Some(adoption) = adoption {
+                adoption.check_silence(store).await?;
+            }
             let keep_removed = self.rooms.config().files.keep_removed;
             let prefix = folder_prefix(cluster, shard);
             let lookup = Lookup {
@@ -100,7 +104,7 @@ impl Sweeper {
             };
             let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
             let Swept { marked, unmarked, deleted, .. } =
-                self.store.sweep(&prefix, keep_removed, since, find_named).await?;
+                store.sweep(&prefix, keep_removed, adoption.map(Adoption::system_time), find_named).await?;
             if marked + unmarked + deleted > 0 {
                 tracing::info!(%shard, %cluster, marked, unmarked, deleted, "swept removed files");
             }

@@ -22,8 +22,6 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The settings that change only with a restart.
 #[derive(Debug, Clone)]
 pub struct FixedSettings {
-    /// `files.place`.
-    pub place: Option<String>,
     /// For how long this node's schedule keeps a backup, if it has one.
     pub backups_kept: Option<Duration>,
 }
@@ -32,7 +30,7 @@ pub struct FixedSettings {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Usage {
-    /// `files.place`. `None`: new files are embedded.
+    /// The place that it uses. `None`: new files are embedded.
     pub place: Option<String>,
     /// The most bytes of a new file.
     pub max_bytes: u64,
@@ -121,7 +119,7 @@ impl Meter {
         );
         set(&self.shard_max, settings.shard_max_bytes);
         let usage = Usage {
-            place: self.fixed.place.clone(),
+            place: self.rooms.file_store().map(|store| store.place().to_owned()),
             max_bytes: self.rooms.max_file_bytes(),
             shard_max_bytes: settings.shard_max_bytes,
             keep_removed_s: settings.keep_removed.as_secs(),

@@ -27,7 +27,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 use crate::admin::guarded;
 use crate::centrifuge::{self, Centrifuge, CentrifugeConfig};
 use crate::edge::Edge;
-use crate::files::{self, FILE, UPLOAD, UPLOADS, download, tus};
+use crate::files::{self, FILE, UPLOAD, UPLOADS, UPLOADS_SLASH, download, tus};
 use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
@@ -77,6 +77,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(EXPORT, get(transfer::export))
         .route(IMPORT, post(transfer::import))
         .route(UPLOADS, post(tus::create))
+        .route(UPLOADS_SLASH, post(tus::create))
         .route(UPLOAD, head(tus::resume).patch(tus::resume).delete(tus::resume).post(tus::resume))
         .route(FILE, get(download::serve))
         .route(CHECKPOINT, get(proofs::checkpoint))
@@ -278,7 +279,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (_, SEND) => &["seq"],
         (_, POLL) => &["after", "wait_ms"],
         (_, CENTRIFUGE_SOCKET) => &["format", "cf_protocol", "cf_protocol_version", "cf_ws_frame_ping_pong"],
-        (_, EXPORT | UPLOADS | UPLOAD) => &["life"],
+        (_, EXPORT | UPLOADS | UPLOADS_SLASH | UPLOAD) => &["life"],
         (_, FILE) => &["life", "ticket", "download"],
         (_, IMPORT) => &["replace", "grants"],
         (_, SESSIONS) => &["id", "timeout_ms"],
@@ -300,7 +301,7 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
             return Some(Asked::Room);
         }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
-        (_, UPLOADS | UPLOAD) => return Some(Asked::Upload),
+        (_, UPLOADS | UPLOADS_SLASH | UPLOAD) => return Some(Asked::Upload),
         (_, FILE) => return Some(Asked::Download),
         (&Method::GET, SOCKET | ROOM_SOCKET | EVENTS) | (&Method::POST, CONNECTION) => {
             return Some(Asked::Connect);

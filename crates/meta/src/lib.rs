@@ -9,6 +9,7 @@
 mod apps;
 mod certificates;
 mod command;
+pub mod file_place;
 mod format;
 mod identity;
 mod machine;

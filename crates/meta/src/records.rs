@@ -46,10 +46,12 @@ pub enum RecordTable {
     Files = 7,
     /// One record, while a restored cluster sends nothing to webhooks and services.
     Pause = 8,
+    /// See [`file_place`](crate::file_place).
+    FilePlace = 9,
 }
 
 impl RecordTable {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -59,6 +61,7 @@ impl RecordTable {
         Self::Checks,
         Self::Files,
         Self::Pause,
+        Self::FilePlace,
     ];
 
     /// The first format that has the table.
@@ -66,7 +69,7 @@ impl RecordTable {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
-            Self::Pause => Format(6),
+            Self::Pause | Self::FilePlace => Format(6),
         }
     }
 
@@ -75,6 +78,7 @@ impl RecordTable {
         match self {
             Self::Webhooks | Self::Services | Self::Files => 32,
             Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause => 1,
+            Self::FilePlace => 2,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
@@ -92,6 +96,7 @@ impl fmt::Display for RecordTable {
             Self::Backups => "records of backups",
             Self::Checks => "checks",
             Self::Files => "adoptions of files",
+            Self::FilePlace => "places of files",
             Self::Pause => "pauses of outbound requests",
         })
     }

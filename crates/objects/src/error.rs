@@ -38,6 +38,11 @@ pub enum Error {
     /// The caller of a sweep could not tell which folders its rows name.
     #[error("cannot tell which files are in use: {0}")]
     Rows(String),
+    /// An adopted cluster has written this object after its adoption.
+    #[error(
+        "{0} was written after the adoption of its cluster, which may still run: end the adoption with `roomkeeper files disown`"
+    )]
+    StillWritten(String),
     /// The runtime is shutting down.
     #[error("interrupted")]
     Interrupted,

@@ -5,10 +5,15 @@
 // The connection, which backups share.
 mod place;
 mod s3;
+mod transport;
 
 // Files.
 mod error;
+mod heartbeat;
+mod inventory;
+mod queue;
 mod seal;
+mod shared_reads;
 mod store;
 #[cfg(test)]
 mod store_test;
@@ -17,6 +22,8 @@ mod sweep;
 mod sweep_test;
 
 pub use error::Error;
+pub use heartbeat::{ClusterFolder, Heartbeat};
+pub use inventory::Inventory;
 pub use place::{Bucket, S3Place};
 pub use s3::{Credentials, Unavailable, Usage, demands_checksum, reason};
 pub use store::{FileStore, PIECE_BYTES_MAX};

@@ -5,18 +5,15 @@ use std::error::Error as _;
 use std::str::FromStr;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use http_body_util::BodyExt;
+use object_store::RetryConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Setting};
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
-};
-use object_store::{ClientOptions, RetryConfig};
 use reqwest::Url;
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Serialize};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::transport::Transport;
+
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Quick retries of one request or page, before it counts as an outage.
 const RETRIES_MAX: usize = 2;
 const RETRY_FOR: Duration = Duration::from_secs(5);
@@ -47,8 +44,8 @@ impl FromStr for Credentials {
 pub struct Usage {
     /// The setting that chooses the [`Credentials`], for error messages.
     pub credentials_setting: &'static str,
-    /// For one request, with its body and its response.
-    pub request_timeout: Duration,
+    /// A request fails if no byte moves for this long.
+    pub silence_max: Duration,
 }
 
 /// A failure that may pass.
@@ -141,11 +138,11 @@ pub(crate) fn configure(
             ]
         }
     };
-    let http = http.connect_timeout(CONNECT_TIMEOUT).timeout(usage.request_timeout);
+    let http = http.connect_timeout(CONNECT_TIMEOUT);
     let http = http.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| error.to_string())?;
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_http_connector(Transport(http))
+        .with_http_connector(Transport { http, silence_max: usage.silence_max })
         .with_disable_bulk_delete(true)
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,
@@ -178,7 +175,7 @@ pub fn reason(error: &object_store::Error) -> String {
     servers_words(&text).unwrap_or_else(|| error.source().map_or(text, ToString::to_string))
 }
 
-fn servers_words(xml: &str) -> Option<String> {
+pub(crate) fn servers_words(xml: &str) -> Option<String> {
     let within = |tag: &str| Some(xml.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
     Some(format!("{}: {}", within("Code")?, within("Message")?))
 }
@@ -188,56 +185,4 @@ fn servers_words(xml: &str) -> Option<String> {
 pub fn demands_checksum(error: &object_store::Error) -> bool {
     let text = error.to_string().to_lowercase();
     text.contains("content-md5") || text.contains("x-amz-checksum")
-}
-
-#[derive(Debug, Clone)]
-struct Transport(reqwest::Client);
-
-impl HttpConnector for Transport {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
-
-#[async_trait]
-impl HttpService for Transport {
-    /// Reads the whole response, so that one that breaks off is retried.
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let (head, body) = request.into_parts();
-        let body = body.collect().await?.to_bytes();
-        let request = self.0.request(head.method, head.uri.to_string()).headers(head.headers).body(body);
-        let answer = request.send().await.map_err(classify)?;
-        let (status, headers) = (answer.status(), answer.headers().clone());
-        let body = answer.bytes().await.map_err(classify)?;
-        if !status.is_success() {
-            let words =
-                servers_words(&String::from_utf8_lossy(&body)).unwrap_or_else(|| format!("status {status}"));
-            // 501 and 507 will not pass. S3 reports a stalled upload as 400.
-            if matches!(status.as_u16(), 408 | 429 | 500 | 502..=504 | 520..)
-                || words.starts_with("RequestTimeout:")
-            {
-                return Err(HttpError::new(HttpErrorKind::Request, Unavailable::Busy(words)));
-            }
-        }
-        let mut response = HttpResponse::new(body.into());
-        (*response.status_mut(), *response.headers_mut()) = (status, headers);
-        Ok(response)
-    }
-}
-
-/// Keeps the innermost cause, such as "connection refused".
-fn classify(error: reqwest::Error) -> HttpError {
-    // The URL of a request to STS contains the token.
-    let error = error.without_url();
-    let kind = match &error {
-        _ if error.is_builder() => return HttpError::new(HttpErrorKind::Unknown, error),
-        error if error.is_connect() => HttpErrorKind::Connect,
-        error if error.is_timeout() => HttpErrorKind::Timeout,
-        _ => HttpErrorKind::Interrupted,
-    };
-    let cause = std::iter::successors(error.source(), |cause| (*cause).source()).last();
-    HttpError::new(
-        kind,
-        Unavailable::Unreachable(cause.map_or_else(|| error.to_string(), ToString::to_string)),
-    )
 }

@@ -11,29 +11,29 @@ use futures::future::BoxFuture;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutOptions, PutPayload, PutResult};
-use tokio::time::timeout;
 
 use crate::error::Error;
 use crate::place::{Bucket, S3Place};
+use crate::queue::Queue;
 use crate::s3::{self, Credentials, Unavailable, Usage};
 use crate::seal::{CUT_SHORT, OVERHEAD_BYTES, Seal};
+use crate::shared_reads::{PieceId, SharedReads};
 
 /// The most bytes of a file in one object.
 pub const PIECE_BYTES_MAX: usize = 4 << 20;
 /// Larger pieces are encrypted, hashed and decrypted off the async threads.
 const INLINE_BYTES_MAX: usize = 64 << 10;
-const USAGE: Usage =
-    Usage { credentials_setting: "files.credentials", request_timeout: Duration::from_secs(15) };
-/// For a request with its quick retries, and the wait for a role's credentials.
-const DEADLINE: Duration = Duration::from_secs(20);
+const USAGE: Usage = Usage { credentials_setting: "files.credentials", silence_max: Duration::from_secs(15) };
 
 /// The place of files. Cheap to clone. Names of folders and objects are relative to the place.
 #[derive(Clone)]
 pub struct FileStore {
     pub(crate) bucket: Bucket,
-    /// For messages.
     place: Arc<str>,
     needs_checksums: Arc<AtomicBool>,
+    reads: Arc<Queue>,
+    writes: Arc<Queue>,
+    shared_reads: SharedReads,
 }
 
 impl fmt::Debug for FileStore {
@@ -73,7 +73,20 @@ impl FileStore {
     }
 
     fn new(bucket: Bucket, place: &str) -> Self {
-        Self { bucket, place: place.into(), needs_checksums: Arc::default() }
+        Self {
+            bucket,
+            place: place.into(),
+            needs_checksums: Arc::default(),
+            reads: Arc::default(),
+            writes: Arc::default(),
+            shared_reads: SharedReads::default(),
+        }
+    }
+
+    /// Its `s3://BUCKET/PREFIX`.
+    #[must_use]
+    pub fn place(&self) -> &str {
+        &self.place
     }
 
     /// Durably stores the piece that begins at `position` of a file, as a new object in `folder`. Returns the object's whole name.
@@ -93,8 +106,9 @@ impl FileStore {
         let path = parse_name(folder)?.join(format!("{:032x}", rand::random::<u128>()));
         let object = path.to_string();
         let seal = Seal::new(key, &object, position);
-        let sealed = compute(bytes.len(), move || seal.close(&bytes)).await?;
-        self.write(&path, sealed.into()).await?;
+        let length = bytes.len();
+        let sealed = compute(length, move || seal.close(&bytes)).await?;
+        self.writes.run(length, self.write(&path, sealed.into())).await?;
         Ok(object)
     }
 
@@ -103,10 +117,29 @@ impl FileStore {
     /// # Errors
     /// S3 fails, or the object [is lost](Error::is_lost).
     pub async fn get(&self, object: &str, key: &[u8; 32], position: u64) -> Result<Bytes, Error> {
-        let path = parse_name(object)?;
-        let read = async { self.bucket.objects.get(&path).await?.bytes().await };
-        let sealed = self.within_deadline(read).await?.map_err(|error| self.unread(&path, &error))?;
-        let seal = Seal::new(key, object, position);
+        self.get_sized(object, key, position, PIECE_BYTES_MAX).await
+    }
+
+    /// The same for a piece of at most `bytes_max`. A small one does not wait behind large ones.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub async fn get_sized(
+        &self,
+        object: &str,
+        key: &[u8; 32],
+        position: u64,
+        bytes_max: usize,
+    ) -> Result<Bytes, Error> {
+        let id = PieceId { object: object.to_owned(), key: *key, position };
+        let read = self.clone().read_piece(id.clone(), bytes_max).boxed();
+        self.shared_reads.join(id, read).await
+    }
+
+    async fn read_piece(self, id: PieceId, bytes_max: usize) -> Result<Bytes, Error> {
+        let path = parse_name(&id.object)?;
+        let sealed = self.reads.run(bytes_max, self.read(&path)).await?;
+        let seal = Seal::new(&id.key, &id.object, id.position);
         let piece = compute(sealed.len(), move || seal.open(&sealed)).await?;
         piece.map(Bytes::from).map_err(|reason| Error::Damaged { object: self.show(&path), reason })
     }
@@ -131,13 +164,18 @@ impl FileStore {
         }
     }
 
+    pub(crate) async fn read(&self, path: &Path) -> Result<Bytes, Error> {
+        let read = async { self.bucket.objects.get(path).await?.bytes().await };
+        read.await.map_err(|error| self.unread(path, &error))
+    }
+
     pub(crate) async fn write(&self, path: &Path, bytes: Bytes) -> Result<(), Error> {
         loop {
             let has_checksum = self.needs_checksums.load(Ordering::Relaxed);
             let objects = if has_checksum { &self.bucket.with_checksums } else { &self.bucket.objects };
             let write = Write::new(objects.clone(), path.clone(), bytes.clone().into());
             let write = compute(bytes.len(), move || write.begin()).await?;
-            match self.within_deadline(write.0).await? {
+            match write.0.await {
                 Ok(_) => return Ok(()),
                 Err(error) if !has_checksum && s3::demands_checksum(&error) => {
                     self.needs_checksums.store(true, Ordering::Relaxed);
@@ -148,21 +186,14 @@ impl FileStore {
     }
 
     pub(crate) async fn head(&self, path: &Path) -> Result<ObjectMeta, Error> {
-        self.within_deadline(self.bucket.objects.head(path)).await?.map_err(|error| self.unread(path, &error))
+        self.bucket.objects.head(path).await.map_err(|error| self.unread(path, &error))
     }
 
     pub(crate) async fn delete(&self, path: &Path) -> Result<(), Error> {
-        match self.within_deadline(self.bucket.objects.delete(path)).await? {
+        match self.bucket.objects.delete(path).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed("delete", path, &error)),
         }
-    }
-
-    pub(crate) async fn within_deadline<T>(&self, request: impl Future<Output = T>) -> Result<T, Error> {
-        timeout(DEADLINE, request).await.map_err(|_| Error::Unavailable {
-            place: self.place.to_string(),
-            reason: format!("no answer within {} s", DEADLINE.as_secs()),
-        })
     }
 
     pub(crate) fn failed(&self, action: &'static str, path: &Path, error: &object_store::Error) -> Error {
@@ -181,7 +212,7 @@ impl FileStore {
         }
     }
 
-    fn show(&self, path: &Path) -> String {
+    pub(crate) fn show(&self, path: &Path) -> String {
         format!("{}/{path}", self.place)
     }
 }

@@ -1,5 +1,7 @@
 //! Pieces in memory, and the failures of a scripted bucket on loopback.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -7,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use crate::{Credentials, Error, FileStore, PIECE_BYTES_MAX, S3Place};
+use crate::{Credentials, Error, FileStore, Inventory, PIECE_BYTES_MAX, S3Place};
 
 const KEY: [u8; 32] = [7; 32];
 const TEXT: &[u8] = b"a secret photo";
@@ -73,12 +75,6 @@ async fn oversized_piece_and_name_that_would_be_listed_differently_are_refused()
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn silent_storage_is_unavailable() {
-    let result = FileStore::in_memory().within_deadline(std::future::pending::<()>()).await;
-    assert_eq!(result.unwrap_err().to_string(), "memory is unavailable: no answer within 20 s");
-}
-
 fn open(environment: impl Fn(&str) -> Option<String>) -> Result<FileStore, Error> {
     let tls = roomkeeper_tls::Roots::anybody().client_config();
     let http = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls);
@@ -98,15 +94,20 @@ fn response(status: u16, code: &str) -> String {
     format!("HTTP/1.1 {status} -\r\netag: 1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}")
 }
 
-/// A store whose server sends these responses in turn, and returns the heads of the requests.
-async fn scripted(responses: Vec<String>) -> (FileStore, JoinHandle<Vec<String>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+fn open_at(listener: &TcpListener) -> FileStore {
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let store = open(|name| match name {
         "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("test".to_owned()),
         "AWS_ENDPOINT_URL" => Some(endpoint.clone()),
         _ => None,
     });
+    store.unwrap()
+}
+
+/// A store whose server sends these responses in turn, and returns the heads of the requests.
+async fn scripted(responses: Vec<String>) -> (FileStore, JoinHandle<Vec<String>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let store = open_at(&listener);
     let serving = tokio::spawn(async move {
         let mut heads = Vec::new();
         for response in responses {
@@ -123,7 +124,7 @@ async fn scripted(responses: Vec<String>) -> (FileStore, JoinHandle<Vec<String>>
         }
         heads
     });
-    (store.unwrap(), serving)
+    (store, serving)
 }
 
 #[tokio::test]
@@ -159,4 +160,38 @@ async fn large_piece_reaches_a_bucket_that_demands_checksums() {
     assert!(heads[0].starts_with("PUT /b/p/f/"), "{heads:?}");
     let checksums: Vec<bool> = heads.iter().map(|head| head.contains("x-amz-checksum-sha256:")).collect();
     assert_eq!(checksums, [false, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn frozen_storage_is_unavailable() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let result = open_at(&listener).get("f/o", &KEY, 0).await;
+    assert!(matches!(result, Err(Error::Unavailable { .. })), "{result:?}");
+}
+
+#[tokio::test]
+async fn inventory_has_the_objects_below_its_prefixes_with_their_sizes() {
+    let store = FileStore::in_memory();
+    let listed = store.put("c/0/f", &KEY, 0, "abc".into()).await.unwrap();
+    let other = store.put("c/1/f", &KEY, 0, "abc".into()).await.unwrap();
+    let mut inventory = Inventory::default();
+    inventory.add(&store, "c/0").await.unwrap();
+    assert!(inventory.has(&listed, 3) && !inventory.has(&listed, 2) && !inventory.has(&other, 3));
+}
+
+#[tokio::test]
+async fn cluster_runs_while_its_heartbeat_lasts() {
+    let store = FileStore::in_memory();
+    assert!(store.cluster_folder("a").await.unwrap().is_empty);
+    store.put("a/0/f", &KEY, 0, "abc".into()).await.unwrap();
+    let folder = store.cluster_folder("a").await.unwrap();
+    assert!(!folder.is_empty && folder.heartbeat.is_none());
+
+    let lease = Duration::from_secs(9);
+    let time = store.write_heartbeat("a", lease).await.unwrap();
+    store.set_adopter("a", Some("b")).await.unwrap();
+    let folder = store.cluster_folder("a").await.unwrap();
+    assert_eq!(folder.adopter.as_deref(), Some("b"));
+    assert_eq!(folder.heartbeat.unwrap().remaining(time), Some(lease));
+    assert_eq!(folder.heartbeat.unwrap().remaining(time + 2 * lease), None);
 }

@@ -58,7 +58,8 @@ impl FileStore {
     /// Sweeps the folders directly below `prefix`. An unnamed folder gets a marker, and a later sweep deletes the folder once the marker
     /// is `keep_removed` old, by both the storage's clock and this machine's. A named folder loses its marker.
     ///
-    /// An older marker counts from `since`: another cluster wrote it, and judged by other rows.
+    /// `adopted` is the time at which another cluster's prefix was adopted. An older marker counts from then, because that cluster judged
+    /// by other rows. A newer piece shows that it still runs, and ends the sweep.
     ///
     /// `find_named` receives the whole names of up to 50,000 folders that have already been listed, and returns those that rows name.
     /// Each call must read rows that include every commit before that call.
@@ -69,14 +70,14 @@ impl FileStore {
         &self,
         prefix: &str,
         keep_removed: Duration,
-        since: SystemTime,
+        adopted: Option<SystemTime>,
         find_named: impl FnMut(Vec<String>) -> F,
     ) -> Result<Swept, Error>
     where
         F: Future<Output = Result<HashSet<String>, E>>,
         E: Display,
     {
-        let sweep = Sweep { since, ..Sweep::new(self, prefix, keep_removed, SystemTime::now())? };
+        let sweep = Sweep { adopted, ..Sweep::new(self, prefix, keep_removed, SystemTime::now())? };
         sweep.run(find_named).await
     }
 }
@@ -85,7 +86,7 @@ pub(crate) struct Sweep {
     store: FileStore,
     prefix: Path,
     keep_removed: Duration,
-    since: SystemTime,
+    adopted: Option<SystemTime>,
     pub(crate) batch_folders_max: usize,
     local_time: SystemTime,
     /// Read when the first marker's age matters.
@@ -104,7 +105,7 @@ impl Sweep {
             store: store.clone(),
             prefix: parse_name(prefix)?,
             keep_removed,
-            since: SystemTime::UNIX_EPOCH,
+            adopted: None,
             batch_folders_max: BATCH_FOLDERS_MAX,
             local_time,
             storage_time: None,
@@ -122,7 +123,7 @@ impl Sweep {
     {
         let mut listing = Listing::new(&self.store, &self.prefix);
         loop {
-            let batch = listing.next_batch(self.batch_folders_max).await?;
+            let batch = listing.next_batch(self.batch_folders_max, self.adopted).await?;
             if batch.is_empty() {
                 return Ok(self.counts);
             }
@@ -163,7 +164,10 @@ impl Sweep {
         };
         // One clock that runs ahead must not shorten the time in which backups can be restored.
         let now = self.read_storage_time().await?.min(self.local_time);
-        if now.duration_since(marked.max(self.since)).is_ok_and(|age| age >= self.keep_removed) {
+        if now
+            .duration_since(marked.max(self.adopted.unwrap_or(marked)))
+            .is_ok_and(|age| age >= self.keep_removed)
+        {
             self.counts.deleted += 1;
             Ok(Some(Change::Delete))
         } else {
@@ -191,11 +195,16 @@ async fn apply(store: FileStore, folder: Path, change: Change) -> Result<u64, Er
     let mut deleted_pieces = 0;
     match change {
         // Some buckets list in no order, so the marker may be in another batch. Writing it again would reset its age.
-        Change::Mark => match store.head(&marker).await {
-            Ok(_) => {}
-            Err(Error::Missing(_)) => store.write(&marker, Bytes::new()).await?,
-            Err(error) => return Err(error),
-        },
+        Change::Mark => {
+            // Ceph refuses a `HEAD` of a missing object if the credentials may list only a prefix.
+            let mut listing = Listing::new(&store, &folder);
+            while let Some(object) = listing.next_object().await? {
+                if object.location == marker {
+                    return Ok(0);
+                }
+            }
+            store.write(&marker, Bytes::new()).await?;
+        }
         Change::Unmark => store.delete(&marker).await?,
         Change::Delete => {
             let mut listing = Listing::new(&store, &folder);
@@ -213,7 +222,7 @@ async fn apply(store: FileStore, folder: Path, change: Change) -> Result<u64, Er
 }
 
 /// The objects below a prefix. It holds one page of them at a time.
-struct Listing {
+pub(crate) struct Listing {
     store: FileStore,
     prefix: Path,
     objects: stream::Fuse<BoxStream<'static, object_store::Result<ObjectMeta>>>,
@@ -222,21 +231,21 @@ struct Listing {
 }
 
 impl Listing {
-    fn new(store: &FileStore, prefix: &Path) -> Self {
+    pub(crate) fn new(store: &FileStore, prefix: &Path) -> Self {
         let objects = store.bucket.objects.list(Some(prefix)).fuse();
         Self { store: store.clone(), prefix: prefix.clone(), objects, held_back: None }
     }
 
-    async fn next_object(&mut self) -> Result<Option<ObjectMeta>, Error> {
+    pub(crate) async fn next_object(&mut self) -> Result<Option<ObjectMeta>, Error> {
         if let Some(object) = self.held_back.take() {
             return Ok(Some(object));
         }
-        let next = self.store.within_deadline(self.objects.next()).await?;
+        let next = self.objects.next().await;
         next.transpose().map_err(|error| self.store.failed("list", &self.prefix, &error))
     }
 
     /// Returns an empty batch at the end. Skips objects that are not directly in a folder.
-    async fn next_batch(&mut self, folders_max: usize) -> Result<Batch, Error> {
+    async fn next_batch(&mut self, folders_max: usize, adopted: Option<SystemTime>) -> Result<Batch, Error> {
         let mut batch = Batch::new();
         while let Some(object) = self.next_object().await? {
             let Some(folder) = object.location.parent() else { continue };
@@ -250,6 +259,8 @@ impl Listing {
             let marked = batch.entry(folder).or_default();
             if object.location.filename() == Some(MARKER) {
                 *marked = Some(SystemTime::from(object.last_modified));
+            } else if adopted.is_some_and(|adopted| SystemTime::from(object.last_modified) > adopted) {
+                return Err(Error::StillWritten(self.store.show(&object.location)));
             }
         }
         Ok(batch)

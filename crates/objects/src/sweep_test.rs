@@ -36,7 +36,7 @@ async fn sweep(store: &FileStore, keep_removed: Duration, named: &[&str]) -> Swe
     let store = store.clone();
     let named: HashSet<String> = named.iter().map(|folder| (*folder).to_owned()).collect();
     let find_named = move |_: Vec<String>| ready(Ok::<_, Infallible>(named.clone()));
-    tokio::spawn(async move { store.sweep("c/1", keep_removed, UNIX_EPOCH, find_named).await })
+    tokio::spawn(async move { store.sweep("c/1", keep_removed, None, find_named).await })
         .await
         .unwrap()
         .unwrap()
@@ -80,7 +80,7 @@ async fn failure_to_read_rows_changes_nothing() {
     let objects = ["c/1/a/1", "c/1/b/1", "c/1/b/removed"];
     let store = store_with(&objects).await;
     let find_named = |_: Vec<String>| ready(Err::<HashSet<String>, _>("not the owner"));
-    let result = store.sweep("c/1", Duration::ZERO, UNIX_EPOCH, find_named).await;
+    let result = store.sweep("c/1", Duration::ZERO, None, find_named).await;
     assert_eq!(result, Err(Error::Rows("not the owner".to_owned())));
     assert_eq!(names(&store).await, objects);
 }
@@ -101,8 +101,18 @@ async fn inherited_marker_counts_from_the_adoption() {
     let store = store_with(&["c/1/a/1", "c/1/a/removed"]).await;
     let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
     // The store's clock cannot be advanced, so an adoption after the marker lies in the future.
-    let swept = store.sweep("c/1", Duration::ZERO, SystemTime::now() + DAY, find_named).await.unwrap();
+    let swept = store.sweep("c/1", Duration::ZERO, Some(SystemTime::now() + DAY), find_named).await.unwrap();
     assert_eq!(swept, Swept { waiting: 1, ..Swept::default() });
+}
+
+#[tokio::test]
+async fn piece_from_after_the_adoption_stops_the_sweep() {
+    let objects = ["c/1/a/1", "c/1/a/removed"];
+    let store = store_with(&objects).await;
+    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    let result = store.sweep("c/1", Duration::ZERO, Some(UNIX_EPOCH), find_named).await;
+    assert_eq!(result, Err(Error::StillWritten("memory/c/1/a/1".to_owned())));
+    assert_eq!(names(&store).await, objects);
 }
 
 #[tokio::test]

@@ -14,9 +14,8 @@ impl Rooms {
     pub async fn read_for_export(&self, piece: &SealedPiece) -> Result<Bytes, Error> {
         let SealedPiece { file, key, name, position, .. } = piece;
         let Some(store) = self.file_store() else {
-            let text = format!(
-                "file {file} is in S3, but the room's owner has no files.place: set it on every node"
-            );
+            let text =
+                format!("file {file} is in S3, but the room's owner lacks files.place or its credentials");
             return Err(Error::new(ErrorCode::Internal, text));
         };
         store.get(name, &key.0, *position).await.map_err(|error| {

@@ -1,10 +1,10 @@
 //! The state that all of a node's rooms share, and its way to the other owners.
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -68,7 +68,7 @@ pub struct Rooms {
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
-    file_store: OnceLock<FileStore>,
+    file_store: ArcSwapOption<FileStore>,
 }
 
 impl Rooms {
@@ -123,21 +123,18 @@ impl Rooms {
             hub,
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
-            file_store: OnceLock::new(),
+            file_store: ArcSwapOption::empty(),
         })
     }
 
-    /// Keeps new files in S3. Call it before the node serves.
-    ///
-    /// # Panics
-    /// At the second call.
-    pub fn use_file_store(&self, store: FileStore) {
-        self.file_store.set(store).expect("a node has one place for files");
+    /// Sets the place of files in S3. `None`: new files are embedded.
+    pub fn use_file_store(&self, store: impl Into<Option<FileStore>>) {
+        self.file_store.store(store.into().map(Arc::new));
     }
 
-    /// The place of files in S3, if this node has one.
-    pub fn file_store(&self) -> Option<&FileStore> {
-        self.file_store.get()
+    /// The place of files in S3, if this node has opened one.
+    pub fn file_store(&self) -> Option<FileStore> {
+        self.file_store.load().as_deref().cloned()
     }
 
     /// Draws the key of a new file in `shard`, and its folder if new files go to S3.

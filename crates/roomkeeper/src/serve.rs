@@ -137,7 +137,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.collector()?;
             config.proxy()?;
             config.centrifuge()?;
-            config.file_store()?;
+            config.place_setting()?;
             config.check_log_levels()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
@@ -251,7 +251,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     let (schedule, collector) = (config.schedule()?, config.collector()?);
     let centrifuge = config.centrifuge()?;
-    let file_store = config.file_store()?;
+    let file_place = config.place_setting()?;
     let outbound = roomkeeper_outbound::Client::new(config.proxy()?);
     let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
     if let Err(error) = config.check_log_levels() {
@@ -360,9 +360,6 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
     backup_metrics.register(&mut registry);
     let rooms = gateway.rooms();
-    if let Some(store) = file_store {
-        rooms.use_file_store(store);
-    }
     rooms.searches().configure(SearchConfig {
         memory: config.search.memory.into(),
         scrub_interval: config.disk.scrub_interval.into(),
@@ -377,8 +374,6 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         ));
     }
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
-    let scheduled = schedule
-        .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
     let checks = roomkeeper_services::checks::start(
         node.clone(),
         rooms.checks().clone(),
@@ -392,10 +387,22 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let files = roomkeeper_files::start(
         node.clone(),
         rooms.clone(),
+        file_place,
         config.fixed_file_settings(),
         &mut registry,
         stop.clone(),
     );
+    let scheduled = schedule.map(|schedule| {
+        let rooms = rooms.clone();
+        let file_store = Arc::new(move || rooms.file_store());
+        tokio::spawn(schedule.run(
+            node.clone(),
+            backups.clone(),
+            file_store,
+            backup_metrics,
+            asked.stop.clone(),
+        ))
+    });
     let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
     rooms.customers().register_metrics(&mut registry);
     rooms.searches().register_metrics(&mut registry);

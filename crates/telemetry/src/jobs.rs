@@ -40,6 +40,10 @@ pub enum JobKind {
     FileSweep,
     /// Fetches the keys of one identity provider.
     Provider,
+    /// Opens the place of files, and writes the cluster's heartbeat there.
+    FilePlace,
+    /// Checks that S3 has the objects that the newest backup names.
+    VerifyFiles,
     /// A job of a later release.
     #[serde(other)]
     Other,
@@ -61,6 +65,8 @@ impl JobKind {
             Self::LoadChecks => "load_checks",
             Self::FileSweep => "file_sweep",
             Self::Provider => "provider",
+            Self::FilePlace => "file_place",
+            Self::VerifyFiles => "verify_files",
             Self::Other => "other",
         }
     }
@@ -77,6 +83,8 @@ impl JobKind {
             | Self::Webhook
             | Self::LoadChecks
             | Self::FileSweep
+            | Self::FilePlace
+            | Self::VerifyFiles
             | Self::Provider
             | Self::Other => None,
         }

@@ -1,5 +1,6 @@
 //! Files in S3. The claims: **an upload resumes on any node after an outage; a sweep deletes the objects of removed files and no others;
-//! and a restored cluster reads production's files, but deletes none until it adopts them.**
+//! a restored cluster finds production's files, but deletes none until production has stopped and is adopted; and a backup that names a
+//! lost object is not verified.**
 
 use std::time::Duration;
 
@@ -20,6 +21,10 @@ fn random_bytes(count: usize) -> Vec<u8> {
 
 async fn send(cluster: &Cluster, room: &'static str) -> File {
     File::send(cluster, room, "notes.txt", random_bytes(1_000)).await
+}
+
+fn without_place(seaweed: &Seaweed) -> Vec<(&str, &str)> {
+    seaweed.settings().into_iter().filter(|(name, _)| *name != "ROOMKEEPER_FILES_PLACE").collect()
 }
 
 async fn until_only(seaweed: &Seaweed, expected: &[String]) {
@@ -73,7 +78,8 @@ async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_i
     let seaweed = Seaweed::start().await;
     let scratch = Scratch::new().unwrap();
     let backups = scratch.path().to_str().unwrap();
-    let production = Cluster::start_with_settings(Setup::plain(1), &seaweed.settings()).await.unwrap();
+    let mut production = Cluster::start_with_settings(Setup::plain(1), &seaweed.settings()).await.unwrap();
+    until_said(&production, &["files", "status"], 0, &["Its place:"]).await;
     let production_id = production.map(0).await.unwrap().cluster.to_string();
     let kept = send(&production, "chat").await;
     let kept_objects = seaweed.objects().await;
@@ -82,9 +88,9 @@ async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_i
     let after_backup = send(&production, "chat").await;
     let of_production = seaweed.objects().await;
     assert_eq!(of_production.len(), 3);
-    drop(production);
 
-    let restored = Cluster::start_restored(Setup::plain(1), backups, &seaweed.settings()).await.unwrap();
+    let mut restored =
+        Cluster::start_restored(Setup::plain(1), backups, &without_place(&seaweed)).await.unwrap();
     redacted.assert_whole(&restored, 0).await;
     assert_eq!(after_backup.download(&restored, 0, None).await.0, 404);
     redacted.redact(&restored).await;
@@ -95,10 +101,69 @@ async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_i
     let adopt = ["files", "adopt", production_id.as_str(), "--yes"];
     let (code, said) = restored.roomkeeper(&adopt[..3]).await.unwrap();
     assert!(code != 0 && said.contains("pass --yes"), "{said}");
-    run(&restored, &adopt).await;
-    assert!(run(&restored, &["files", "status"]).await.contains(&production_id));
+    let mistyped = ["files", "adopt", "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e01", "--yes"];
+    until_said(&restored, &mistyped, 1, &["is unknown in s3://files/chat"]).await;
+
+    // A frozen cluster looks stopped, but keeps its files if it returns within `files.keep_removed`.
+    restored.stop(0).await.unwrap();
+    restored.start_unready_with(0, &[("ROOMKEEPER_FILES_KEEP_REMOVED", "1h")]).unwrap();
+    restored.wait_ready().await.unwrap();
+    production.pause(0).unwrap();
+    until_said(&restored, &adopt, 0, &[]).await;
+    production.resume(0).unwrap();
+    until_said(&restored, &["doctor"], 1, &["was written after the adoption"]).await;
+    until_said(&restored, &adopt, 1, &["still runs"]).await;
+    run(&restored, &["files", "disown", production_id.as_str()]).await;
+    assert!(run(&restored, &["files", "status"]).await.contains(&format!("Not adopted:  {production_id}")));
+    after_backup.assert_whole(&production, 0).await;
+
+    drop(production);
+    restored.stop(0).await.unwrap();
+    restored.start_node(0).await.unwrap();
+    until_said(&restored, &adopt, 0, &[]).await;
+    assert!(run(&restored, &["files", "status"]).await.contains(&format!("Adopted:      {production_id}")));
     until_only(&seaweed, &kept_objects).await;
     kept.assert_whole(&restored, 0).await;
-    run(&restored, &["files", "disown", production_id.as_str()]).await;
-    assert!(!run(&restored, &["files", "status"]).await.contains(&production_id));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_node_sets_the_place_for_all_and_a_backup_with_a_lost_object_is_not_verified() {
+    let seaweed = Seaweed::start().await;
+    let scratch = Scratch::new().unwrap();
+    let backups = scratch.path().to_str().unwrap();
+    let mut cluster = Cluster::start_with_settings(Setup::plain(3), &without_place(&seaweed)).await.unwrap();
+    cluster.stop(2).await.unwrap();
+    let settings = [
+        ("ROOMKEEPER_FILES_PLACE", "s3://files/chat"),
+        ("ROOMKEEPER_BACKUP_PLACE", backups),
+        ("ROOMKEEPER_BACKUP_EVERY", "3s"),
+        ("ROOMKEEPER_BACKUP_KEEP", "100"),
+    ];
+    cluster.start_unready_with(2, &settings).unwrap();
+    cluster.wait_ready().await.unwrap();
+    // Once for each node, and once for the cluster.
+    until_output(&cluster, &["files", "status"], |said| said.matches("s3://files/chat").count() == 4).await;
+    let file = send(&cluster, "chat").await;
+    file.assert_whole(&cluster, 1).await;
+    until_said(&cluster, &["backup", "verify", backups], 0, &["1 file in S3, and no object is missing"])
+        .await;
+
+    seaweed.lose(&seaweed.objects().await[0]).await;
+    until_said(&cluster, &["backup", "verify", backups], 1, &["is missing (room chat, offset 1)"]).await;
+    until_said(&cluster, &["doctor"], 1, &["S3 has lost 1 of its 1 files"]).await;
+    until_output(&cluster, &["status"], |said| said.contains("No backup of this cluster is known")).await;
+    file.redact(&cluster).await;
+    until_output(&cluster, &["status"], |said| said.contains("verified one")).await;
+}
+
+async fn until_output(cluster: &Cluster, args: &[&str], is_expected: impl Fn(&str) -> bool) {
+    let begun = Instant::now();
+    loop {
+        let (_, said) = cluster.roomkeeper(args).await.unwrap();
+        if is_expected(&said) {
+            return;
+        }
+        assert!(begun.elapsed() < LIMIT, "{said}");
+        sleep(Duration::from_millis(200)).await;
+    }
 }

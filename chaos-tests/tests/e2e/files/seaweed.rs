@@ -91,13 +91,19 @@ impl Seaweed {
         self.is_reachable.send_replace(is_reachable);
     }
 
+    /// Deletes one of [`Self::objects`], as a wrong lifecycle rule would.
+    pub(super) async fn lose(&self, object: &str) {
+        let request = http().timeout(LIMIT).build().unwrap().delete(format!("{}/{object}", self.bucket));
+        request.send().await.unwrap().error_for_status().unwrap();
+    }
+
     /// The pieces and markers of all clusters, in the order of their names.
     pub(super) async fn objects(&self) -> Vec<String> {
         let listing = text_at(&format!("{}?list-type=2&prefix=chat/", self.bucket)).await.unwrap();
         assert!(listing.contains("<ListBucketResult"), "{listing}");
         let names = listing.split("<Key>").skip(1).filter_map(|rest| rest.split('<').next());
         let mut objects: Vec<String> = names
-            .filter(|name| !name.ends_with("/clock") && !name.ends_with('/'))
+            .filter(|name| !["/clock", "/heartbeat", "/adopter", "/"].iter().any(|end| name.ends_with(end)))
             .map(str::to_owned)
             .collect();
         objects.sort();

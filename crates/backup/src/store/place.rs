@@ -14,9 +14,8 @@ use roomkeeper_objects::{S3Place, Usage};
 use super::{BACKUPS, Credentials, Key, LOCKS, PACKS, Repository};
 use crate::error::Error;
 
-/// One request carries up to a pack.
 const USAGE: Usage =
-    Usage { credentials_setting: "ROOMKEEPER_BACKUP_CREDENTIALS", request_timeout: Duration::from_secs(120) };
+    Usage { credentials_setting: "ROOMKEEPER_BACKUP_CREDENTIALS", silence_max: Duration::from_secs(120) };
 
 /// Where backups are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::node_identity;
 use roomkeeper_owner::files::{Answer, FileInfo, Parcel, READ_BYTES, Read, Request, Step, StoredObject};
-use roomkeeper_owner::limits::FilePermit;
+use roomkeeper_owner::limits::TransferPermit;
 use roomkeeper_owner::metrics::Direction;
 use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::Error;
@@ -118,7 +118,9 @@ impl Download {
         }
         let (piece, skipped) = match object {
             Some(StoredObject { name, key, position }) => {
-                let piece = required_file_store(&self.source.rooms)?.get(&name, &key, position).await;
+                let store = required_file_store(&self.source.rooms)?;
+                let bytes_max = info.size.saturating_sub(position).min(OBJECT_BYTES_MAX.into()) as usize;
+                let piece = store.get_sized(&name, &key, position, bytes_max).await;
                 (
                     piece.map_err(|error| storage_failed(&error))?,
                     range.start.saturating_sub(position) as usize,
@@ -135,7 +137,7 @@ impl Download {
 struct Reading {
     download: Download,
     range: Range<u64>,
-    permit: Arc<FilePermit>,
+    permit: Arc<TransferPermit>,
 }
 
 impl Reading {
@@ -153,7 +155,7 @@ impl Reading {
 /// A piece keeps its transfer's permit until the client has taken it, which may be long after the stream's end.
 struct Unwritten {
     bytes: Bytes,
-    _permit: Arc<FilePermit>,
+    _permit: Arc<TransferPermit>,
 }
 
 impl AsRef<[u8]> for Unwritten {

@@ -17,9 +17,12 @@ pub use download::{Credential, Download};
 pub use upload::Upload;
 
 /// The store for a file that has a folder.
-fn required_file_store(rooms: &Rooms) -> Result<&FileStore, Error> {
+fn required_file_store(rooms: &Rooms) -> Result<FileStore, Error> {
     rooms.file_store().ok_or_else(|| {
-        Error::new(ErrorCode::Unavailable, "the file is in S3, but this node lacks the setting files.place")
+        Error::new(
+            ErrorCode::Unavailable,
+            "the file is in S3, but this node lacks files.place or its credentials",
+        )
     })
 }
 

@@ -40,11 +40,17 @@ where
         Self { chunks, rest: Bytes::new(), open, piece_bytes, stop, outcome: None }
     }
 
+    /// The most bytes of the next piece.
+    pub(super) fn wanted(&self) -> usize {
+        let left = if self.outcome.is_some() { 0 } else { self.open.end - self.open.start };
+        // A piece that ends within a row makes the next one rewrite that row.
+        left.min(self.piece_bytes - self.open.start % PIECE_BYTES as u64) as usize
+    }
+
     /// The next piece. A body that breaks off has a short last one, but a body that is too long has no last one.
     pub(super) async fn next(&mut self) -> Option<Bytes> {
         let left = self.open.end - self.open.start;
-        // A piece that ends within a row makes the next one rewrite that row.
-        let wanted = left.min(self.piece_bytes - self.open.start % PIECE_BYTES as u64) as usize;
+        let wanted = self.wanted();
         let mut piece = BytesMut::with_capacity(wanted);
         let late = Instant::now() + PIECE_TIME_MAX;
         while self.outcome.is_none() {
@@ -91,9 +97,13 @@ where
                 );
                 Err(Error::new(ErrorCode::Timeout, text))
             }
-            None => Err(Error::new(ErrorCode::Unavailable, "this node stops; go on at another one")),
+            None => Err(stopping()),
         }
     }
+}
+
+pub(super) fn stopping() -> Error {
+    Error::new(ErrorCode::Unavailable, "this node stops; go on at another one")
 }
 
 fn too_slow() -> Error {

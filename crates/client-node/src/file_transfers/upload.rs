@@ -7,14 +7,14 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream};
 use roomkeeper_auth::Identity;
 use roomkeeper_owner::files::{Answer, NewObject, Parcel, Request, Step, UploadState};
-use roomkeeper_owner::limits::{Meter, SHARD_FLIGHT_BYTES};
+use roomkeeper_owner::limits::{Meter, SHARD_FLIGHT_BYTES, TransferPermit};
 use roomkeeper_owner::metrics::Direction;
 use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{OBJECT_BYTES_MAX, UploadError};
 use roomkeeper_types::{FileId, LifeId, RoomName};
 
-use super::pieces::Pieces;
+use super::pieces::{Pieces, stopping};
 use super::{required_file_store, storage_failed};
 
 /// Names a client's upload, which may not exist yet. All its operations need `publish`.
@@ -31,6 +31,12 @@ pub struct Upload {
     pub id: FileId,
     /// The rates of the client's connection.
     pub meter: Option<Arc<Meter>>,
+}
+
+/// A piece that is not stored yet.
+struct Received {
+    piece: Bytes,
+    permit: Option<TransferPermit>,
 }
 
 impl Upload {
@@ -88,25 +94,38 @@ impl Upload {
         }
         let piece_bytes =
             u64::from(if state.folder.is_some() { OBJECT_BYTES_MAX } else { SHARD_FLIGHT_BYTES });
-        let _permit = self
-            .rooms
-            .limiter()
-            .admit_transfer(self.identity.user(), Direction::Up, length.min(2 * piece_bytes))
-            .await?;
         let open = state.received..state.received + length;
         let mut pieces = Pieces::new(body, open, piece_bytes, self.rooms.stop().clone());
-        let mut next = pieces.next().await;
+        let mut next = self.receive(&mut pieces).await?;
         while let Some(piece) = next {
             // The next piece arrives while this one is stored.
             let (stored, following) =
-                tokio::try_join!(self.store(state, piece), pieces.next().map(Ok::<_, Error>))?;
+                tokio::try_join!(self.store(state, piece), self.receive(&mut pieces).map(Ok::<_, Error>))?;
             state = stored;
-            next = following;
+            next = following?;
         }
         pieces.finish().map(|()| state)
     }
 
-    async fn store(&self, state: UploadState, piece: Bytes) -> Result<UploadState, Error> {
+    /// Reserves memory for each piece, so that uploads take turns when it is short.
+    async fn receive<S, E>(&self, pieces: &mut Pieces<S>) -> Result<Option<Received>, Error>
+    where
+        S: Stream<Item = Result<Bytes, E>> + Unpin,
+        E: Display,
+    {
+        let permit = match pieces.wanted() {
+            0 => None,
+            bytes => {
+                let admitted =
+                    self.rooms.limiter().admit_transfer(self.identity.user(), Direction::Up, bytes as u64);
+                Some(self.rooms.stop().run_until_cancelled(admitted).await.ok_or_else(stopping)??)
+            }
+        };
+        Ok(pieces.next().await.map(|piece| Received { piece, permit }))
+    }
+
+    async fn store(&self, state: UploadState, received: Received) -> Result<UploadState, Error> {
+        let Received { piece, permit: _permit } = received;
         let length = piece.len();
         let position = state.received;
         if let Some(meter) = &self.meter {

@@ -103,6 +103,12 @@ impl Shared {
 }
 
 impl Node {
+    /// The time of the newest backup that a node or an operator has verified.
+    #[must_use]
+    pub fn verified_backup(&self) -> Option<Timestamp> {
+        self.shared.backup_in(self.shared.backup_record().as_ref()).map(|backup| backup.time)
+    }
+
     /// Records a backup of this time that an operator has created, unless a newer one is known. Does nothing before format 5.
     ///
     /// # Errors

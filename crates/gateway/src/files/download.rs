@@ -8,14 +8,14 @@ use axum::response::{AppendHeaders, IntoResponse, Response};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::header::{
-    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
-    IF_RANGE, RANGE,
+    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_MATCH,
+    IF_NONE_MATCH, IF_RANGE, RANGE,
 };
 use http::{HeaderMap, Method, StatusCode, request};
 use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_identity::required_actions;
 use roomkeeper_owner::metrics::Asked;
-use roomkeeper_protocol::{CommandKind, Error};
+use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -71,6 +71,10 @@ async fn respond(
     let info = file.info().clone();
     let size = info.size;
     let etag = format!("\"{}-{}\"", info.life, info.offset.get());
+    if expects_other(&parts.headers, &etag) {
+        let error = Error::new(ErrorCode::Conflict, "If-Match: the file has another ETag");
+        return Ok(error_with(StatusCode::PRECONDITION_FAILED, &error));
+    }
     if is_cached(&parts.headers, &etag) {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, etag)]).into_response());
     }
@@ -108,6 +112,10 @@ async fn respond(
     headers.push((CONTENT_TYPE, content.media_type().to_owned()));
     headers.push((CONTENT_DISPOSITION, content.disposition(is_to_save)));
     Ok((status, AppendHeaders(headers), body).into_response())
+}
+
+fn expects_other(headers: &HeaderMap, etag: &str) -> bool {
+    headers.contains_key(IF_MATCH) && !tokens(headers, &IF_MATCH).any(|known| known == "*" || known == etag)
 }
 
 fn is_cached(headers: &HeaderMap, etag: &str) -> bool {

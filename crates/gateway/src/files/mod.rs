@@ -29,11 +29,13 @@ use crate::http::request::{RoomRequest, body, param};
 use crate::http::response::{Rejection, misdirected};
 
 pub(crate) const UPLOADS: &str = "/v1/rooms/{room}/uploads";
+/// The examples of tus clients end their endpoints with a slash.
+pub(crate) const UPLOADS_SLASH: &str = "/v1/rooms/{room}/uploads/";
 pub(crate) const UPLOAD: &str = "/v1/rooms/{room}/uploads/{id}";
 pub(crate) const FILE: &str = "/v1/rooms/{room}/files/{id}";
 
 /// The headers that web pages may send for files.
-pub(crate) const REQUEST_HEADERS: [&str; 9] = [
+pub(crate) const REQUEST_HEADERS: [&str; 10] = [
     tus::RESUMABLE,
     tus::LENGTH,
     tus::OFFSET,
@@ -43,13 +45,14 @@ pub(crate) const REQUEST_HEADERS: [&str; 9] = [
     "x-request-id",
     "range",
     "if-range",
+    "if-match",
     "if-none-match",
 ];
 
 /// Adds the headers that every response of these paths has. It must be outside the layer for CORS, which answers each `OPTIONS`.
 pub(crate) async fn add_headers(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
     let is_upload = match request.extensions().get::<MatchedPath>().map(MatchedPath::as_str) {
-        Some(UPLOADS | UPLOAD) => Some(true),
+        Some(UPLOADS | UPLOADS_SLASH | UPLOAD) => Some(true),
         Some(FILE) => Some(false),
         Some(_) | None => None,
     };

@@ -127,7 +127,7 @@ impl Exchange {
         let method = method_of(&self.parts);
         match (resource, method) {
             (Resource::Uploads, _) => self.create(&upload).await,
-            (Resource::Upload, Some(Method::HEAD)) => Ok(progress(StatusCode::OK, &upload.status().await?)),
+            (Resource::Upload, Some(Method::HEAD)) => Ok(resumable(&upload.status().await?)),
             (Resource::Upload, Some(Method::PATCH)) => self.append(&upload).await,
             (Resource::Upload, Some(Method::DELETE)) => {
                 upload.remove().await.map(|()| StatusCode::NO_CONTENT.into_response())
@@ -151,7 +151,8 @@ impl Exchange {
         }
         let path = relay_path(&self.parts.uri);
         let query = path.find('?').map_or("", |start| &path[start..]);
-        let location = [(LOCATION, format!("uploads/{}{query}", upload.id))];
+        let folder = if self.parts.uri.path().ends_with('/') { "" } else { "uploads/" };
+        let location = [(LOCATION, format!("{folder}{}{query}", upload.id))];
         Ok((location, progress(StatusCode::CREATED, &state)).into_response())
     }
 
@@ -203,6 +204,12 @@ fn chosen_id(headers: &HeaderMap) -> Result<FileId, Error> {
     let decoded = STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let id: Option<FileId> = decoded.and_then(|text| text.parse().ok());
     id.ok_or_else(|| Error::bad_request("Upload-Metadata: expected as id the text of a UUID, in base64"))
+}
+
+/// The response to `HEAD`. Clients remember finished uploads, and would take an attached one for a new upload of the same file.
+fn resumable(state: &UploadState) -> Response {
+    let is_attached = state.expires.is_none();
+    progress(if is_attached { StatusCode::GONE } else { StatusCode::OK }, state)
 }
 
 /// A response that tells how far an upload has come.

@@ -441,6 +441,14 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
             "The identity provider",
             "Check that it runs, and that the nodes reach it. They ask again within five minutes, and cannot learn its new keys until then.",
         ),
+        JobKind::FilePlace => (
+            "Reaching the files in S3",
+            "Check S3, and the nodes' AWS_ variables. A node reads them when it starts. `roomkeeper files status` shows the place.",
+        ),
+        JobKind::VerifyFiles => (
+            "The check of the newest backup's files in S3",
+            "Repair S3, restore the lost objects, or redact their messages. Until then, no new backup counts as verified.",
+        ),
         JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
     };
     let nodes: Vec<NodeId> = statuses.iter().map(|(node, _)| *node).collect();

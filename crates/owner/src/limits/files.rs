@@ -1,42 +1,24 @@
-//! Bounds the memory of uploads and downloads, and the embedded bytes on their way through the log.
+//! Bounds the embedded bytes on their way through the log.
 //!
 //! All shards of a node share one log writer, so large pieces in flight would delay every room's messages. The user who has sent least
 //! goes next.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_fair::{FairPermit, FairSemaphore, KeyedPermit, KeyedSemaphore};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{ShardId, UserId};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Bound, Exceeded, Limiter, Meter};
-use crate::metrics::{Direction, Limit};
+use super::{Limiter, Meter};
+use crate::metrics::Limit;
 
 /// Embedded bytes that one shard has in flight, and so the most of one append.
 pub const SHARD_FLIGHT_BYTES: u32 = 256 << 10;
 const NODE_FLIGHT_BYTES: u32 = 1 << 20;
 
-/// The memory of the transfers of one user's clients at this node, and of all clients in each direction.
-const USER_MEMORY_BYTES: u32 = 64 << 20;
-const NODE_MEMORY_BYTES: u32 = 512 << 20;
-/// A transfer counts as at least this much, which bounds their number.
-const TRANSFER_BYTES_MIN: u32 = 256 << 10;
-
-/// How long a transfer waits for memory, and a piece for its turn.
+/// How long a piece waits for its turn.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-const OF_USER: Bound =
-    Bound { kind: Limit::FileTransfers, what: "bytes of memory for the uploads and downloads of one user" };
-
-/// A part of a node's capacity and of a user's or a shard's, until it is dropped.
-pub struct FilePermit {
-    _share: OwnedSemaphorePermit,
-    _node: OwnedSemaphorePermit,
-}
 
 /// An embedded piece's part of the bytes in flight, until it is dropped.
 pub(crate) struct PiecePermit {
@@ -45,10 +27,6 @@ pub(crate) struct PiecePermit {
 }
 
 pub(super) struct FileQueues {
-    user_memory: KeyedSemaphore<UserId>,
-    /// Separate, so that slow uploads stop no download.
-    upload_memory: Arc<Semaphore>,
-    download_memory: Arc<Semaphore>,
     turns: KeyedSemaphore<(ShardId, UserId)>,
     shard_flight: KeyedSemaphore<ShardId>,
     node_flight: FairSemaphore<UserId>,
@@ -57,9 +35,6 @@ pub(super) struct FileQueues {
 impl FileQueues {
     pub(super) fn new() -> Self {
         Self {
-            user_memory: KeyedSemaphore::new(USER_MEMORY_BYTES),
-            upload_memory: semaphore(NODE_MEMORY_BYTES),
-            download_memory: semaphore(NODE_MEMORY_BYTES),
             turns: KeyedSemaphore::new(1),
             shard_flight: KeyedSemaphore::new(SHARD_FLIGHT_BYTES),
             node_flight: FairSemaphore::new(NODE_FLIGHT_BYTES),
@@ -68,34 +43,6 @@ impl FileQueues {
 }
 
 impl Limiter {
-    /// Waits for the memory of a transfer that buffers so many bytes.
-    ///
-    /// # Errors
-    /// `rate_limited`: the user has too many transfers; `unavailable`, which tus clients retry: the node has.
-    pub async fn admit_transfer(
-        &self,
-        user: &UserId,
-        direction: Direction,
-        bytes: u64,
-    ) -> Result<FilePermit, Error> {
-        let bytes = bytes.clamp(TRANSFER_BYTES_MIN.into(), USER_MEMORY_BYTES.into()) as u32;
-        let until = Instant::now() + WAIT_MAX;
-        let share = timeout_at(until, self.files.user_memory.acquire(user.clone(), bytes)).await;
-        let share = share.map_err(|_| {
-            self.limited.of(OF_USER.kind).inc();
-            Exceeded { bound: OF_USER, most: USER_MEMORY_BYTES, wait: Some(RETRY_AFTER) }
-        })?;
-        let memory = match direction {
-            Direction::Up => &self.files.upload_memory,
-            Direction::Down => &self.files.download_memory,
-        };
-        let node = timeout_at(until, acquire(memory.clone(), bytes)).await.map_err(|_| {
-            self.limited.of(Limit::FileTransfers).inc();
-            Error::new(ErrorCode::Unavailable, "the node is busy with other transfers of files; try again")
-        })?;
-        Ok(FilePermit { _share: share, _node: node })
-    }
-
     /// Waits until an embedded piece may be proposed. Keep the permit until the log has decided.
     ///
     /// # Errors
@@ -133,14 +80,6 @@ impl Limiter {
             }
         }
     }
-}
-
-fn semaphore(permits: u32) -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(permits as usize))
-}
-
-async fn acquire(semaphore: Arc<Semaphore>, permits: u32) -> OwnedSemaphorePermit {
-    semaphore.acquire_many_owned(permits).await.expect("the semaphore is never closed")
 }
 
 #[cfg(test)]
@@ -186,23 +125,6 @@ mod tests {
         permits.pop();
         assert!(limiter.admit_piece(ShardId(0), &ann, 1).await.is_err());
         assert!(limiter.admit_piece(ShardId(4), &ann, PIECE).await.is_ok());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn memory_of_transfers_is_bounded_for_a_user_and_for_each_direction() {
-        let limiter = limiter();
-        let admit = async |user: UserId, direction: Direction, bytes: u32| {
-            limiter.admit_transfer(&user, direction, bytes.into()).await.map_err(|error| error.code)
-        };
-        let mut permits = Vec::new();
-        for name in 0..NODE_MEMORY_BYTES / USER_MEMORY_BYTES {
-            permits.push(admit(user(name), Direction::Up, USER_MEMORY_BYTES).await.unwrap());
-            assert_eq!(admit(user(name), Direction::Down, 0).await.err(), Some(ErrorCode::RateLimited));
-        }
-        assert_eq!(admit(user("ann"), Direction::Up, 0).await.err(), Some(ErrorCode::Unavailable));
-        assert!(admit(user("ann"), Direction::Down, 0).await.is_ok());
-        drop(permits);
-        assert!(admit(user("ann"), Direction::Up, 0).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

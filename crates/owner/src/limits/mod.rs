@@ -10,6 +10,7 @@ mod connections;
 mod files;
 mod replies;
 mod starts;
+mod transfers;
 mod work;
 
 use std::sync::Arc;
@@ -31,9 +32,10 @@ use starts::Starts;
 pub use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
-pub use files::{FilePermit, SHARD_FLIGHT_BYTES};
+pub use files::SHARD_FLIGHT_BYTES;
 pub use replies::{Charge, REPLY_BYTES, reply_size};
 pub(crate) use replies::{hit_size, item_size, member_size, room_size};
+pub use transfers::TransferPermit;
 pub use work::Payer;
 pub(crate) use work::{Account, Bill, Turn, WorkAccounts, needs_turn};
 
@@ -56,6 +58,7 @@ pub struct Limiter {
     /// The work that each user has caused.
     pub work: Arc<WorkAccounts>,
     files: FileQueues,
+    transfers: transfers::Transfers,
     sessions: Starts,
     sign_ins: Starts,
     limited: Limited,
@@ -137,6 +140,7 @@ impl Limiter {
             replies: Replies::new(config.max_unread_bytes),
             work: WorkAccounts::new(limited.clone()),
             files: FileQueues::new(),
+            transfers: transfers::Transfers::default(),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
             limited,

@@ -1,36 +1,121 @@
-//! The files that a backup names in S3, for `backup verify` and `backup restore`.
+//! The files that a backup names in S3, for the commands that create, verify and restore one.
 
 use anyhow::{Result, bail};
 use clap::Args;
-use roomkeeper_backup::{CheckedFiles, Credentials, FileSource};
+use roomkeeper_backup::{CheckedFiles, Credentials, Error, FileSource, Manifest, Repository};
 use roomkeeper_objects::{FileStore, S3Place};
-use roomkeeper_tls::Roots;
+use roomkeeper_types::RoomName;
 
-use crate::cli::{http, input, print};
+use crate::cli::{input, print};
+use crate::config::Config;
+use crate::files::open_place;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct FilesArgs {
-    /// The files.place of the cluster that was backed up, reached with the same credentials as PLACE
+    /// The place of the backup's files, reached with the same credentials as PLACE [default: the one that the backup records]
     #[arg(long, value_name = "s3://BUCKET/PREFIX", value_parser = input::value::<S3Place>)]
     files_place: Option<S3Place>,
 }
 
+/// The result of checking a backup's files, with the line that tells it.
+pub(super) enum Verdict {
+    NoFiles,
+    Complete(String),
+    Lost(String),
+    /// The backup records no place, and none was given.
+    NoPlace(String),
+    /// This machine cannot read the recorded place.
+    Unreadable(String),
+}
+
 impl FilesArgs {
-    pub(super) fn open(&self, credentials: Credentials) -> Result<Option<FileStore>> {
-        let open = |place| FileStore::open(place, credentials, http(&Roots::default()));
-        Ok(self.files_place.as_ref().map(open).transpose()?)
+    async fn open(
+        &self,
+        repository: &Repository,
+        manifest: &Manifest,
+        credentials: Credentials,
+    ) -> Result<Option<FileStore>, Error> {
+        let place = match &self.files_place {
+            Some(place) => Some(place.to_string()),
+            None => repository.file_place(manifest).await?,
+        };
+        Ok(place.map(|place| open_place(&place, credentials)).transpose()?)
+    }
+
+    /// Checks the objects of all files of a backup.
+    pub(super) async fn check(
+        &self,
+        repository: &Repository,
+        manifest: &Manifest,
+        credentials: Credentials,
+    ) -> Result<Verdict, Error> {
+        let count = repository.check_files(manifest, None).await?.count;
+        if count == 0 {
+            return Ok(Verdict::NoFiles);
+        }
+        let named = format!("It names {} in S3", print::count(count, "file"));
+        let checked = match self.open(repository, manifest, credentials).await {
+            Ok(Some(store)) => repository.check_files(manifest, Some(&store)).await,
+            Ok(None) => {
+                return Ok(Verdict::NoPlace(format!("{named}: add --files-place to check their objects.")));
+            }
+            Err(error) => Err(error),
+        };
+        match checked.map(|checked| loss(&checked)) {
+            Ok(None) => Ok(Verdict::Complete(format!("{named}, and no object is missing."))),
+            Ok(Some(loss)) => Ok(Verdict::Lost(format!("{named}, and {loss}."))),
+            Err(Error::File(error)) if self.files_place.is_none() => {
+                Ok(Verdict::Unreadable(format!("{named}, whose objects are NOT verified: {error}.")))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Checks those of one room. A room without files in S3 needs no credentials.
+    pub(super) async fn check_room(
+        &self,
+        repository: &Repository,
+        manifest: &Manifest,
+        room: &RoomName,
+        credentials: Credentials,
+    ) -> Result<(CheckedFiles, Option<FileStore>), Error> {
+        let counted = repository.check_files_of(manifest, room, None).await?;
+        if counted.count == 0 {
+            return Ok((counted, None));
+        }
+        let store = self.open(repository, manifest, credentials).await?;
+        Ok((repository.check_files_of(manifest, room, store.as_ref()).await?, store))
     }
 }
 
-/// The line of `backup verify` about a backup's files, if it names any.
-pub(super) fn verdict(checked: &CheckedFiles, has_place: bool) -> Option<String> {
-    let files = print::count(checked.count, "file");
-    match loss(checked) {
-        Some(loss) => Some(format!("It names {files} in S3, and {loss}.")),
-        None if checked.count == 0 => None,
-        None if has_place => Some(format!("It names {files} in S3, and no object is missing.")),
-        None => Some(format!("It names {files} in S3: add --files-place to check their objects.")),
+/// What the operator of a cluster that is restored with these settings must do about its files.
+pub(crate) async fn restore_warnings(
+    repository: &Repository,
+    manifest: &Manifest,
+    config: &Config,
+) -> Result<Vec<String>, Error> {
+    let count = repository.check_files(manifest, None).await?.count;
+    if count == 0 {
+        return Ok(Vec::new());
     }
+    let files = print::count(count, "file");
+    let access = match (&config.files.place, repository.file_place(manifest).await?) {
+        (None, None) => Some(format!(
+            "the backup names {files} in S3, but not their place: set files.place to the former cluster's"
+        )),
+        (None, Some(place)) => Some(format!(
+            "the backup names {files} in {place}, but has no credentials: every node needs the AWS_ variables for that place"
+        )),
+        (Some(own), Some(place)) if own.trim_end_matches('/') != place => Some(format!(
+            "the backup names {files} in {place}, but files.place is {own}: copy the objects there, or correct the setting"
+        )),
+        (Some(_), _) => None,
+    };
+    let adoption = format!(
+        "unless this is a drill, run `roomkeeper files adopt {}`, or that cluster's removed files stay in S3",
+        manifest.cluster
+    );
+    Ok(access.into_iter().chain([adoption]).collect())
 }
 
 /// Decides, before anything is imported, whether a room with these files can be restored.

@@ -16,12 +16,12 @@ use roomkeeper_backup::{
 };
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
-use roomkeeper_objects::FileStore;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use self::files::FilesArgs;
+pub(crate) use self::files::restore_warnings;
+use self::files::{FilesArgs, Verdict};
 use self::remote::Remote;
 use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
@@ -58,7 +58,7 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Read the newest backup in PLACE, and check every checksum
+    /// Read the newest backup in PLACE, and check every checksum, and that S3 has its files
     Verify {
         #[command(flatten)]
         place: PlaceArgs,
@@ -121,7 +121,7 @@ pub(crate) struct RestoreArgs {
     #[command(flatten)]
     files: FilesArgs,
     /// Restore the room even if S3 no longer has some of its files. Their messages keep only the descriptions
-    #[arg(long, requires = "files_place")]
+    #[arg(long)]
     skip_lost_files: bool,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -153,19 +153,16 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
                     "warning: backup {previous} cannot be restored, so its damaged rows were copied again: {error}"
                 );
             }
-            if let Err(error) = source.report(&manifest).await {
-                eprintln!(
-                    "warning: the backup is complete, but `roomkeeper status` will not show it: {error:#}"
-                );
-            }
             let (bytes, added) = (HumanBytes(manifest.bytes()), HumanBytes(manifest.added_bytes));
             println!("Created backup {id} in {}: {bytes} of data, {added} newly stored.", place.place);
-            Ok(FINE)
+            let files = FilesArgs::default();
+            let verdict =
+                stop.run_until_cancelled(files.check(&repository, &manifest, place.s3_credentials)).await;
+            Ok(report(&source, &manifest, verdict.ok_or(Error::Interrupted)??).await)
         }
         BackupCommand::List { place, json } => list(&place.open()?, json).await,
         BackupCommand::Verify { place, backup, all, files } => {
-            let store = files.open(place.s3_credentials)?;
-            verify(&place.open()?, backup, all, store.as_ref()).await
+            verify(&place.open()?, backup, all, &files, place.s3_credentials).await
         }
         BackupCommand::Restore(args) => restore(*args).await,
         BackupCommand::Prune { place, keep, delete } => {
@@ -189,6 +186,23 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
     }
 }
 
+/// Tells the cluster of a new backup, if it counts as verified. Returns the exit code.
+async fn report(source: &Remote, manifest: &Manifest, verdict: Verdict) -> u8 {
+    match &verdict {
+        Verdict::Lost(line) | Verdict::Unreadable(line) => {
+            eprintln!("warning: `roomkeeper status` will not count this backup. {line}");
+        }
+        Verdict::NoFiles | Verdict::Complete(_) | Verdict::NoPlace(_) => {
+            if let Err(error) = source.report(manifest).await {
+                eprintln!(
+                    "warning: the backup is complete, but `roomkeeper status` will not show it: {error:#}"
+                );
+            }
+        }
+    }
+    if matches!(verdict, Verdict::Lost(_)) { NO } else { FINE }
+}
+
 async fn restore(
     RestoreArgs { place, room, backup, name, replace, grants, files, skip_lost_files, connect }: RestoreArgs,
 ) -> Result<u8> {
@@ -198,8 +212,7 @@ async fn restore(
     let grants = grants.or(name.as_ref().map(|_| Grants::Current));
     let name = name.as_ref().unwrap_or(&room);
     let erasures = repository.later_erasures(id, &manifest).await?;
-    let store = files.open(place.s3_credentials)?;
-    let checked = repository.check_files_of(&manifest, &room, store.as_ref()).await?;
+    let (checked, store) = files.check_room(&repository, &manifest, &room, place.s3_credentials).await?;
     let files =
         files::source(checked, store, skip_lost_files).with_context(|| format!("cannot restore {room}"))?;
     let has_lineage =
@@ -286,7 +299,8 @@ async fn verify(
     repository: &Repository,
     id: Option<BackupId>,
     all: bool,
-    store: Option<&FileStore>,
+    files: &FilesArgs,
+    credentials: Credentials,
 ) -> Result<u8> {
     let mut ids = vec![id];
     if all && let listed @ [_, ..] = &repository.list().await?[..] {
@@ -306,10 +320,14 @@ async fn verify(
         match verified {
             Ok(manifest) => {
                 println!("{name} is intact: {} of data.", HumanBytes(manifest.bytes()));
-                let checked = repository.check_files(&manifest, store).await?;
-                has_lost_files |= !checked.lost.is_empty();
-                if let Some(line) = files::verdict(&checked, store.is_some()) {
-                    println!("{line}");
+                let verdict = files.check(repository, &manifest, credentials).await?;
+                has_lost_files |= matches!(verdict, Verdict::Lost(_));
+                match verdict {
+                    Verdict::NoFiles => {}
+                    Verdict::Complete(line)
+                    | Verdict::Lost(line)
+                    | Verdict::NoPlace(line)
+                    | Verdict::Unreadable(line) => println!("{line}"),
                 }
             }
             Err(error @ Error::Damaged { .. }) => {

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use roomkeeper_files::FixedSettings;
-use roomkeeper_objects::{FileStore, S3Place};
+use roomkeeper_files::{FixedSettings, PlaceSetting};
+use roomkeeper_objects::S3Place;
 use roomkeeper_owner::{FileSettings, GatewayConfig};
-use roomkeeper_tls::Roots;
 
 use super::values::Size;
 use super::{Config, ConfigError};
+use crate::files::open_place;
+
+/// The value of `files.place` with which a cluster forgets its place.
+const EMBEDDED: &str = "embedded";
 
 impl Config {
     /// What rooms use of the sections `gateway` and `files`.
@@ -16,17 +19,20 @@ impl Config {
         GatewayConfig { files: self.file_settings(), ..self.gateway.clone() }
     }
 
-    /// Opens `files.place` with the process's `AWS_` variables, and sends no request. S3's certificate is checked against the system's CAs.
-    pub(crate) fn file_store(&self) -> Result<Option<FileStore>, ConfigError> {
-        let Some(place) = self.file_place()? else { return Ok(None) };
-        let store = FileStore::open(&place, self.files.credentials, crate::cli::http(&Roots::default()));
-        store.map(Some).map_err(|error| ConfigError(format!("files.place = {error}")))
+    /// Opens `files.place`, and sends no request.
+    pub(crate) fn place_setting(&self) -> Result<PlaceSetting, ConfigError> {
+        let credentials = self.files.credentials;
+        if self.files.place.is_none() {
+            return Ok(PlaceSetting::Unset(Box::new(move |place: &str| open_place(place, credentials))));
+        }
+        let store = self.file_place()?.map(|place| open_place(&place.to_string(), credentials)).transpose();
+        store.map(PlaceSetting::Set).map_err(|error| ConfigError(format!("files.place = {error}")))
     }
 
     pub(crate) fn fixed_file_settings(&self) -> FixedSettings {
         let keep = u32::try_from(self.backup.keep).unwrap_or(u32::MAX);
         let backups_kept = self.backup.place.is_some().then(|| self.backup.every.0.saturating_mul(keep));
-        FixedSettings { place: self.files.place.clone(), backups_kept }
+        FixedSettings { backups_kept }
     }
 
     pub(super) fn validate_files(&self) -> Result<(), ConfigError> {
@@ -58,8 +64,10 @@ impl Config {
     }
 
     fn file_place(&self) -> Result<Option<S3Place>, ConfigError> {
-        let Some(text) = &self.files.place else { return Ok(None) };
-        let place = text.parse::<S3Place>();
+        let Some(text) = self.files.place.as_deref().filter(|text| *text != EMBEDDED) else {
+            return Ok(None);
+        };
+        let place = S3Place::parse(text, "expected s3://BUCKET/PREFIX, or embedded");
         place.map(Some).map_err(|why| ConfigError(format!("files.place = \"{text}\": {why}")))
     }
 }
@@ -103,7 +111,10 @@ mod tests {
     }
 
     #[test]
-    fn nodes_need_the_same_place_but_not_the_same_credentials() {
-        assert_eq!(["files.place", "files.credentials"].map(should_be_equal), [true, false]);
+    fn nodes_need_the_same_limits_but_only_one_needs_the_place() {
+        assert_eq!(
+            ["files.max_bytes", "files.place", "files.credentials"].map(should_be_equal),
+            [true, false, false]
+        );
     }
 }

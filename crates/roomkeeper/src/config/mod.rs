@@ -263,8 +263,8 @@ settings! {
 
     /// The files of messages.
     Files {
-        /// s3://BUCKET/PREFIX for new files, the same on every node; unset: they are embedded in their room's shard. Files that are
-        /// already in S3 are read from this place, so copy their objects before you change it.
+        /// s3://BUCKET/PREFIX, which the cluster records for all nodes and for backups; embedded: it forgets its place; unset: the
+        /// recorded place, or else the rooms' shards. Existing files in S3 are read from it too, so copy their objects before you change it.
         place: Option<String>,
         /// Source of the credentials for S3: keys (in the environment), web-identity or instance.
         credentials: roomkeeper_objects::Credentials,

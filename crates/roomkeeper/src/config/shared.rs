@@ -14,7 +14,7 @@ use super::{Config, KeySource};
 const EQUAL: [&str; 8] =
     ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway", "files"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 13] = [
+const INHERITED: [&str; 14] = [
     "console",
     "listen.plain",
     "disk",
@@ -23,6 +23,7 @@ const INHERITED: [&str; 13] = [
     "log",
     "traces",
     "backup",
+    "files.place",
     "files.credentials",
     "outbound",
     "gateway.max_connections",

@@ -4,7 +4,7 @@ use roomkeeper_files::{PATH, Status};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
 use roomkeeper_text::duration_text;
 
-use super::{owned_shards, usages};
+use super::{owned_shards, unadopted, usages};
 use crate::cli::ConnectArgs;
 use crate::cli::admin::AdminArgs;
 
@@ -18,7 +18,32 @@ pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Vec
 }
 
 fn diagnose(status: &Status) -> Vec<Finding> {
-    full_shards(status).into_iter().chain(short_retention(status)).collect()
+    full_shards(status)
+        .into_iter()
+        .chain(short_retention(status))
+        .chain(different_places(status))
+        .chain(due_adoption(status))
+        .collect()
+}
+
+fn different_places(status: &Status) -> Option<Finding> {
+    let place =
+        status.place.as_ref().or_else(|| usages(status).find_map(|(_, usage)| usage.place.as_ref()))?;
+    let others = usages(status).filter(|(_, usage)| usage.place.as_ref() != Some(place));
+    let nodes: Vec<_> = others.map(|(node, _)| node).collect();
+    let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    let text = format!("The files in {place} cannot be read at {}.", names.join(", "));
+    let advice = "Give all nodes credentials for S3, and the same files.place. `roomkeeper files status` shows each node's place.";
+    (!nodes.is_empty()).then(|| Finding::problem(Topic::Files, &nodes, text, advice))
+}
+
+fn due_adoption(status: &Status) -> Option<Finding> {
+    let former = unadopted(status).next()?;
+    let text = format!(
+        "This cluster was restored from {former}, and does not delete that cluster's removed files from S3."
+    );
+    let advice = "Unless this is a drill, run `roomkeeper files adopt` with that id.";
+    Some(Finding::problem(Topic::Files, &[], text, advice).into_note())
 }
 
 /// A note, until a file of the largest size no longer fits.
@@ -69,8 +94,14 @@ mod tests {
             usage: Some(usage),
             error: None,
         });
-        let status =
-            Status { cluster: ClusterId([1; 16]), adopted: Vec::new(), shards: 1, nodes: nodes.collect() };
+        let status = Status {
+            cluster: ClusterId([1; 16]),
+            place: None,
+            former: Vec::new(),
+            adopted: Vec::new(),
+            shards: 1,
+            nodes: nodes.collect(),
+        };
         diagnose(&status).iter().map(|finding| finding.is_problem).collect()
     }
 
@@ -91,10 +122,17 @@ mod tests {
     }
 
     #[test]
+    fn nodes_must_use_one_place() {
+        for place in [None, Some("s3://other".to_owned())] {
+            assert_eq!(findings(vec![in_s3(), Usage { place, ..in_s3() }]), [true]);
+        }
+    }
+
+    #[test]
     fn removed_files_must_outlast_the_backups_of_any_node() {
-        let backing_up = |seconds: u64| Usage { backups_kept_s: Some(seconds), ..Usage::default() };
+        let backing_up = |seconds: u64| Usage { backups_kept_s: Some(seconds), ..in_s3() };
         assert!(findings(vec![in_s3()]).is_empty());
-        assert!(findings(vec![backing_up(101)]).is_empty());
+        assert!(findings(vec![Usage { place: None, ..backing_up(101) }]).is_empty());
         assert!(findings(vec![in_s3(), backing_up(100)]).is_empty());
         assert_eq!(findings(vec![in_s3(), backing_up(101)]), [true]);
     }

@@ -9,12 +9,14 @@ use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use reqwest::Method;
 use roomkeeper_files::{PATH, Status, Usage, adoption_path};
+use roomkeeper_objects::{Credentials, FileStore, S3Place};
+use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId, ShardId};
 
 pub(crate) use self::diagnose::diagnose_at;
 use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
-use crate::cli::{ConnectArgs, input, print};
+use crate::cli::{ConnectArgs, http, input, print};
 
 /// `roomkeeper files`.
 #[derive(Debug, Subcommand)]
@@ -29,7 +31,7 @@ pub(crate) enum FilesCommand {
     },
     /// After a restore: also sweep the former cluster's objects in S3, which deletes all that this cluster does not need
     Adopt {
-        /// The former cluster's id, from `roomkeeper backup list`
+        /// The former cluster's id, from `roomkeeper files status`
         #[arg(value_name = "CLUSTER-ID", value_parser = input::value::<ClusterId>)]
         id: ClusterId,
         /// Confirm that the former cluster will never run again
@@ -73,6 +75,13 @@ pub(crate) async fn run(command: FilesCommand) -> Result<u8> {
                 "adopting {id} deletes each of its files in S3 that this cluster does not have. Never do that in a restore drill. If \
                  that cluster will never run again, pass --yes"
             );
+            let status: Status = admin.get(&connect, PATH).await?;
+            if !uses_s3(&status) {
+                eprintln!(
+                    "refused: this cluster has no place in S3, so it knows no files of {id}: set files.place first"
+                );
+                return Ok(NO);
+            }
             let done = format!(
                 "Sweeps now include the objects of cluster {id}. Those that this cluster does not need are deleted after files.keep_removed."
             );
@@ -89,6 +98,24 @@ pub(crate) async fn run(command: FilesCommand) -> Result<u8> {
     }
     print::lines(&done);
     Ok(FINE)
+}
+
+/// Opens a place with the process's `AWS_` variables, and sends no request. S3's certificate is checked against the system's CAs.
+pub(crate) fn open_place(
+    place: &str,
+    credentials: Credentials,
+) -> Result<FileStore, roomkeeper_objects::Error> {
+    let place: S3Place = place.parse().map_err(roomkeeper_objects::Error::Input)?;
+    FileStore::open(&place, credentials, http(&Roots::default()))
+}
+
+fn uses_s3(status: &Status) -> bool {
+    status.place.is_some() || usages(status).any(|(_, usage)| usage.place.is_some())
+}
+
+/// The former clusters whose objects nobody sweeps, unless this is a drill.
+fn unadopted(status: &Status) -> impl Iterator<Item = &ClusterId> {
+    status.former.iter().filter(|cluster| uses_s3(status) && !status.adopted.contains(cluster))
 }
 
 /// A shard, as its owner reports it.
@@ -150,6 +177,12 @@ fn show(status: &Status) {
     }
 
     println!("\nThis cluster: {}", status.cluster);
+    if let Some(place) = &status.place {
+        println!("Its place:    {place}");
+    }
+    for cluster in unadopted(status) {
+        println!("Not adopted:  {cluster}");
+    }
     for cluster in &status.adopted {
         println!("Adopted:      {cluster}");
     }

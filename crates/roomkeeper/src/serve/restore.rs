@@ -13,6 +13,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::founding::is_founding_peer;
+use crate::backup::restore_warnings;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::input;
 use crate::config::{Config, ConfigError};
@@ -77,7 +78,7 @@ impl RestoreArgs {
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<Vec<&'static str>, Error> {
+    ) -> Result<Vec<String>, Error> {
         let Some(place) = &self.restore else { return Ok(Vec::new()) };
         if !config.cluster.bootstrap {
             let founds = async {
@@ -111,7 +112,7 @@ impl RestoreArgs {
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<Vec<&'static str>, Error> {
+    ) -> Result<Vec<String>, Error> {
         if let Some(restored) = RestoreDir::restored_from(&node.data_dir)
             && let Some((id, from)) = restored.trim_end().split_once(' ')
             && from == place.to_string()
@@ -130,14 +131,16 @@ impl RestoreArgs {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             let pauses = self.drill || config.outbound.pause_after_restore;
             let is_paused = pauses && repository.has_receivers(&manifest).await?;
+            let about_files = restore_warnings(&repository, &manifest, config).await?;
             Ok::<_, Error>((
                 id,
                 manifest,
                 is_paused,
+                about_files,
                 node.begin_restore(peers, format!("{id} {place}\n")).await?,
             ))
         };
-        let (id, manifest, is_paused, dir) =
+        let (id, manifest, is_paused, about_files, dir) =
             stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
         tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
         let bar = Bar::default();
@@ -157,7 +160,8 @@ impl RestoreArgs {
             tracing::warn!(%error, "commands on this machine may sign with a retired token key");
         }
         tracing::info!(backup = %id, "restored");
-        let warnings = Vec::from_iter([UNDONE].into_iter().chain(is_paused.then_some(pause::NOTICE)));
+        let general = [UNDONE].into_iter().chain(is_paused.then_some(pause::NOTICE));
+        let warnings: Vec<String> = general.map(str::to_owned).chain(about_files).collect();
         for warning in &warnings {
             tracing::warn!("{warning}");
         }

@@ -171,3 +171,15 @@ async fn short_range_costs_the_work_of_its_whole_object() {
     }
     assert!(began.elapsed() > Duration::from_secs(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn if_match_refuses_another_file() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    let ann = User::named(&node.url, "ann");
+    let id = ann.send("x1").await;
+    let whole = ann.download(&id).await;
+    for (etag, status) in [(whole.header("etag"), 200), ("*", 200), ("\"other\"", 412)] {
+        let answer = ann.rest().with("if-match", etag).get(&ann.path(&format!("files/{id}"))).await;
+        assert_eq!(answer.status.as_u16(), status, "{etag}");
+    }
+}

@@ -3,11 +3,12 @@
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::ready;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use http::Method;
 use roomkeeper_objects::FileStore;
 use roomkeeper_owner::folder_prefix;
+use roomkeeper_owner::metrics::Direction;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -47,6 +48,8 @@ async fn upload_goes_on_at_any_node_and_reads_back_the_same() {
             assert!(part.body.as_str() == Some(&bytes[990..=70_000]), "in S3: {is_in_s3}");
         }
         let attached = far.ask(Method::HEAD, &id).await;
+        assert_eq!(attached.status, 410);
+        assert_eq!(far.create(&id, bytes.len()).await.header("upload-offset"), bytes.len().to_string());
         assert_eq!(attached.header("upload-offset"), attached.header("upload-length"));
         assert_eq!((attached.header("upload-expires"), attached.header("cache-control")), ("", "no-store"));
         assert_refused(&far.ask(Method::DELETE, &id).await, 409, "conflict");
@@ -92,7 +95,7 @@ async fn refused_object_is_deleted_unless_a_former_owner_may_have_committed_it()
 
         let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
         let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
-        let swept = store.sweep(&prefix, Duration::MAX, SystemTime::UNIX_EPOCH, find_named).await.unwrap();
+        let swept = store.sweep(&prefix, Duration::MAX, None, find_named).await.unwrap();
         assert_eq!(swept.marked, folders);
     }
 }
@@ -129,7 +132,7 @@ async fn concurrent_and_repeated_pieces_leave_only_the_objects_of_their_file() {
     let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
     for objects in [0, 2] {
         let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
-        let swept = store.sweep(&prefix, Duration::ZERO, SystemTime::UNIX_EPOCH, find_named).await.unwrap();
+        let swept = store.sweep(&prefix, Duration::ZERO, None, find_named).await.unwrap();
         assert_eq!(swept.deleted_pieces, objects);
     }
 }
@@ -229,6 +232,27 @@ async fn web_page_may_upload_and_location_keeps_its_query() {
     for name in ["location", "upload-offset"] {
         assert!(exposed.iter().any(|names| names.to_str().unwrap().contains(name)), "{created:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn endpoint_may_end_with_a_slash() {
+    let (_cluster, node) = one_node().await;
+    let ann = User::named(&node.url, "ann");
+    let created = ann.tus().with("upload-length", 1).send(Method::POST, &ann.path("uploads/"), "").await;
+    assert_eq!(created.header("tus-resumable"), "1.0.0");
+    assert_eq!(ann.patch(created.header("location"), 0, "x").await.status, 204);
+}
+
+#[tokio::test(start_paused = true)]
+async fn upload_needs_memory_for_only_one_piece() {
+    let (_cluster, node) = one_node().await;
+    let user = "ann".parse().unwrap();
+    let _others =
+        node.rooms.limiter().admit_transfer(&user, Direction::Up, (64 << 20) - (256 << 10)).await.unwrap();
+    let ann = User::named(&node.url, "ann");
+    let bytes = content(600_000);
+    let id = ann.send(&bytes).await;
+    assert!(ann.download(&id).await.body == bytes);
 }
 
 #[tokio::test(start_paused = true)]

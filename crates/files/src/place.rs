@@ -1,0 +1,144 @@
+//! Keeps this node at the cluster's place of files.
+//!
+//! A node with `files.place` uses that place, and records it for the cluster once after its start. Other nodes follow the record, each
+//! with its own credentials. A heartbeat in the place keeps other clusters from adopting this one.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use roomkeeper_cluster::{Job, JobKind, Node, file_place};
+use roomkeeper_objects::{Error, FileStore};
+use roomkeeper_owner::Rooms;
+use tokio::time::{Instant, sleep_until, timeout};
+
+const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// A cluster counts as running until it has missed this many heartbeats.
+const MISSED_HEARTBEATS: u32 = 3;
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+
+/// Opens a place with this node's credentials, and sends no request.
+pub type OpenPlace = Box<dyn Fn(&str) -> Result<FileStore, Error> + Send + Sync>;
+
+/// A node's `files.place`.
+pub enum PlaceSetting {
+    /// It names a place, or else `embedded`.
+    Set(Option<FileStore>),
+    /// The node uses the cluster's place.
+    Unset(OpenPlace),
+}
+
+pub(crate) struct PlaceKeeper {
+    node: Node,
+    rooms: Arc<Rooms>,
+    setting: PlaceSetting,
+    is_recorded: bool,
+    job: Job,
+}
+
+impl PlaceKeeper {
+    /// The node has its place when this returns.
+    pub(crate) fn new(node: Node, rooms: Arc<Rooms>, setting: PlaceSetting) -> Self {
+        let job = node.jobs().job(JobKind::FilePlace, "");
+        let keeper = Self { node, rooms, setting, is_recorded: false, job };
+        keeper.open();
+        keeper
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut records = self.node.watch_records(&[file_place::TABLE]);
+        let mut due = Instant::now();
+        loop {
+            let is_open = self.open();
+            tokio::select! {
+                Some(_) = records.next_change() => {}
+                () = sleep_until(due), if is_open => {
+                    let pause = self.announce_and_report().await;
+                    due = Instant::now() + pause;
+                }
+                else => return,
+            }
+        }
+    }
+
+    /// Gives rooms the place that applies now. Returns false if it cannot be opened.
+    fn open(&self) -> bool {
+        let opened = self.current_store().inspect_err(|error| self.job.fail(error));
+        let is_open = opened.is_ok();
+        self.rooms.use_file_store(opened.unwrap_or_default());
+        is_open
+    }
+
+    fn current_store(&self) -> Result<Option<FileStore>, String> {
+        let open = match &self.setting {
+            PlaceSetting::Set(store) => return Ok(store.clone()),
+            PlaceSetting::Unset(open) => open,
+        };
+        let records = self.node.records().borrow().clone();
+        let Some(place) = file_place::read(&records).map_err(|error| error.to_string())? else {
+            return Ok(None);
+        };
+        match self.rooms.file_store() {
+            Some(store) if store.place() == place => Ok(Some(store)),
+            Some(_) | None => open(&place).map(Some).map_err(|error| error.to_string()),
+        }
+    }
+
+    /// Returns the pause before the next call.
+    async fn announce_and_report(&mut self) -> Duration {
+        let interval = heartbeat_interval(&self.rooms);
+        if let Err(error) = self.announce().await {
+            self.job.fail(error);
+            return interval.min(RETRY_PAUSE);
+        }
+        match self.rooms.file_store() {
+            Some(_) => self.job.succeed(),
+            None => self.job.remove(),
+        }
+        interval
+    }
+
+    /// The heartbeat comes first, so that the cluster records no place that does not work.
+    async fn announce(&mut self) -> Result<(), String> {
+        let must_record =
+            matches!(self.setting, PlaceSetting::Set(_)) && !self.is_recorded && self.node.has_format_6();
+        let store = self.rooms.file_store();
+        if let Some(store) = &store
+            && (must_record || self.writes_heartbeats())
+        {
+            write_heartbeat(&self.node, &self.rooms, store).await.map_err(|error| error.to_string())?;
+        }
+        let patience = heartbeat_interval(&self.rooms);
+        if must_record && timeout(patience, self.node.wait_for_records()).await.is_ok() {
+            let key = file_place::KEY.to_owned();
+            let present = self.node.records().borrow().get(&(file_place::TABLE, key.clone())).cloned();
+            let wanted = store.map(|store| file_place::encode(store.place()));
+            self.is_recorded = present == wanted
+                || self
+                    .node
+                    .set_record(file_place::TABLE, key, present, wanted)
+                    .await
+                    .map_err(|error| format!("cannot record files.place: {error}"))?;
+        }
+        Ok(())
+    }
+
+    /// The first two nodes that answer do, also without a majority. One of them may lack credentials.
+    fn writes_heartbeats(&self) -> bool {
+        let own = self.node.identity().node;
+        self.node.map().nodes.iter().filter(|other| other.alive && other.node < own).count() < 2
+    }
+}
+
+fn heartbeat_interval(rooms: &Rooms) -> Duration {
+    rooms.config().files.sweep_every.min(HEARTBEAT_INTERVAL_MAX)
+}
+
+/// Returns the storage's time.
+pub(crate) async fn write_heartbeat(
+    node: &Node,
+    rooms: &Rooms,
+    store: &FileStore,
+) -> Result<SystemTime, Error> {
+    let lease = heartbeat_interval(rooms) * MISSED_HEARTBEATS;
+    store.write_heartbeat(&node.identity().cluster.to_string(), lease).await
+}

@@ -1,0 +1,138 @@
+//! Bounds the memory of uploads and downloads. Each direction has its own, so slow uploads stop no download.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::UserId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Bound, Exceeded, Limiter};
+use crate::metrics::{Direction, Limit};
+
+/// For one user's clients at this node, and for all clients.
+const USER_MEMORY_BYTES: u32 = 64 << 20;
+const NODE_MEMORY_BYTES: u32 = 512 << 20;
+/// A permit counts as at least this much, which bounds their number.
+const PERMIT_BYTES_MIN: u32 = 256 << 10;
+/// The permits that one user holds or waits for.
+const USER_PERMITS_MAX: u32 = 512;
+/// Below the minute after which balancers give a request up.
+const WAIT_MAX: Duration = Duration::from_secs(50);
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+const OF_USER: Bound =
+    Bound { kind: Limit::FileTransfers, what: "bytes of memory for the transfers of one user" };
+
+/// A part of a user's memory and of the node's, until it is dropped.
+pub struct TransferPermit {
+    _place: KeyedPermit,
+    _user: KeyedPermit,
+    _node: OwnedSemaphorePermit,
+}
+
+#[derive(Default)]
+pub(super) struct Transfers {
+    uploads: Memory,
+    downloads: Memory,
+}
+
+struct Memory {
+    user_places: KeyedSemaphore<UserId>,
+    user_bytes: KeyedSemaphore<UserId>,
+    node_bytes: Arc<Semaphore>,
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        Self {
+            user_places: KeyedSemaphore::new(USER_PERMITS_MAX),
+            user_bytes: KeyedSemaphore::new(USER_MEMORY_BYTES),
+            node_bytes: Arc::new(Semaphore::new(NODE_MEMORY_BYTES as usize)),
+        }
+    }
+}
+
+impl Limiter {
+    /// Waits for the memory of a download, or of one piece of an upload.
+    ///
+    /// # Errors
+    /// `unavailable`; `rate_limited`: the user has too many downloads, or far too many uploads.
+    pub async fn admit_transfer(
+        &self,
+        user: &UserId,
+        direction: Direction,
+        bytes: u64,
+    ) -> Result<TransferPermit, Error> {
+        let memory = match direction {
+            Direction::Up => &self.transfers.uploads,
+            Direction::Down => &self.transfers.downloads,
+        };
+        let bytes = bytes.clamp(PERMIT_BYTES_MIN.into(), USER_MEMORY_BYTES.into()) as u32;
+        memory.reserve(user, direction, bytes).await.inspect_err(|_| {
+            self.limited.of(Limit::FileTransfers).inc();
+        })
+    }
+}
+
+impl Memory {
+    async fn reserve(
+        &self,
+        user: &UserId,
+        direction: Direction,
+        bytes: u32,
+    ) -> Result<TransferPermit, Error> {
+        let place = self.user_places.try_acquire(user.clone(), 1).ok_or_else(exceeded)?;
+        let until = Instant::now() + WAIT_MAX;
+        let of_user = timeout_at(until, self.user_bytes.acquire(user.clone(), bytes)).await;
+        let of_user = of_user.map_err(|_| match direction {
+            // tus clients retry a 503, but no 429.
+            Direction::Up => Error::new(
+                ErrorCode::Unavailable,
+                "your other uploads come first; ask for the offset, and go on",
+            ),
+            Direction::Down => exceeded(),
+        })?;
+        let of_node = timeout_at(until, self.node_bytes.clone().acquire_many_owned(bytes)).await;
+        let of_node = of_node.map_err(|_| {
+            Error::new(ErrorCode::Unavailable, "the node is busy with other transfers of files; try again")
+        })?;
+        Ok(TransferPermit {
+            _place: place,
+            _user: of_user,
+            _node: of_node.expect("the semaphore is never closed"),
+        })
+    }
+}
+
+fn exceeded() -> Error {
+    Exceeded { bound: OF_USER, most: USER_MEMORY_BYTES, wait: Some(RETRY_AFTER) }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::GatewayConfig;
+    use crate::metrics::Limited;
+
+    #[tokio::test(start_paused = true)]
+    async fn memory_is_bounded_for_a_user_and_the_node_in_each_direction() {
+        let limiter = Limiter::new(&GatewayConfig::default(), 100, Limited::default());
+        let admit = async |user: u32, direction: Direction, bytes: u32| {
+            let user: UserId = user.to_string().parse().unwrap();
+            limiter.admit_transfer(&user, direction, bytes.into()).await.map_err(|error| error.code)
+        };
+        let mut permits = Vec::new();
+        for user in 0..NODE_MEMORY_BYTES / USER_MEMORY_BYTES {
+            permits.push(admit(user, Direction::Up, USER_MEMORY_BYTES).await.unwrap());
+            assert_eq!(admit(user, Direction::Up, 0).await.err(), Some(ErrorCode::Unavailable));
+            let _download = admit(user, Direction::Down, USER_MEMORY_BYTES).await.unwrap();
+            assert_eq!(admit(user, Direction::Down, 0).await.err(), Some(ErrorCode::RateLimited));
+        }
+        assert_eq!(admit(99, Direction::Up, 0).await.err(), Some(ErrorCode::Unavailable));
+        drop(permits);
+        assert!(admit(99, Direction::Up, 0).await.is_ok());
+    }
+}
