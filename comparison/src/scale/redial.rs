@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use rand::seq::IteratorRandom;
+use roomkeeper_timing::{Backoff, Jitter};
 
-const DIAL_BACKOFF: Backoff = Backoff { first: Duration::from_millis(300), max: Duration::from_secs(20) };
-const JOIN_BACKOFF: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(5) };
+const DIAL_BACKOFF: Backoff = Backoff::new(Duration::from_millis(300), Duration::from_secs(20), Jitter::Full);
+const JOIN_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5), Jitter::Full);
 /// A connection that lasted this long resets the backoff.
 const STABLE: Duration = Duration::from_secs(5);
 /// The close code of a node that sends its clients elsewhere.
@@ -14,21 +15,9 @@ const DISMISSED: u16 = 4301;
 /// Further planned closes in a row count as failures.
 const DISMISSALS_MAX: u32 = 5;
 
-/// Exponential, with full jitter.
-struct Backoff {
-    first: Duration,
-    max: Duration,
-}
-
-impl Backoff {
-    fn after(&self, failures: u32) -> Duration {
-        (self.first * 2_u32.saturating_pow(failures)).min(self.max).mul_f64(rand::random())
-    }
-}
-
 /// The pause after a refused join. `refusals` counts the earlier ones in a row.
 pub(super) fn join_pause(retry_after: Duration, refusals: u32) -> Duration {
-    retry_after.mul_f64(rand::random_range(1.0..1.5)) + JOIN_BACKOFF.after(refusals)
+    retry_after.mul_f64(rand::random_range(1.0..1.5)) + JOIN_BACKOFF.pause_after(refusals)
 }
 
 pub(super) struct Redial {
@@ -52,7 +41,7 @@ impl Redial {
     /// A dial has failed. Chooses another node, and returns the pause before dialling it.
     pub(super) fn failed(&mut self) -> Duration {
         self.choose_node();
-        let pause = DIAL_BACKOFF.after(self.failures);
+        let pause = DIAL_BACKOFF.pause_after(self.failures);
         self.failures += 1;
         pause
     }

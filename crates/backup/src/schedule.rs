@@ -8,6 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_cluster::{Job, JobKind, Node};
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -106,11 +107,11 @@ impl Schedule {
             is_prune_due: true,
             damaged: None,
         };
-        let mut backoff = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX, Jitter::None);
         loop {
             let pause = match runner.step().await {
                 Ok(until_due) => {
-                    backoff = PAUSE_MIN;
+                    backoff.reset();
                     until_due
                 }
                 Err((_, Error::Interrupted)) => return,
@@ -120,8 +121,7 @@ impl Schedule {
                         runner.job(kind).fail(&error);
                         tracing::error!(%error, "a scheduled backup or prune failed");
                     }
-                    let next = (backoff * 2).min(PAUSE_MAX);
-                    std::mem::replace(&mut backoff, next)
+                    backoff.next_pause()
                 }
             };
             if stop.run_until_cancelled(sleep(pause.min(every).min(PAUSE_MAX))).await.is_none() {

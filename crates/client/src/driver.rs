@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_protocol::{CloseCode, DecodeError, ErrorCode, OwnerHint, ServerFrame};
+use roomkeeper_timing::Backoff;
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use crate::connection::{Connection, ConnectionState};
 use crate::dial::{Dialer, Targets};
 use crate::handle::{Handle, Op, Outlet, Reader, Waiter};
 use crate::link::{Io, Link};
-use crate::retry::{Access, Backoff, Budget, Retry, at_least, hedge};
+use crate::retry::{Access, BACKOFF, Budget, Retry, at_least, hedge};
 use crate::session::{Effect, Session, Settings};
 use crate::silence::{Looks, Silence, Verdict};
 use crate::token::{Refusals, Renewal, blame_source};
@@ -72,7 +73,7 @@ pub(crate) fn spawn(
         taken: Vec::with_capacity(BATCH),
         closing: false,
         outlet: Outlet::default(),
-        backoff: Backoff::default(),
+        backoff: BACKOFF,
         redial: Retry::new(budget.clone()),
         resend: Retry::new(budget),
         hints: 0,
@@ -297,7 +298,7 @@ impl Driver {
             connection.state = ConnectionState::Waiting(error.clone());
             connection.losses += 1;
         });
-        let jitter = self.backoff.next(&mut rand::rng());
+        let jitter = self.backoff.next_pause();
         if let Error::Disconnected { url, .. } | Error::Unreachable { url, .. } = &error {
             self.targets.failed(url);
         }

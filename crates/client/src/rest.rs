@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::dial::{Targets, origin, parse_base};
 use crate::protocol::message::all;
 use crate::protocol::{CreateOk, NewMessage, RoomOptions, Rooms, RoomsOk};
-use crate::retry::{Access, Backoff, Retry, at_least, hedge};
+use crate::retry::{Access, BACKOFF, Retry, at_least, hedge};
 use crate::room::{millis, wrong_reply};
 use crate::token::{Refusals, blame_source};
 use crate::{Client, ClusterMap, Error, LocalCopy, RoomInfo, Route};
@@ -385,7 +385,7 @@ impl Client {
         let deadline = self.config().deadline;
         let end = Instant::now() + deadline;
         let mut targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         let mut refusals = Refusals::new(self.config());
         let mut retry = Retry::new(self.budget.clone());
         let access = if purpose == Purpose::Write { Access::Write } else { Access::Read };
@@ -419,7 +419,7 @@ impl Client {
                     break;
                 }
             }
-            pause += backoff.next(&mut rand::rng());
+            pause += backoff.next_pause();
             retry.failed(access, &last, pause);
             let earliest = Instant::now() + pause + last.retry_after().unwrap_or_default();
             if earliest >= end || timeout_at(end, retry.ready()).await.is_err() {

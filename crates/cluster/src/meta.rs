@@ -11,7 +11,7 @@ use roomkeeper_types::{LogPosition, NodeId};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::backoff::Backoff;
+use crate::backoff::QUICK_BACKOFF;
 use crate::peer::message::{Answer, Request};
 use crate::peer::records::LeaderRecords;
 
@@ -190,7 +190,7 @@ impl Meta {
         deadline: Instant,
     ) -> Result<T, MetaError> {
         let request = request.encode();
-        let mut backoff = Backoff::quick();
+        let mut backoff = QUICK_BACKOFF;
         let mut search = Search { told: None, asked: self.me, by_status: true };
         loop {
             let attempt = match search.next(self) {
@@ -216,7 +216,7 @@ impl Meta {
             {
                 search.told = Some(node);
             }
-            let pause = backoff.next();
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(error);
             }

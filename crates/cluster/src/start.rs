@@ -27,7 +27,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::admin::upgrade::{follow_format, leave_old_format};
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::config::NodeConfig;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
@@ -562,7 +562,7 @@ async fn watch_meta(shared: Arc<Shared>) {
 async fn update_own_record(shared: Arc<Shared>) {
     let node = shared.identity.node;
     let mut states = shared.meta.states();
-    let mut backoff = Backoff::patient();
+    let mut backoff = PATIENT_BACKOFF;
     loop {
         let state = states.borrow_and_update().clone();
         if state.was_removed(node) {
@@ -600,7 +600,7 @@ async fn update_own_record(shared: Arc<Shared>) {
                 }
             }
             // Until the change comes back as state.
-            pause = Some(backoff.next());
+            pause = Some(backoff.next_pause());
         }
         tokio::select! {
             changed = states.changed() => if changed.is_err() { return },

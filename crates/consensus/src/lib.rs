@@ -38,7 +38,6 @@ mod write_retry;
 pub use durable::{DurablePosition, Inspection, Running};
 pub use flush::LogRoom;
 pub use group::{Group, GroupError, GroupId, Member, ProposeError, Role, Status};
-pub use heartbeats::next_shared_tick;
 pub use inherit::commands_behind_rows;
 pub use inherit::generation;
 pub use machine::{Committed, Machine, Reply, Run};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_storage::Error;
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::{Instant, sleep};
 
 use crate::disk_threads;
@@ -59,7 +60,8 @@ impl WriteRetry {
     where
         Attempt: Future<Output = Result<T, Error>>,
     {
-        let (mut waiting, mut pause) = (None, PAUSE_MIN);
+        let mut waiting = None;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX, Jitter::None);
         let mut full: Option<Instant> = None;
         let mut refused: Option<Instant> = None;
         loop {
@@ -87,8 +89,7 @@ impl WriteRetry {
                     return Err(error);
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.next_pause()).await;
         }
     }
 

@@ -3,26 +3,28 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
 const FIRST: Duration = Duration::from_millis(500);
-const MAX: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::new(FIRST, Duration::from_secs(30), Jitter::None);
 /// The pauses start over if no voter has heard the suspect for this long.
 const FORGET: Duration = Duration::from_secs(60);
 
 /// The backoff for each suspect. Pure: the clock is an argument.
 #[derive(Default)]
 pub struct SuspectBackoff {
-    by_suspect: HashMap<NodeId, (Duration, Instant)>,
+    by_suspect: HashMap<NodeId, (Backoff, Instant)>,
 }
 
 impl SuspectBackoff {
     /// A voter hears the suspect. Returns how long to wait: twice as long as the last time.
     pub fn was_alive(&mut self, suspect: NodeId, now: Instant) -> Duration {
         let known = self.by_suspect.get(&suspect).filter(|(_, at)| now.duration_since(*at) < FORGET);
-        let pause = known.map_or(FIRST, |(last, _)| (*last * 2).min(MAX));
-        self.by_suspect.insert(suspect, (pause, now));
+        let mut backoff = known.map_or(BACKOFF, |(backoff, _)| backoff.clone());
+        let pause = backoff.next_pause();
+        self.by_suspect.insert(suspect, (backoff, now));
         pause
     }
 }

@@ -7,26 +7,6 @@ use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
 /// The longest delay that a service can ask for.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
-/// Delays that double, with jitter, because the requests of many rooms fail together.
-#[derive(Debug, Clone, Copy)]
-pub struct Backoff {
-    /// The longest delay after a first failure.
-    pub first: Duration,
-    /// The longest delay after any failure, unless the service asks for more.
-    pub max: Duration,
-}
-
-impl Backoff {
-    /// The delay after a failure that follows `earlier` ones.
-    #[must_use]
-    pub fn delay(self, earlier: u32, retry_after: Option<Duration>) -> Duration {
-        let doubled = self.first.saturating_mul(2u32.saturating_pow(earlier)).min(self.max);
-        doubled
-            .mul_f64(rand::random_range(0.5..=1.0))
-            .max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX))
-    }
-}
-
 /// Whether the same request may succeed later.
 #[must_use]
 pub fn is_transient(status: u16) -> bool {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_relay::Failure;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 
@@ -13,9 +14,7 @@ use crate::call::{Call, Deadline};
 use crate::local::publish_of;
 use crate::rooms::Rooms;
 
-/// Pause before the next attempt. It doubles up to [`RETRY_MAX`].
-const RETRY: Duration = Duration::from_millis(250);
-const RETRY_MAX: Duration = Duration::from_secs(4);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4), Jitter::None);
 
 impl Rooms {
     /// Runs for as long as the node does.
@@ -28,7 +27,8 @@ impl Rooms {
                 self.audit.more().await;
                 continue;
             }
-            let (records, mut pause) = (publish_of(next.iter().cloned(), None), RETRY);
+            let records = publish_of(next.iter().cloned(), None);
+            let mut backoff = BACKOFF;
             let call = || Call::new(&room, Deadline::of_publish(&self.config(), Instant::now(), None));
             // The same records again: together with new ones, those that are stored already would be refused.
             while let Err(Failure { error, .. }) = self.publish(call(), &identity, &records).await {
@@ -38,8 +38,7 @@ impl Rooms {
                     break;
                 }
                 tracing::debug!(%error, "audit records are published later");
-                sleep(pause).await;
-                pause = (pause * 2).min(RETRY_MAX);
+                sleep(backoff.next_pause()).await;
             }
             self.audit.done(next.len());
         }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use roomkeeper_outbound::retry::Backoff;
+use roomkeeper_outbound::retry::RETRY_AFTER_MAX;
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::transport::Failure;
@@ -15,7 +16,7 @@ const RETRIES_MAX: usize = REQUESTS_MAX / 2;
 const DOWN_AFTER: u32 = 16;
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 
-const BACKOFF: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_secs(60) };
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60), Jitter::Half);
 
 /// Whether a room's last attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +84,9 @@ impl Throttle {
 /// The delay after a failure that follows `earlier` ones in the same room: doubling, with jitter, or what the receiver asks for.
 pub(crate) fn backoff(earlier: u32, failure: &Failure) -> Duration {
     match failure {
-        Failure::Status { retry_after, .. } => BACKOFF.delay(earlier, *retry_after),
-        Failure::Timeout | Failure::Network(_) | Failure::Storage(_) => BACKOFF.delay(earlier, None),
+        Failure::Status { retry_after, .. } => {
+            BACKOFF.pause_after(earlier).max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX))
+        }
+        Failure::Timeout | Failure::Network(_) | Failure::Storage(_) => BACKOFF.pause_after(earlier),
     }
 }

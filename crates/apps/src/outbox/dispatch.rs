@@ -17,8 +17,8 @@ use roomkeeper_types::{AppName, Apps, ShardId, Timestamp, Via};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::backoff::Backoff;
 use super::calls::{Schedule, Skipped, is_call};
+use super::pauses::Pauses;
 use super::{Outbox, RETRY, between, is_notice, reading_delay, sweep, waits};
 
 /// Longest pause between two scans of a shard: it may have a new owner.
@@ -68,7 +68,7 @@ pub(super) async fn serve(outbox: &Arc<Outbox>, shard: ShardId) {
         tokio::select! {
             () = outbox.executor.told(shard) => dispatcher.is_drained = false,
             Some(ended) = dispatcher.passes.join_next() => match ended {
-                Ok((group, backoff)) => dispatcher.end_pass(group, backoff),
+                Ok((group, pauses)) => dispatcher.end_pass(group, pauses),
                 Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                 // The node is stopping.
                 Err(_) => return,
@@ -99,11 +99,11 @@ struct Dispatcher {
     oldest_notice: Option<Timestamp>,
     /// The last deploy or change of owner.
     changed: Instant,
-    passes: JoinSet<(Group, Backoff)>,
+    passes: JoinSet<(Group, Pauses)>,
     /// The groups whose pass is running.
     busy: HashSet<Group>,
-    /// The backoffs of idle groups.
-    backoffs: HashMap<Group, Backoff>,
+    /// The pauses of idle groups.
+    paused: HashMap<Group, Pauses>,
     /// Whether the last scan found no event, and none was announced since.
     is_drained: bool,
     /// When the last scan ended.
@@ -124,7 +124,7 @@ impl Dispatcher {
             changed: Instant::now(),
             passes: JoinSet::new(),
             busy: HashSet::new(),
-            backoffs: HashMap::new(),
+            paused: HashMap::new(),
             is_drained: false,
             scanned: Instant::now(),
             delays: HashMap::new(),
@@ -168,11 +168,11 @@ impl Dispatcher {
                     Group::Notices => newest_notice = due.time,
                     _ => oldest_event = oldest_event.or(Some(due.time)),
                 }
-                let backoff = self.backoffs.get(&group);
+                let pauses = self.paused.get(&group);
                 if starting.contains(&group) {
                     continue;
                 }
-                if self.busy.contains(&group) || backoff.is_some_and(|it| waits(it, &tell, started)) {
+                if self.busy.contains(&group) || pauses.is_some_and(|it| waits(it, &tell, started)) {
                     *self.delays.entry(group).or_default() += reading_delay(&tell);
                     continue;
                 }
@@ -197,7 +197,7 @@ impl Dispatcher {
             self.earliest_event = self.earliest_event.max(newest_notice.min(oldest_event.unwrap_or(now)));
         }
         self.scanned = Instant::now();
-        let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
+        let retries = self.paused.values_mut().filter_map(|pauses| pauses.forget_before(started));
         let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
         Ok(retries
             .chain(self.calls.resume_at().map(|at| DELAY_MIN.max(at - Instant::now())))
@@ -211,32 +211,32 @@ impl Dispatcher {
     }
 
     fn start_pass(&mut self, outbox: &Arc<Outbox>, owned: &Owned, group: Group) {
-        let mut backoff = self.backoffs.remove(&group).unwrap_or_else(|| Backoff::new(self.changed));
+        let mut pauses = self.paused.remove(&group).unwrap_or_else(|| Pauses::new(self.changed));
         self.busy.insert(group.clone());
         let (outbox, owned, earliest) =
             (outbox.clone(), owned.clone(), self.earliest_for(group == Group::Notices));
         self.passes.spawn(async move {
-            if let Err(pause) = pass(&outbox, &owned, earliest, &group, &mut backoff).await {
+            if let Err(pause) = pass(&outbox, &owned, earliest, &group, &mut pauses).await {
                 sleep(pause).await;
             }
-            (group, backoff)
+            (group, pauses)
         });
     }
 
-    fn end_pass(&mut self, group: Group, backoff: Backoff) {
+    fn end_pass(&mut self, group: Group, pauses: Pauses) {
         if group == Group::Notices {
             self.oldest_notice = None;
         }
         self.busy.remove(&group);
         self.delays.remove(&group);
-        if backoff.since == self.changed {
-            self.backoffs.insert(group, backoff);
+        if pauses.since == self.changed {
+            self.paused.insert(group, pauses);
         }
     }
 
     fn forget_pauses(&mut self) {
         self.changed = Instant::now();
-        self.backoffs.clear();
+        self.paused.clear();
     }
 }
 
@@ -249,7 +249,7 @@ async fn pass(
     owned: &Owned,
     earliest: Timestamp,
     group: &Group,
-    backoff: &mut Backoff,
+    pauses: &mut Pauses,
 ) -> Result<(), Duration> {
     // A pass uses one point in time and one set of apps, so that no pause ends and no room changes its group between an event and those
     // that must not overtake it.
@@ -258,17 +258,17 @@ async fn pass(
     while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {
         page.retain(|(due, tell)| !is_call(tell) && group_of(due, tell, &apps) == *group);
         let count = page.len();
-        let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
+        let done = outbox.deliver_page(page, (pages.now, started), pauses).await;
         outbox.rooms.host().outbox_resumed().await;
         if !sweep(owned, &done).await {
             return Err(RETRY);
         }
-        if done.len() < count && backoff.is_full() {
-            backoff.forget_before(started);
+        if done.len() < count && pauses.is_full() {
+            pauses.forget_before(started);
             return Err(SCAN_EVERY);
         }
     }
-    backoff.forget_before(started);
+    pauses.forget_before(started);
     Ok(())
 }
 

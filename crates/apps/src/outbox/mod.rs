@@ -9,12 +9,12 @@
 //!
 //! A backup pauses the start of deliveries and sweeps for a moment, so that its views of the shards agree on each event.
 //!
-//! `dispatch` decides when to deliver, `backoff` when to retry, and `to_room` is the destination for rooms. Events for services take
+//! `dispatch` decides when to deliver, `pauses` when to retry, and `to_room` is the destination for rooms. Events for services take
 //! their own path, `calls`.
 
-mod backoff;
 mod calls;
 mod dispatch;
+mod pauses;
 mod to_room;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -34,8 +34,8 @@ use tokio::time::Instant;
 
 use crate::executor::Executor;
 use crate::metrics::TellOutcome;
-use backoff::{Backoff, Obstacle, Stream};
 use calls::Calls;
+use pauses::{Obstacle, Pauses, Stream};
 use to_room::ToRoom;
 
 pub use calls::{PostError, Response, Service, Services};
@@ -105,11 +105,11 @@ impl Outbox {
         &self,
         page: Vec<Pending>,
         (now, started): (Timestamp, Instant),
-        backoff: &mut Backoff,
+        pauses: &mut Pauses,
     ) -> Vec<Due> {
         // Each receiver gets its events in the order in which they became due.
         let mut receivers: BTreeMap<RoomName, Vec<Pending>> = BTreeMap::new();
-        for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(backoff, tell, started)) {
+        for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(pauses, tell, started)) {
             receivers.entry(tell.to.clone()).or_default().push((due, tell));
         }
         let delivering =
@@ -117,7 +117,7 @@ impl Outbox {
         let mut all = Vec::new();
         for ((done, obstacles), to) in delivering.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
             for obstacle in obstacles {
-                backoff.pause(to.clone(), obstacle, Instant::now());
+                pauses.pause(to.clone(), obstacle, Instant::now());
             }
             all.extend(done);
         }
@@ -197,8 +197,8 @@ fn between(earlier: Timestamp, later: Timestamp) -> Duration {
 }
 
 /// Whether an event has to wait at that time, behind one that could not be delivered.
-fn waits(backoff: &Backoff, tell: &TellRow, at: Instant) -> bool {
-    backoff.is_paused(&tell.to, None, at) || backoff.is_paused(&tell.to, Some(Stream::of(tell)), at)
+fn waits(pauses: &Pauses, tell: &TellRow, at: Instant) -> bool {
+    pauses.is_paused(&tell.to, None, at) || pauses.is_paused(&tell.to, Some(Stream::of(tell)), at)
 }
 
 /// Removes delivered events from the rows. `false`: they may still be there.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use roomkeeper_objects::Unavailable;
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::{Instant, sleep};
 
 /// How long one request is repeated.
@@ -35,7 +36,7 @@ impl Outages {
         F: Future<Output = object_store::Result<T>>,
     {
         let began = Instant::now();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX, Jitter::Half);
         loop {
             let result = request().await;
             let cause = match result.as_ref().err().and_then(Unavailable::cause_of) {
@@ -53,8 +54,7 @@ impl Outages {
             if cause.is_none() || began.elapsed() >= OUTAGE_MAX {
                 return result;
             }
-            sleep(pause.mul_f64(rand::random_range(0.5..=1.0))).await;
-            pause = PAUSE_MAX.min(pause * 2);
+            sleep(backoff.next_pause()).await;
         }
     }
 }

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use reqwest::Response;
 use roomkeeper_protocol::{Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
+use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
 use tokio::time::{Instant, sleep};
 
-use crate::retry::{Backoff, at_least};
+use crate::retry::{BACKOFF, at_least};
 use crate::session::unsupported;
 use crate::{Client, Draft, Error, Room};
 pub use download::Download;
@@ -112,11 +113,16 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
 }
 
 /// Paces the retries of a transfer. Its deadline begins again whenever the transfer has advanced.
-#[derive(Default)]
 struct RetryPolicy {
     /// The highest offset at which the transfer has failed, and when it first did so.
     stall: Option<(u64, Instant)>,
     backoff: Backoff,
+}
+
+impl Default for RetryPolicy {
+    fn default() -> Self {
+        Self { stall: None, backoff: BACKOFF }
+    }
 }
 
 impl RetryPolicy {
@@ -130,7 +136,7 @@ impl RetryPolicy {
             }
         };
         let deadline = client.config().deadline;
-        let backoff = self.backoff.next(&mut rand::rng());
+        let backoff = self.backoff.next_pause();
         let pause = backoff + at_least(error.retry_after().unwrap_or_default());
         if since.elapsed() + pause >= deadline {
             return Err(Error::Deadline { after: deadline, last: Some(Box::new(error)) });

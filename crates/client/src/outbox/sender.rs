@@ -13,7 +13,7 @@ use super::destination::Destination;
 use super::queue::{Ended, Group, life_of, user_of};
 use super::timeline::delete_copy;
 use super::{Mode, Shared};
-use crate::retry::Backoff;
+use crate::retry::BACKOFF;
 use crate::{Error, Room};
 
 /// The connection stays open for so long after the last message: another one may follow.
@@ -74,7 +74,7 @@ struct Sender<'a> {
 impl Sender<'_> {
     /// Returns when there was nothing to send for a while, or this connection is of no use any more.
     async fn work(&self, wake: &Notify) {
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         loop {
             let has_waiting = self.shared.state.lock().queue.has_waiting(self.room);
             if !has_waiting {
@@ -98,7 +98,7 @@ impl Sender<'_> {
             if is_over {
                 return sleep(REFUSED_PAUSE).await;
             }
-            let pause = backoff.next(&mut rand::rng());
+            let pause = backoff.next_pause();
             sleep(pause).await;
         }
     }

@@ -10,12 +10,13 @@ use rand::rngs::SmallRng;
 use roomkeeper_protocol::{
     Command, CommandKind, ErrorCode, OwnerHint, Reply, RoomRef, SUMMARY_VIEW, ViewPush, Watch, WatchOk,
 };
+use roomkeeper_timing::Backoff;
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::{Effect, Session};
 use crate::calls::{Outgoing, RATE_PAUSE};
-use crate::retry::Backoff;
+use crate::retry::BACKOFF;
 use crate::{Error, ViewSnapshot, ViewStatus};
 
 /// The views that are watched.
@@ -67,7 +68,7 @@ impl<W> Views<W> {
             all: Vec::new(),
             is_multiplexed: false,
             retry_at: None,
-            backoff: Backoff::default(),
+            backoff: BACKOFF,
             rng: SmallRng::seed_from_u64(seed),
         }
     }
@@ -123,7 +124,7 @@ impl<W> Views<W> {
             return Vec::new();
         }
         let (backoff, rng) = (&mut self.backoff, &mut self.rng);
-        let at = *self.retry_at.get_or_insert_with(|| now + backoff.next(rng));
+        let at = *self.retry_at.get_or_insert_with(|| now + backoff.next_pause_with(rng));
         if at > now {
             return Vec::new();
         }

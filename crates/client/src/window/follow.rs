@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_protocol::ErrorCode;
+use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Direction, MessageId, Offset, RoomName, Start, UserId};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, interval_at, sleep, sleep_until};
@@ -12,7 +13,7 @@ use tokio::time::{Instant, interval_at, sleep, sleep_until};
 use super::content::Content;
 use super::{Request, Task, WindowSnapshot};
 use crate::driver::Lives;
-use crate::retry::{Backoff, at_least};
+use crate::retry::{BACKOFF, at_least};
 use crate::{Client, Error, Event, MessagePage, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus};
 
 /// Items that may wait while a page is loaded.
@@ -128,7 +129,7 @@ struct Follower {
 
 impl Follower {
     async fn run(mut self) {
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         let shown = self.shown.clone();
         while !self.requests.is_closed() {
             let lives = Lives::Continuing(Some(self.content.life));
@@ -152,7 +153,7 @@ impl Follower {
                 // The caller may have stopped waiting.
                 let _ = request.done.send(Err(error.clone()));
             }
-            let pause = backoff.next(&mut rand::rng());
+            let pause = backoff.next_pause();
             sleep(pause).await;
         }
     }

@@ -27,7 +27,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::error::StartError;
 use crate::membership::contacts::Contacts;
 use crate::peer::message::{Answer, Request};
@@ -129,7 +129,7 @@ pub(crate) async fn find_as_non_member(
 /// Introduces this node to the others for as long as it runs.
 pub(crate) async fn keep_in_touch(contacts: Arc<Contacts>, seeds: Vec<String>) {
     tokio::time::sleep(FILLED_AFTER).await;
-    let (mut backoff, mut was_troubled) = (Backoff::patient(), false);
+    let (mut backoff, mut was_troubled) = (PATIENT_BACKOFF, false);
     let mut dial_at = Instant::now();
     loop {
         let is_known = contacts.is_known();
@@ -151,10 +151,10 @@ pub(crate) async fn keep_in_touch(contacts: Arc<Contacts>, seeds: Vec<String>) {
         }
         was_troubled = is_troubled;
         let pause = match (is_known, is_troubled) {
-            (false, _) => backoff.next(),
+            (false, _) => backoff.next_pause(),
             (true, true) => RECHECK_AFTER,
             (true, false) => {
-                backoff = Backoff::patient();
+                backoff.reset();
                 POLL_INTERVAL
             }
         };

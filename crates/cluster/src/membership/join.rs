@@ -12,7 +12,7 @@ use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::{PATIENT_BACKOFF, QUICK_BACKOFF};
 use crate::error::StartError;
 use crate::membership::releases::{OLDEST_SERVED, check_releases, read_version};
 use crate::peer::message::{Answer, JoinRequest, Request};
@@ -94,7 +94,7 @@ impl Seeds<'_> {
         within: Duration,
     ) -> Result<Grant, StartError> {
         let begun = Instant::now();
-        let mut backoff = Backoff::quick();
+        let mut backoff = QUICK_BACKOFF;
         let mut last = String::new();
         while begun.elapsed() < within {
             let format = request.format;
@@ -126,7 +126,7 @@ impl Seeds<'_> {
                 tracing::warn!(reason = why, "not admitted to the cluster yet");
                 last = why;
             }
-            tokio::time::sleep(backoff.next()).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
         Err(StartError::JoinTimeout { waited: within, last })
     }
@@ -207,7 +207,7 @@ impl Seeds<'_> {
 
     /// Asks until one seed is a member of a cluster, or all wait to join one.
     pub(crate) async fn are_all_empty(&self, within: Duration) -> Result<bool, StartError> {
-        let (begun, mut backoff, who) = (Instant::now(), Backoff::patient(), Request::WhoAreYou.encode());
+        let (begun, mut backoff, who) = (Instant::now(), PATIENT_BACKOFF, Request::WhoAreYou.encode());
         loop {
             let answers = join_all(self.others().map(|seed| self.ask(seed, who.clone(), JOIN_ATTEMPT))).await;
             let mut unknown = Vec::new();
@@ -228,7 +228,7 @@ impl Seeds<'_> {
                 let last = format!("all of cluster.initial_peers must answer first: {reason}");
                 return Err(StartError::FoundingTimeout { waited: within, last });
             }
-            tokio::time::sleep(backoff.next()).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

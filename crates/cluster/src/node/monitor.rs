@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_consensus::{Member, Role, Status, next_shared_tick};
+use roomkeeper_consensus::{Member, Role, Status};
 use roomkeeper_telemetry::{Event, EventKind};
+use roomkeeper_timing::next_shared_tick;
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 

@@ -21,7 +21,7 @@ use roomkeeper_types::{NodeId, ReplicaId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::{PATIENT_BACKOFF, QUICK_BACKOFF};
 use crate::failover::leadership::Leadership;
 use crate::shard::local::LocalShard;
 
@@ -43,7 +43,7 @@ pub(crate) fn first_voters(fresh: &MetaState, shard: ShardId, member: Member) ->
 
 /// Lets replicas on preferred nodes campaign until their groups have a leader.
 pub(crate) async fn elect_first_owners(leadership: Arc<Leadership>) {
-    let mut backoff = Backoff::patient();
+    let mut backoff = PATIENT_BACKOFF;
     loop {
         let state = leadership.meta.state();
         let is_waiting = |local: &Arc<LocalShard>| {
@@ -61,7 +61,7 @@ pub(crate) async fn elect_first_owners(leadership: Arc<Leadership>) {
                 tracing::warn!(shard = %local.shard, %error, "shard's first election did not begin");
             }
         }
-        tokio::time::sleep(backoff.next()).await;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 
@@ -69,7 +69,7 @@ pub(crate) async fn elect_first_owners(leadership: Arc<Leadership>) {
 /// replica here leads a shard that was never served, then at least every 50 ms until the bootstrap is recorded.
 pub(crate) async fn report_bootstraps(leadership: Arc<Leadership>, bootstraps: Arc<Notify>) {
     let mut states = leadership.meta.states();
-    let mut backoff = Backoff::quick();
+    let mut backoff = QUICK_BACKOFF;
     let is_gone = |node| {
         let suspicion = leadership.pings.suspicion(node);
         suspicion.is_some_and(|suspicion| suspicion.cause == Cause::Refused)
@@ -96,7 +96,7 @@ pub(crate) async fn report_bootstraps(leadership: Arc<Leadership>, bootstraps: A
         let mut pause = Duration::MAX;
         // Meta would read the command as one of format 1, which named shards.
         if replicas.is_empty() || state.is_of_format_1() {
-            backoff = Backoff::quick();
+            backoff.reset();
         } else {
             let (count, command) = (replicas.len(), MetaCommand::Born { replicas });
             match leadership.meta.propose(&command, Instant::now() + ATTEMPT).await {
@@ -104,7 +104,7 @@ pub(crate) async fn report_bootstraps(leadership: Arc<Leadership>, bootstraps: A
                 Err(error) => tracing::warn!(%error, "cannot report bootstrapped shards to meta yet"),
             }
             // Until it comes back as state. It never does if meta has named other replicas.
-            pause = backoff.next();
+            pause = backoff.next_pause();
         }
         tokio::select! {
             () = bootstraps.notified() => tokio::time::sleep(TOGETHER).await,

@@ -9,7 +9,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::config::Tuning;
 use crate::failover::leadership::Leadership;
 
@@ -19,7 +19,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// Stores plans whenever this node leads meta.
 pub(crate) async fn drive_placement(leadership: Arc<Leadership>, tuning: Arc<Tuning>) {
     let mut states = leadership.meta.states();
-    let mut backoff = Backoff::patient();
+    let mut backoff = PATIENT_BACKOFF;
     let mut watch = Watch::default();
     loop {
         let state = states.borrow_and_update().clone();
@@ -29,10 +29,10 @@ pub(crate) async fn drive_placement(leadership: Arc<Leadership>, tuning: Arc<Tun
                 leadership.pings.is_alive(node)
             });
             match drive(&leadership, &tuning, &state, &watch).await {
-                Ok(()) => backoff = Backoff::patient(),
+                Ok(()) => backoff.reset(),
                 Err(error) => {
                     tracing::warn!(error, "cannot update the placement plans");
-                    pause = backoff.next();
+                    pause = backoff.next_pause();
                 }
             }
         } else {

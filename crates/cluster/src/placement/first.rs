@@ -7,14 +7,14 @@ use roomkeeper_planner::members;
 use roomkeeper_ring as ring;
 use roomkeeper_types::NodeId;
 
-use crate::backoff::Backoff;
+use crate::backoff::QUICK_BACKOFF;
 use crate::meta::Meta;
 
 /// Places the shards when enough nodes have joined, if this node leads meta then.
 pub(crate) async fn place_shards(meta: Arc<Meta>) {
     let Some(mut leadership) = meta.group().map(|group| group.watch()) else { return };
     let mut states = meta.states();
-    let mut backoff = Backoff::quick();
+    let mut backoff = QUICK_BACKOFF;
     loop {
         leadership.mark_unchanged();
         let state = states.borrow_and_update().clone();
@@ -24,7 +24,7 @@ pub(crate) async fn place_shards(meta: Arc<Meta>) {
                 Ok(()) => tracing::info!(nodes = state.nodes.len(), "shards are placed"),
                 Err(error) => {
                     tracing::warn!(error, "shards are not placed yet");
-                    pause = Some(backoff.next());
+                    pause = Some(backoff.next_pause());
                 }
             }
         }

@@ -16,7 +16,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{LogIndex, NodeId, ShardId};
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::failover::leadership::Leadership;
 use crate::shard::ownership::Ownership;
 
@@ -91,19 +91,19 @@ enum Outcome {
 
 async fn carry_out(leadership: &Leadership, held: &Ownership) {
     let begun = Instant::now();
-    let mut backoff = Backoff::patient();
+    let mut backoff = PATIENT_BACKOFF;
     let mut goal = CatchUpGoal::default();
     while !held.has_ended() {
         let pause = match step(leadership, held, begun, &mut goal).await {
             Ok(Outcome::Over) => return,
             Ok(Outcome::Next) => {
-                backoff = Backoff::patient();
+                backoff.reset();
                 continue;
             }
             Ok(Outcome::Wait(pause)) => pause,
             Err(error) => {
                 tracing::warn!(shard = %held.shard(), error, "a step of a move failed");
-                backoff.next()
+                backoff.next_pause()
             }
         };
         tokio::select! {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use roomkeeper_consensus::GroupError;
 use roomkeeper_planner::{Step, meta_members, next_step};
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::failover::leadership::Leadership;
 
 /// Longest wait for one change of the membership.
@@ -21,7 +21,7 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
     let Some(group) = leadership.meta.group().cloned() else { return };
     let mut changes = group.watch();
     let mut states = leadership.meta.states();
-    let mut backoff = Backoff::patient();
+    let mut backoff = PATIENT_BACKOFF;
     loop {
         changes.mark_unchanged();
         let state = states.borrow_and_update().clone();
@@ -57,10 +57,10 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
                 }
             };
             match done {
-                Ok(()) => backoff = Backoff::patient(),
+                Ok(()) => backoff.reset(),
                 Err(error) => {
                     tracing::warn!(%error, "meta's members are not changed yet");
-                    pause = Some(backoff.next());
+                    pause = Some(backoff.next_pause());
                 }
             }
         }

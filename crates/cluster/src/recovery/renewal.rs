@@ -8,7 +8,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::ReplicaId;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::recovery::quarantine::Quarantine;
 use crate::shard::local::LocalShard;
 
@@ -49,7 +49,7 @@ impl Quarantine {
     /// Asks meta for another replica until it answers; `None` if none is wanted on this node any more.
     pub(crate) async fn renew(&self, group: GroupId, replica: ReplicaId) -> Option<ReplicaId> {
         let command = MetaCommand::Renew { replica };
-        let mut backoff = Backoff::patient();
+        let mut backoff = PATIENT_BACKOFF;
         let begun = Instant::now();
         loop {
             let deadline = Instant::now() + self.tuning.answer_timeout;
@@ -67,7 +67,7 @@ impl Quarantine {
                 Ok(reply) => tracing::warn!(%group, %replica, ?reply, "no new replica yet"),
                 Err(error) => tracing::warn!(%group, %replica, %error, "no new replica yet"),
             }
-            tokio::time::sleep(backoff.next()).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 }

@@ -10,7 +10,7 @@ use roomkeeper_tls::KeyId;
 use roomkeeper_types::Timestamp;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::node::Shared;
 
 /// How often this node checks whether its certificate has another key.
@@ -29,11 +29,11 @@ pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
 /// Tells meta which key this node's certificate has, whenever it is renewed.
 pub(crate) async fn show_key(shared: Arc<Shared>) {
     let Some(certificate) = &shared.connections.credentials().certificate else { return };
-    let (node, mut backoff) = (shared.identity.node, Backoff::patient());
+    let (node, mut backoff) = (shared.identity.node, PATIENT_BACKOFF);
     loop {
         let (KeyId(key), until) = (certificate.key(), timestamp(certificate.expires()));
         if shared.published.certificates.borrow().has(node, key, until) {
-            backoff = Backoff::patient();
+            backoff.reset();
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
@@ -49,7 +49,7 @@ pub(crate) async fn show_key(shared: Arc<Shared>) {
             other => tracing::debug!(?other, "meta does not know this node's certificate yet"),
         }
         // Until it comes back from meta.
-        tokio::time::sleep(backoff.next()).await;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

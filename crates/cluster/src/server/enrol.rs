@@ -38,7 +38,7 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use crate::backoff::Backoff;
+use crate::backoff::PATIENT_BACKOFF;
 use crate::node::Shared;
 use crate::server::certificates::timestamp;
 use crate::server::{invitation_id, join_line};
@@ -193,7 +193,7 @@ pub(super) async fn ask_until_answered(
     authority: [u8; 32],
     request: &[u8],
 ) -> Result<Answer, EnrolError> {
-    let (begun, mut backoff) = (Instant::now(), Backoff::patient());
+    let (begun, mut backoff) = (Instant::now(), PATIENT_BACKOFF);
     loop {
         let asked = timeout(ANSWER_MAX, ask(address, authority, request)).await;
         let address = address.to_owned();
@@ -210,7 +210,7 @@ pub(super) async fn ask_until_answered(
         if begun.elapsed() > TIMEOUT {
             return Err(EnrolError::Unavailable { address, why });
         }
-        tokio::time::sleep(backoff.next()).await;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

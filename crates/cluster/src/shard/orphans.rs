@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use roomkeeper_consensus::next_shared_tick;
 use roomkeeper_room::{Command, RowsError, Table, orphans, trimmed_parts};
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ShardCount;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::shard::completion::Completion;
 use crate::shard::ownership::{Ownership, SubmitError};
@@ -46,7 +46,7 @@ pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: Sha
 }
 
 async fn search_parts(ownership: &Ownership, shards: ShardCount) {
-    while while_owned(ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
+    while while_owned(ownership, shared_tick(POLL)).await.is_ok() {
         if !ownership.has_format_5() {
             continue;
         }
@@ -62,7 +62,7 @@ async fn search_parts(ownership: &Ownership, shards: ShardCount) {
 
 async fn watch(ownership: &Ownership, traffic: &Traffic, table: Table, shards: ShardCount) {
     let mut handled = None;
-    while while_owned(ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
+    while while_owned(ownership, shared_tick(POLL)).await.is_ok() {
         let deletions = Some(traffic.deletions.load(Ordering::Acquire));
         if deletions == handled || !ownership.has_format_4() {
             continue;

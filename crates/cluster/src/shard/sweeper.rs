@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_consensus::next_shared_tick;
 use roomkeeper_room::{Command, Due, DueKind, Rows, RowsError, read};
+use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -102,7 +102,7 @@ async fn scan_new_holds(
 /// Proposes a sweep and waits for its end. Returns how long to wait for the next poll.
 async fn sweep(ownership: &Ownership, dues: Vec<Due>) -> Duration {
     if dues.is_empty() {
-        return next_shared_tick(IDLE_PAUSE) - Instant::now();
+        return until_shared_tick(IDLE_PAUSE);
     }
     let count = dues.len();
     let (done, outcome) = oneshot::channel();

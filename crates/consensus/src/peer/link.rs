@@ -9,6 +9,7 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use roomkeeper_net::Credentials;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_tls::{Protocol, explain};
 use roomkeeper_types::NodeId;
 use tokio::runtime::Handle;
@@ -27,10 +28,8 @@ use crate::GroupId;
 use crate::wire::pb::{Envelope, peer_client::PeerClient};
 use crate::wire::{Body, group_number};
 
-/// Shortest time between two attempts to connect.
-const RECONNECT_MIN: Duration = Duration::from_millis(20);
-/// Longest time between two attempts to connect.
-const RECONNECT_MAX: Duration = Duration::from_secs(1);
+/// The time between two attempts to connect.
+const RECONNECT: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1), Jitter::None);
 
 /// What a pipe is for. Lanes have connections of their own, so that bulk does not delay heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -74,7 +73,8 @@ struct Pipe {
     retry_at: Option<Instant>,
     /// Why the last attempt to connect failed.
     why: String,
-    backoff: Duration,
+    /// Failed attempts since the last connection.
+    failures: u32,
 }
 
 /// A pipe to one node. Connects when it is used, and waits after a failure before it connects again.
@@ -135,7 +135,7 @@ impl Link {
                     pipe.generation += 1;
                     pipe.out = Some(out);
                     pipe.connecting = false;
-                    pipe.backoff = RECONNECT_MIN;
+                    pipe.failures = 0;
                     pipe.generation
                 };
                 self.connected.notify_waiters();
@@ -161,8 +161,8 @@ impl Link {
                 let mut pipe = self.pipe.lock();
                 pipe.connecting = false;
                 pipe.out = None;
-                pipe.backoff = (pipe.backoff * 2).clamp(RECONNECT_MIN, RECONNECT_MAX);
-                pipe.retry_at = Some(Instant::now() + pipe.backoff);
+                pipe.retry_at = Some(Instant::now() + RECONNECT.pause_after(pipe.failures));
+                pipe.failures = pipe.failures.saturating_add(1);
                 pipe.why = why;
                 drop(pipe);
                 self.connected.notify_waiters();

@@ -11,10 +11,10 @@ use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use roomkeeper_net::Credentials;
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_timing::shared_ticks;
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
@@ -25,7 +25,6 @@ use super::stream::Caller;
 use super::{
     Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
-use crate::heartbeats::next_shared_tick;
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
@@ -216,8 +215,7 @@ struct Serving {
 impl Serving {
     async fn run(mut self, mut requests: Streaming<Envelope>) {
         let mut stop = self.server.stop.clone();
-        let mut keep_alive = interval_at(next_shared_tick(KEEP_ALIVE_INTERVAL), KEEP_ALIVE_INTERVAL);
-        keep_alive.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut keep_alive = shared_ticks(KEEP_ALIVE_INTERVAL);
         loop {
             let request = tokio::select! {
                 request = requests.message() => request,

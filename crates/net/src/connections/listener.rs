@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -40,7 +41,7 @@ struct Acceptor {
     connections: Connections,
     /// See [`Connection`].
     write_stall: Option<Duration>,
-    pause: Duration,
+    backoff: Backoff,
     /// After a failed accept: kept here, as accepting is cancelled whenever a handshake ends.
     not_before: Instant,
 }
@@ -55,8 +56,9 @@ impl Listener {
         connections: Connections,
         write_stall: Option<Duration>,
     ) -> Self {
-        let (pause, not_before) = (PAUSE_MIN, Instant::now());
-        let acceptor = Acceptor { listener, port, connections, write_stall, pause, not_before };
+        let backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX, Jitter::None);
+        let acceptor =
+            Acceptor { listener, port, connections, write_stall, backoff, not_before: Instant::now() };
         Self { acceptor, handshakes: JoinSet::new() }
     }
 
@@ -105,15 +107,14 @@ impl Acceptor {
             let accepted = accepted.and_then(|(tcp, from)| self.prepare(&tcp).map(|()| (tcp, from)));
             match accepted {
                 Ok((tcp, from)) => {
-                    self.pause = PAUSE_MIN;
+                    self.backoff.reset();
                     let slot = self.connections.admit(self.port, from.ip(), tcp.as_raw_fd());
                     return (Connection::new(tcp, slot, self.write_stall), from);
                 }
                 Err(error) => {
                     tracing::warn!(port = self.port.name(), %error, "cannot accept a connection");
                     self.connections.evict_oldest(self.port);
-                    self.not_before = Instant::now() + self.pause;
-                    self.pause = (self.pause * 2).min(PAUSE_MAX);
+                    self.not_before = Instant::now() + self.backoff.next_pause();
                 }
             }
         }

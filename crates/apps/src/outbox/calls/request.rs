@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::poll_immediate;
-use roomkeeper_outbound::retry::{Backoff, RETRY_AFTER_MAX, is_transient};
+use roomkeeper_outbound::retry::{RETRY_AFTER_MAX, is_transient};
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::AppName;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -22,7 +23,7 @@ use crate::metrics::CallOutcome;
 
 /// No attempt begins later than this after the first, apart from the delays that the service asks for.
 const RETRY_FOR: Duration = Duration::from_secs(60);
-const BACKOFF: Backoff = Backoff { first: Duration::from_millis(500), max: Duration::from_secs(16) };
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(16), Jitter::Half);
 /// Longest wait for a whole response, or for a stream to begin.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -73,7 +74,7 @@ impl<'a> Request<'a> {
                 return Ok(ending);
             };
             until = latest.min(until + asked);
-            let delay = BACKOFF.delay(failures, Some(asked));
+            let delay = BACKOFF.pause_after(failures).max(asked);
             if Instant::now() + delay > until {
                 return Ok(ending);
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
+use roomkeeper_timing::Backoff;
 use roomkeeper_types::{ConsumerId, LifeId, Offset};
 use tokio::time::{sleep, timeout};
 
@@ -14,7 +15,7 @@ use super::log::Counted;
 use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
 use crate::outbox::{KnownLife, Mode, now};
 use crate::protocol::JoinOk;
-use crate::retry::{Backoff, RECHECK};
+use crate::retry::{BACKOFF, RECHECK};
 use crate::session::{EDITS, PAGES};
 use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
@@ -81,7 +82,7 @@ impl Inner {
 
     async fn follow(&self, generation: u64) {
         let mut mode = self.outbox.mode();
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         loop {
             // The sender is part of the outbox.
             let _ = mode.wait_for(|mode| *mode == Mode::Online).await;
@@ -108,7 +109,7 @@ impl Inner {
                 End::Again(error) => {
                     tracing::debug!(room = %self.room, %error, "joining again");
                     self.show(TimelineStatus::Stale);
-                    let pause = backoff.next(&mut rand::rng());
+                    let pause = backoff.next_pause();
                     sleep(pause).await;
                 }
                 End::Stopped(status) => {

@@ -4,14 +4,16 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use roomkeeper_room::row::TellRow;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{MessageId, RoomName, Via};
 use tokio::time::Instant;
 
 use super::{RETRY, RETRY_MAX};
 
+const BACKOFF: Backoff = Backoff::new(RETRY, RETRY_MAX, Jitter::None);
 /// Shortest pause after an app has failed.
 const APP_RETRY: Duration = Duration::from_secs(1);
-/// Pauses of one [`Backoff`]. Beyond that, all its later events wait until one ends.
+/// The capacity of [`Pauses`]. Beyond that, all later events wait until one ends.
 const PAUSES_MAX: usize = 65_536;
 
 /// Events to one room that keep their order: when the room's app fails at one, the others wait.
@@ -41,19 +43,19 @@ pub(super) enum Obstacle {
 }
 
 struct Pause {
-    length: Duration,
+    backoff: Backoff,
     until: Instant,
 }
 
 /// The pauses of one shard's deliveries to the rooms of one app.
-pub(super) struct Backoff {
+pub(super) struct Pauses {
     /// The last deploy or change of owner.
     pub(super) since: Instant,
     /// By receiver and stream; `None`: all streams.
     pauses: HashMap<(RoomName, Option<Stream>), Pause>,
 }
 
-impl Backoff {
+impl Pauses {
     pub(super) fn new(since: Instant) -> Self {
         Self { since, pauses: HashMap::new() }
     }
@@ -65,17 +67,20 @@ impl Backoff {
 
     /// Begins a pause that grows with the time that the obstacle has lasted.
     pub(super) fn pause(&mut self, to: RoomName, obstacle: Obstacle, now: Instant) {
+        let mut backoff = BACKOFF;
         let (stream, length) = match obstacle {
             Obstacle::Unavailable { has_progressed } => {
-                let before = self.pauses.get(&(to.clone(), None)).filter(|_| !has_progressed);
-                (None, before.map_or(RETRY, |before| RETRY_MAX.min(2 * before.length)))
+                if !has_progressed && let Some(before) = self.pauses.get(&(to.clone(), None)) {
+                    backoff = before.backoff.clone();
+                }
+                (None, backoff.next_pause())
             }
             // These grow fast: each attempt costs the worker's time, and it usually takes a deploy to help.
             Obstacle::AppFailed { stream, overdue, left } => {
                 (Some(stream), APP_RETRY.max(3 * overdue.min(now - self.since)).min(left))
             }
         };
-        self.pauses.insert((to, stream), Pause { length, until: now + length });
+        self.pauses.insert((to, stream), Pause { backoff, until: now + length });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -99,14 +104,14 @@ mod tests {
 
     #[test]
     fn pauses_for_an_unavailable_room_double_until_it_takes_events() {
-        let (mut backoff, now) = (Backoff::new(Instant::now()), Instant::now());
+        let (mut pauses, now) = (Pauses::new(Instant::now()), Instant::now());
         let pauses = [false, false, false, false, false, false, true].map(|has_progressed| {
-            backoff.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
-            (backoff.forget_before(now).unwrap() - now).as_millis()
+            pauses.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
+            (pauses.forget_before(now).unwrap() - now).as_millis()
         });
         assert_eq!(pauses, [250, 500, 1_000, 2_000, 4_000, 4_000, 250]);
-        assert!(backoff.is_paused(&room("to"), None, now) && !backoff.is_paused(&room("other"), None, now));
-        assert_eq!(backoff.forget_before(now + RETRY_MAX), None);
+        assert!(pauses.is_paused(&room("to"), None, now) && !pauses.is_paused(&room("other"), None, now));
+        assert_eq!(pauses.forget_before(now + RETRY_MAX), None);
     }
 
     #[test]
@@ -114,14 +119,14 @@ mod tests {
         for seconds in [[0, 900, 3_600, 1], [16, 900, 3_584, 48], [900, 0, 2_700, 1], [3_590, 9_000, 10, 10]]
         {
             let [overdue, deployed_for, left, expected] = seconds.map(Duration::from_secs);
-            let mut backoff = Backoff::new(Instant::now());
-            let now = backoff.since + deployed_for;
-            backoff.pause(
+            let mut pauses = Pauses::new(Instant::now());
+            let now = pauses.since + deployed_for;
+            pauses.pause(
                 room("to"),
                 Obstacle::AppFailed { stream: Stream::Sender(room("a")), overdue, left },
                 now,
             );
-            assert_eq!(backoff.forget_before(now), Some(now + expected), "{seconds:?}");
+            assert_eq!(pauses.forget_before(now), Some(now + expected), "{seconds:?}");
         }
     }
 }
