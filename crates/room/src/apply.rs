@@ -220,9 +220,15 @@ impl<'r, R: Rows> Applier<'r, R> {
         }
     }
 
-    /// The keys from which the entries since the last call removed content without an effect, because it belonged to no room, or to a file.
+    /// The keys from which the entries since the last call removed content without an effect, because it belonged to no room, to a file
+    /// or to a hidden part.
     pub fn take_discarded(&mut self) -> Vec<KeyRange> {
         std::mem::take(&mut self.overlay.run().discarded)
+    }
+
+    /// Whether the run has left [hidden parts](crate::hidden_parts) for the owner to sweep.
+    pub fn has_hidden_parts(&mut self) -> bool {
+        self.overlay.run().has_hidden_parts
     }
 
     /// Everything that the run changed.

@@ -114,6 +114,7 @@ const DUE_PARTS: u8 = 13;
 const DUE_RESTRICTION: u8 = 14;
 const DUE_UPLOAD: u8 = 15;
 const DUE_DELETED: u8 = 20;
+const DUE_HIDDEN_PARTS: u8 = 21;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -593,6 +594,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_PARTS);
             out.put_slice(&stream.0);
         }
+        DueKind::HiddenParts(stream) => {
+            out.put_u8(DUE_HIDDEN_PARTS);
+            out.put_slice(&stream.0);
+        }
         DueKind::Age => out.put_u8(DUE_AGE),
         DueKind::FormerCursor(consumer) => {
             out.put_u8(DUE_FORMER_CURSOR);
@@ -647,6 +652,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_HOLD => DueKind::Hold(bytes.hold_id()?),
         DUE_ID => DueKind::Id(bytes.message_id()?),
         DUE_PARTS => DueKind::Parts(bytes.message_id()?),
+        DUE_HIDDEN_PARTS => DueKind::HiddenParts(bytes.message_id()?),
         DUE_AGE => DueKind::Age,
         DUE_FORMER_CURSOR => DueKind::FormerCursor(bytes.ended_consumer()?),
         DUE_CURSOR => {
@@ -669,7 +675,11 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
 pub(crate) fn due_len(due: &Due) -> usize {
     let what = match &due.what {
         DueKind::Hold(_) => 12,
-        DueKind::Id(_) | DueKind::Parts(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => 16,
+        DueKind::Id(_)
+        | DueKind::Parts(_)
+        | DueKind::HiddenParts(_)
+        | DueKind::Refusal(_)
+        | DueKind::Tombstone(_) => 16,
         DueKind::Age | DueKind::Import => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::Deleted(consumer) | DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,

@@ -93,4 +93,6 @@ pub enum DueKind {
     Upload(UserId, FileId),
     /// Forget that this webhook has to deliver the deletion of the life. It may be swept early. Needs format 6.
     Deleted(ConsumerId),
+    /// Rewrite some [hidden parts](crate::hidden_parts) of this stream. Needs format 6.
+    HiddenParts(MessageId),
 }

@@ -15,7 +15,7 @@ use crate::keys::Relation;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::row::{V1, decode_edits};
+use crate::row::{Removal, V1, decode_edits};
 use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Rules, Sender, Target, TargetError, keys};
 
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
@@ -166,7 +166,7 @@ impl OpenRoom {
     }
 
     /// Removes the content of every item that has `id` among its [covering ids](Attributes::covering_ids). The indexes only say where
-    /// to look. Returns how many items lost their content.
+    /// to look. Returns how many items lost their content, or were [hidden](crate::hidden_parts).
     pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
         let kept = self.kept_offset(run, id)?;
         let edits = if sabotage::is(Bug::EditNotRedacted) { Vec::new() } else { self.edits(run, id)? };
@@ -174,10 +174,13 @@ impl OpenRoom {
             self.put_edits(run, id, &[]);
         }
         let mut count = 0;
-        for offset in kept.into_iter().chain(edits).chain(self.parts_to_redact(run, id)?) {
+        let takes_steps = run.rules >= Rules::Format6;
+        let parts = if takes_steps { Vec::new() } else { self.parts_to_redact(run, id)? };
+        for offset in kept.into_iter().chain(edits).chain(parts) {
             let item = self.item(run, offset)?;
             let attributes = item.payload.attributes().unwrap_or_default();
-            if !item.has_content() || !attributes.covering_ids(item.id).any(|covering| covering == id) {
+            let is_covered = attributes.covering_ids(item.id).any(|covering| covering == id);
+            if !item.has_content() || !is_covered || self.awaits_redaction(run, &item)? {
                 continue;
             }
             if Some(offset) == kept {
@@ -190,6 +193,9 @@ impl OpenRoom {
             self.remove_files(run, offset, &attributes)?;
             self.log.redact(&mut run.writes, &mut self.row, item);
             (self.changed, count) = (true, count + 1);
+        }
+        if takes_steps {
+            count += self.hide_parts(run, id, Removal::Redaction)?;
         }
         Ok(count)
     }

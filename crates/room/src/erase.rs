@@ -43,7 +43,8 @@ impl<R: Rows> Applier<'_, R> {
 
         let mut messages = 0;
         let mut offsets = offsets.iter();
-        while !run.is_spent()
+        let takes_steps = run.rules >= Rules::Format6;
+        while !(run.is_spent() || (takes_steps && run.has_done_step()))
             && let Some(offset) = offsets.next()
         {
             if (room.row.first..next).contains(offset) {

@@ -47,7 +47,7 @@
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
 //!                             10 │ publish id (16)                 12 │ tombstone id (16)             14 │ user, 00
-//!                             15 │ user, 00 │ file id (16)    20 │ consumer, 00
+//!                             15 │ user, 00 │ file id (16)    20 │ consumer, 00       13, 21 │ message id (16)
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!

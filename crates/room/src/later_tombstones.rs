@@ -104,7 +104,10 @@ impl LaterTombstones {
                 shard.add_timer(life, redaction_timer_id(id), event(id, &sender))?;
             }
             let redaction = Attributes::of_target(ItemKind::Redaction, id);
-            change_room(shard, life, |room, run, stamp| room.repeat_redaction(run, &redaction, id, stamp))
+            change_room(shard, life, |room, run, stamp| {
+                room.repeat_redaction(run, &redaction, id, stamp)?;
+                room.rewrite_all_hidden_parts(run, id)
+            })
         })?;
         for_each_row(shard.rows, Table::Grant.of_life(life), |key, _| {
             let user = keys::read_user_key(key)?;

@@ -42,6 +42,7 @@ mod erase;
 mod files;
 pub mod garbage;
 mod grants;
+pub mod hidden_parts;
 mod holds;
 pub mod later_tombstones;
 pub mod lineage;

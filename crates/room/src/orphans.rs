@@ -67,6 +67,7 @@ impl DueKind {
             Self::Hold(_)
             | Self::Id(_)
             | Self::Parts(_)
+            | Self::HiddenParts(_)
             | Self::Age
             | Self::Import
             | Self::Timers(_)

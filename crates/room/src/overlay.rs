@@ -47,6 +47,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) meter: Meter,
     /// Whether the entry has given the outbox a notice.
     pub(crate) has_noticed: bool,
+    /// See [`Applier::has_hidden_parts`](crate::Applier::has_hidden_parts).
+    pub(crate) has_hidden_parts: bool,
     /// What the run put into the due and tell tables, with the length of its value, or took out of them.
     dues: HashMap<Due, Option<usize>>,
     /// Rows that the run has met through [`Run::get`], [`Run::put`] and [`Run::delete`].
@@ -92,6 +94,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
             meter: Meter::default(),
             dues: HashMap::new(),
             has_noticed: false,
+            has_hidden_parts: false,
             met: HashMap::new(),
             discarded: Vec::new(),
             parked: HashMap::new(),

@@ -362,8 +362,8 @@ pub fn holds<R: Rows>(
 
 /// What is due within these times, the oldest first, at most `limit`. Not what apps have told: see [`tells`].
 ///
-/// Entries add nothing that is due before their own stamp, and stamps do not go back. A reader that found nothing up to a
-/// time need not look there again: a store may be slow to pass what was deleted there.
+/// Entries add nothing that is due before their own stamp, except for [hidden parts](crate::hidden_parts), and stamps do not go back.
+/// A reader that found nothing up to a time need not look there again: a store may be slow to pass what was deleted there.
 ///
 /// # Errors
 /// The rows could not be read.

@@ -136,7 +136,7 @@ impl OpenRoom {
         RelationCounts::decode(&key, run.get(&key)?)
     }
 
-    /// The retained parts of a stream, the newest first, which the caller must redact. From format 5 on, none are returned again
+    /// The retained parts of a stream, the newest first, which the caller must redact before format 6. In format 5, none are returned again
     /// until the stream gets another part.
     pub(crate) fn parts_to_redact<R: Rows>(
         &self,
@@ -168,10 +168,20 @@ impl OpenRoom {
         let mut offset = counts.last_part;
         for _ in 0..counts.parts {
             parts.push(offset);
-            let key = keys::related(self.life, stream, Relation::Part, offset);
-            let value = run.get(&key)?.ok_or_else(|| RowsError::missing(&key))?;
-            offset = read_v1(&key, &value, |row| row.offset())?;
+            offset = self.previous_part(run, stream, offset)?;
         }
         Ok(parts)
+    }
+
+    /// The offset of the part before a retained one. It is below the room's first offset if no such part is retained.
+    pub(crate) fn previous_part<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        stream: MessageId,
+        part: Offset,
+    ) -> Result<Offset, RowsError> {
+        let key = keys::related(self.life, stream, Relation::Part, part);
+        let value = run.get(&key)?.ok_or_else(|| RowsError::missing(&key))?;
+        read_v1(&key, &value, |row| row.offset())
     }
 }

@@ -172,6 +172,7 @@ impl OpenRoom {
             self.changed = true;
             let attributes = oldest.payload.attributes();
             if let Some(attributes) = &attributes {
+                self.redact_before_trim(run, &oldest)?;
                 self.unindex(run, offset, attributes)?;
                 self.unrelate(run, &oldest)?;
                 self.remove_files(run, offset, attributes)?;

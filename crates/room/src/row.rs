@@ -31,8 +31,8 @@ pub(crate) use grant::{put_start, read_start, version_for};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
 pub(crate) use reactions::{RankRow, ReactionKind, TalliedRow, decode_totals_start};
-pub(crate) use relations::RelationCounts;
 pub use relations::RelationIndex;
+pub(crate) use relations::{HiddenParts, RelationCounts, Removal};
 pub use room::{NameRow, RoomRow, Tallies};
 pub use share::{CountRow, ShareRow};
 

@@ -138,6 +138,11 @@ fn carry_out<R: Rows>(
             return Ok((released, None));
         }
         DueKind::Parts(stream) => room.remove_parts(run, *stream, now)?,
+        DueKind::HiddenParts(stream) => {
+            run.delete_due(due.clone());
+            room.rewrite_hidden_parts(run, *stream)?;
+            return Ok((0, None));
+        }
         DueKind::Restriction(user) => {
             run.delete_due(due.clone());
             return Ok((0, room.expire_restriction(run, user, now)?));

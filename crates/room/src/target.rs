@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, UserId, Via};
 
+use crate::hidden_parts::mask;
 use crate::message_log::{IdState, MessageLog};
 use crate::read::room_row;
 use crate::row::decode_edits;
@@ -35,7 +36,11 @@ impl Target {
     /// The rows could not be read.
     pub fn read<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Self, RowsError> {
         let Some(room) = room_row(rows, life)? else { return Ok(Self::Unknown) };
-        Self::find(rows, &MessageLog::new(life), room.first, id, |key| rows.get(key))
+        let mut target = Self::find(rows, &MessageLog::new(life), room.first, id, |key| rows.get(key))?;
+        if let Self::Kept(item) = &mut target {
+            mask(rows, life, [item])?;
+        }
+        Ok(target)
     }
 
     /// The user who wrote it, if that is known. An app's message has none.

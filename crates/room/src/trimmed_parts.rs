@@ -12,7 +12,7 @@ use crate::orphans::Page;
 use crate::overlay::Run;
 use crate::read::{self, Related};
 use crate::retention::after;
-use crate::row::RelationCounts;
+use crate::row::{RelationCounts, Removal};
 use crate::scan::{Order, collect};
 use crate::{Due, DueKind, Item, PARTS_MAX, Rows, RowsError, Rules, Table};
 
@@ -68,6 +68,10 @@ impl OpenRoom {
     ) -> Result<(), RowsError> {
         if self.kept_offset(run, stream)?.is_some() {
             return Ok(());
+        }
+        if run.rules >= Rules::Format6 {
+            self.hide_parts(run, stream, Removal::Retention)?;
+            return self.trim_leading_parts_soon(run, now);
         }
         for offset in self.parts(run, stream)? {
             let part = self.item(run, offset)?;

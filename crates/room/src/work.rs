@@ -1,6 +1,6 @@
 //! Counts the work of applying commands, and bounds that of one entry.
 //!
-//! A small command can cause much work: a redaction rewrites a whole stream, and a publish trims a thousand messages. Work is counted in
+//! A small command can cause much work: a redaction rewrites a hundred edits, and a publish trims a thousand messages. Work is counted in
 //! **units**: one for each stored item, and one for each [`UNIT_BYTES`] of them.
 //!
 //! From format 5 on, the count decides what an entry does. So it includes the items that the run has in memory, and does not depend on
@@ -24,6 +24,8 @@ const FREE_UNITS_PER_MESSAGE: u64 = 4;
 /// A command that can leave work for later stops after this much.
 const COMMAND_UNITS_MAX: u64 = 8_192;
 const COMMAND_BYTES_MAX: u64 = 8 << 20;
+/// From format 6 on, a command removes content in steps of this much, which is about 128 items.
+const STEP_UNITS: u64 = 256;
 /// A sender's further commands in an entry are deferred after this much extra work.
 const SENDER_UNITS_MAX: u64 = 1_024;
 /// All further commands are deferred after the work of this many such senders.
@@ -77,6 +79,11 @@ impl<R: Rows> Run<'_, R> {
     /// Whether the command must leave the rest of its work for later.
     pub(crate) fn is_spent(&self) -> bool {
         self.rules >= Rules::Format5 && self.meter.is_spent()
+    }
+
+    /// Whether the command must leave further content for a later one to remove.
+    pub(crate) fn has_done_step(&self) -> bool {
+        self.meter.units() >= STEP_UNITS
     }
 
     /// Whether the command has read much, and from more than one hold.

@@ -97,6 +97,7 @@ impl ShardMachine {
             ranges.extend(discarded);
             replies.push(Reply::value(outcomes));
         }
+        let has_hidden_parts = applier.has_hidden_parts();
         let mut writes = applier.into_writes();
         if let Some(time) = time {
             writes.push(put_stamp(time));
@@ -110,7 +111,7 @@ impl ShardMachine {
             };
             writes.extend(mark_for_scrub(rows, at, extent)?);
         }
-        Ok(Applied { writes, replies, effects, time })
+        Ok(Applied { writes, replies, effects, time, has_hidden_parts })
     }
 }
 
@@ -124,6 +125,7 @@ struct Applied {
     replies: Vec<Reply>,
     effects: Vec<Effect>,
     time: Option<Timestamp>,
+    has_hidden_parts: bool,
 }
 
 impl Machine for ShardMachine {
@@ -137,7 +139,8 @@ impl Machine for ShardMachine {
 
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError> {
         let begun = Instant::now();
-        let Applied { writes, replies, effects, time } = self.run(&self.id_filter.over(store), entries)?;
+        let Applied { writes, replies, effects, time, has_hidden_parts } =
+            self.run(&self.id_filter.over(store), entries)?;
         self.apply_times.observe(begun.elapsed());
         self.id_filter.wrote(&writes);
         if let Some(time) = time {
@@ -147,6 +150,9 @@ impl Machine for ShardMachine {
         let (shard, stamps, observer) = (self.shard, self.stamps.clone(), self.observer.clone());
         let traffic = self.traffic.clone();
         let after = move || {
+            if has_hidden_parts {
+                traffic.hidden_parts.notify_waiters();
+            }
             if effects.iter().any(|effect| matches!(effect, Effect::Deleted { .. })) {
                 traffic.deletions.fetch_add(1, Ordering::Release);
             }

@@ -1,12 +1,13 @@
 //! Sweeps the [orphans](roomkeeper_room::orphans) of deleted rooms. An owner searches its shard once for those that earlier owners and
-//! releases have left, and again after deletions. It also searches once for the [parts of trimmed streams](trimmed_parts).
+//! releases have left, and again after deletions. It also searches once for the [parts of trimmed streams](trimmed_parts), and
+//! sweeps [hidden parts](hidden_parts) as soon as there are any.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
-use roomkeeper_room::{Command, RowsError, Table, orphans, trimmed_parts};
+use futures::future::{join_all, join3};
+use roomkeeper_room::{Command, RowsError, Table, hidden_parts, orphans, trimmed_parts};
 use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ShardCount;
 use tokio::sync::oneshot;
@@ -37,12 +38,32 @@ enum Error {
 enum Sought {
     Orphans(Table),
     Parts,
+    HiddenParts,
 }
 
 /// Works until the ownership ends. Each table has its own search, so that millions of other dues do not hold up the timers.
 pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: ShardCount) {
     let tables = join_all(orphans::tables().map(|table| watch(&ownership, &traffic, table, shards)));
-    join(tables, search_parts(&ownership, shards)).await;
+    join3(tables, search_parts(&ownership, shards), sweep_hidden_parts(&ownership, &traffic, shards)).await;
+}
+
+/// Each search takes one step for each stream, so no redaction waits for another to end. A step that leaves parts causes the next search.
+async fn sweep_hidden_parts(ownership: &Ownership, traffic: &Traffic, shards: ShardCount) {
+    loop {
+        // Created first, so that it also hears of the runs during the search.
+        let hidden = traffic.hidden_parts.notified();
+        let waited = match search(ownership, Sought::HiddenParts, shards).await {
+            Ok(()) => while_owned(ownership, hidden).await,
+            Err(_) if ownership.has_ended() => return,
+            Err(error) => {
+                tracing::warn!(shard = %ownership.shard(), %error, "cannot rewrite the parts of removed streams, will retry");
+                while_owned(ownership, shared_tick(POLL)).await
+            }
+        };
+        if waited.is_err() {
+            return;
+        }
+    }
 }
 
 async fn search_parts(ownership: &Ownership, shards: ShardCount) {
@@ -87,6 +108,7 @@ async fn search(ownership: &Ownership, sought: Sought, shards: ShardCount) -> Re
             let page = match sought {
                 Sought::Orphans(table) => orphans::page(&rows, table, &from, PAGE_BYTES),
                 Sought::Parts => trimmed_parts::page(&rows, &from),
+                Sought::HiddenParts => hidden_parts::page(&rows, &from),
             };
             page.map(|page| (page, began.elapsed()))
         });
@@ -98,8 +120,14 @@ async fn search(ownership: &Ownership, sought: Sought, shards: ShardCount) -> Re
             while_owned(ownership, ownership.submit(Command::Sweep(page.orphans), done)).await?;
             outcome.await.unwrap_or(Err(SubmitError::NotProposed))?;
         }
-        let pause = PAUSE_MAX.min(took * PAUSE_FACTOR * shards.get());
-        while_owned(ownership, tokio::time::sleep(pause)).await?;
+        match sought {
+            Sought::Orphans(_) | Sought::Parts => {
+                let pause = PAUSE_MAX.min(took * PAUSE_FACTOR * shards.get());
+                while_owned(ownership, tokio::time::sleep(pause)).await?;
+            }
+            // Its page is one seek, and the batcher paces its steps.
+            Sought::HiddenParts => {}
+        }
         next = page.next;
     }
     Ok(())

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_room::{Command, Due, DueKind, Rows, RowsError, read};
+use roomkeeper_room::{Command, Due, DueKind, Rows, RowsError, hidden_parts, read};
 use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
@@ -37,7 +37,8 @@ const FOREVER: Timestamp = Timestamp(u64::MAX);
 
 /// Sweeps until the ownership ends.
 pub(crate) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
-    let mut scan = Scan::default();
+    // `orphans.rs` sweeps the hidden parts, so that other dues do not wait behind them.
+    let mut scan = Scan { from: Timestamp(hidden_parts::DUE_TIME.millis() + 1), ..Scan::default() };
     let mut new_holds = NewHolds::default();
     let mut course = Course::new(Instant::now(), stamps.next());
     loop {

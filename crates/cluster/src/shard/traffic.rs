@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_room::Effect;
+use tokio::sync::Notify;
 
 /// Time constant of the load averages.
 pub(crate) const MEMORY: Duration = Duration::from_secs(10);
@@ -15,6 +16,8 @@ pub(crate) struct Traffic {
     pub(crate) bytes: AtomicU64,
     /// Runs that deleted a room. Each is counted once its rows are written.
     pub(crate) deletions: AtomicU64,
+    /// Wakes its waiters once the rows of a run that has left hidden parts are written.
+    pub(crate) hidden_parts: Notify,
 }
 
 impl Traffic {

@@ -28,6 +28,7 @@ pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
 
 use crate::hash::Digest;
+use crate::hidden_parts::mask;
 use crate::row::RoomRow;
 use crate::scan::{Budget, Order, scan_while};
 use crate::write_buffer::WriteBuffer;
@@ -124,10 +125,12 @@ impl MessageLog {
             items.extend(fits.then_some(item));
             fits && items.len() < limit
         })?;
+        mask(rows, life, &mut items)?;
         Ok(items)
     }
 
     /// Visits stored messages while `visit` returns true. The range must lie within the room's `first..next`; a gap is an error.
+    /// A caller that shows parts must [`mask`] them.
     pub(crate) fn scan<R: Rows>(
         rows: &R,
         life: LifeId,
@@ -160,7 +163,7 @@ impl MessageLog {
         }
     }
 
-    /// A message that is not trimmed.
+    /// A message that is not trimmed. A caller that shows a part must [`mask`] it.
     pub(crate) fn item<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Item, RowsError> {
         if let Some(item) = self.redacted.get(&offset).or_else(|| self.appended_item(offset)) {
             return Ok(item.clone());
@@ -172,16 +175,21 @@ impl MessageLog {
     /// Rewrites a message without its content. Its id keeps only who sent it, so that any retry is a duplicate. The room's hash and
     /// tree stay.
     pub(crate) fn redact(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, item: Item) {
+        self.redact_id(writes, &item);
+        self.remove_content(writes, room, item);
+    }
+
+    /// Redacts only the id of a message.
+    pub(crate) fn redact_id(&mut self, writes: &mut WriteBuffer, item: &Item) {
         let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
         self.put_id(
             writes,
             item.id,
             KnownId { digest: Digest::of_redacted((&item.from, item.via)), state, answer: None },
         );
-        self.remove_content(writes, room, item);
     }
 
-    /// The same, but the id stays as it is.
+    /// Rewrites a message without its content, and leaves its id as it is.
     pub(crate) fn remove_content(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, mut item: Item) {
         let former = item.payload.bytes.len() as u64;
         item.payload = item.payload.without_content(true);

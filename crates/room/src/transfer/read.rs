@@ -6,9 +6,11 @@ use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ConsumerId, GrantStart, LifeId, Offset, Origin, RoomName, Via};
 
 use super::{FileRecords, Header, Record};
+use crate::hash::Digest;
+use crate::hidden_parts::mask;
 use crate::keys::{self, LIFE_END};
 use crate::lineage::LineageRow;
-use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
+use crate::message_log::{IdState, KnownId, MessageLog, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{
     self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row, decode_meta, decode_restriction,
@@ -32,6 +34,8 @@ pub struct Records {
     owes_description: bool,
     /// The files of the last message, while some are still to come.
     files: Option<FileRecords>,
+    /// Whether the messages so far include parts that a redaction has hidden.
+    has_hidden_parts: bool,
 }
 
 impl Records {
@@ -60,7 +64,15 @@ impl Records {
         }
         ranges.retain(|(from, to)| from < to);
         let owes_description = room.conversation.has_meta || room.conversation.receipts;
-        Ok(Some(Self { life, room, ranges, messages: 0, owes_description, files: None }))
+        Ok(Some(Self {
+            life,
+            room,
+            ranges,
+            messages: 0,
+            owes_description,
+            files: None,
+            has_hidden_parts: false,
+        }))
     }
 
     /// The room's header.
@@ -166,7 +178,33 @@ impl Records {
             records.extend(self.record(key, &Bytes::copy_from_slice(value))?);
             Ok(true)
         })?;
+        self.mask_hidden_parts(rows, &mut records)?;
         Ok(Some(records))
+    }
+
+    /// Exports [hidden parts](crate::hidden_parts) and their ids as they will be stored.
+    fn mask_hidden_parts<R: Rows>(&mut self, rows: &R, records: &mut [Record]) -> Result<(), RowsError> {
+        let items = records
+            .iter_mut()
+            .filter_map(|record| if let Record::Message(item) = record { Some(item) } else { None });
+        self.has_hidden_parts |= mask(rows, self.life, items)?;
+        if !self.has_hidden_parts {
+            return Ok(());
+        }
+        let log = MessageLog::new(self.life);
+        for record in records {
+            if let Record::Id(_, known) = record
+                && let IdState::Stored { offset, .. } = known.state
+                && offset >= self.room.first
+            {
+                let mut item = log.item(rows, offset)?;
+                if mask(rows, self.life, [&mut item])? {
+                    known.digest = Digest::of_redacted((&item.from, item.via));
+                    known.answer = None;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn description<R: Rows>(&self, rows: &R) -> Result<Record, RowsError> {

@@ -230,7 +230,7 @@ fn publishes() -> Vec<Case> {
         case("redact", "of the largest stream", async |eve| {
             json!({ "room": "a", "messages": [{ "id": uuid(), "ref": eve.largest_stream().await }] })
         })
-        .at_most(8_220, 256),
+        .at_most(300, 256),
         case("redact", "of a long stream, again", async |eve| {
             let stream = eve.stream(4_096, 1).await;
             let redact = || json!({ "room": "a", "messages": [{ "id": uuid(), "ref": stream }] });

@@ -4,6 +4,7 @@ mod conversations;
 mod edits;
 mod files;
 mod grants;
+mod hidden_parts;
 mod lives;
 mod mentions;
 mod pages;

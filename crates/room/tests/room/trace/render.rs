@@ -170,6 +170,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Tombstone(_) => "tombstone".to_owned(),
         DueKind::Restriction(user) => format!("restriction-{user}"),
         DueKind::Upload(user, id) => format!("upload-{user}-{id}"),
+        DueKind::HiddenParts(_) => "hidden-parts".to_owned(),
         DueKind::Parts(_) => "parts".to_owned(),
         DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),

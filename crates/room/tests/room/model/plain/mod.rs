@@ -270,6 +270,7 @@ impl Model {
             | DueKind::Grants(_)
             | DueKind::Refusal(_)
             | DueKind::Parts(_)
+            | DueKind::HiddenParts(_)
             | DueKind::Restriction(_)
             | DueKind::Upload(..)
             | DueKind::Tombstone(_)

@@ -1,0 +1,165 @@
+//! Removes the content of a stream's parts in short steps, from format 6 on.
+//!
+//! The command that redacts a stream rewrites only its newest parts. The others are **hidden**: their rows still have content, but
+//! [reads](mask) and exports show them as they will be stored. A due makes the shard's owner sweep them, one step at a time. Both are
+//! rows, so the work continues after a failover or a restore. The [parts of trimmed streams](crate::trimmed_parts) go the same way.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use roomkeeper_types::{LifeId, MessageId, Timestamp};
+
+use crate::garbage::single;
+use crate::message_log::keys as log_keys;
+use crate::open::OpenRoom;
+use crate::orphans::Page;
+use crate::overlay::Run;
+use crate::row::{HiddenParts, RelationCounts, Removal};
+use crate::scan::{Order, collect};
+use crate::{Due, DueKind, Item, Rows, RowsError, Table, keys};
+
+/// The time of these dues. It is not the entry's, because a wrong clock must not postpone a redaction.
+pub const DUE_TIME: Timestamp = Timestamp(0);
+
+impl OpenRoom {
+    /// Hides all parts of a stream, and takes the first step. Returns how many it has rewritten or left hidden.
+    pub(crate) fn hide_parts<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        stream: MessageId,
+        cause: Removal,
+    ) -> Result<u64, RowsError> {
+        let mut counts = self.relation_counts(run, stream)?;
+        // No part has arrived since the stream was redacted.
+        if counts.parts == 0 || counts.part_bytes == 0 {
+            return Ok(0);
+        }
+        if cause == Removal::Redaction {
+            counts.part_bytes = 0;
+        }
+        let cause = counts.hidden.map_or(cause, |earlier| earlier.cause.max(cause));
+        counts.hidden = Some(HiddenParts { newest: counts.last_part, cause });
+        run.put(keys::relation_counts(self.life, stream), counts.encode());
+        let already_empty = self.rewrite_hidden_parts(run, stream)?;
+        Ok(counts.parts.saturating_sub(already_empty))
+    }
+
+    /// Rewrites hidden parts, the newest first, until the command has done its step. Keeps a due for as long as some are left.
+    /// Returns how many parts it found without content.
+    pub(crate) fn rewrite_hidden_parts<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        stream: MessageId,
+    ) -> Result<u64, RowsError> {
+        let mut counts = self.relation_counts(run, stream)?;
+        let Some(HiddenParts { mut newest, cause }) = counts.hidden else { return Ok(0) };
+        let mut already_empty = 0;
+        while newest >= self.row.first && !run.has_done_step() {
+            let part = self.item(run, newest)?;
+            match cause {
+                _ if !part.has_content() => already_empty += 1,
+                Removal::Retention => self.log.remove_content(&mut run.writes, &mut self.row, part),
+                Removal::Redaction => {
+                    self.log.redact(&mut run.writes, &mut self.row, part);
+                    run.discarded.push(single(&log_keys::message(self.life, newest)));
+                }
+            }
+            self.changed = true;
+            run.meter.count(1, 0)?;
+            newest = self.previous_part(run, stream, newest)?;
+        }
+        counts.hidden = (newest >= self.row.first).then_some(HiddenParts { newest, cause });
+        run.put(keys::relation_counts(self.life, stream), counts.encode());
+        let due = Due { time: DUE_TIME, life: self.life, what: DueKind::HiddenParts(stream) };
+        if counts.hidden.is_some() {
+            run.put_due(due);
+            run.has_hidden_parts = true;
+        } else if run.due(&due)?.is_some() {
+            run.delete_due(due);
+        }
+        Ok(already_empty)
+    }
+
+    /// Takes all remaining steps at once. Only for a shard that does not run.
+    pub(crate) fn rewrite_all_hidden_parts<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        stream: MessageId,
+    ) -> Result<(), RowsError> {
+        while self.relation_counts(run, stream)?.hidden.is_some() {
+            run.meter.begin_command();
+            self.rewrite_hidden_parts(run, stream)?;
+        }
+        Ok(())
+    }
+
+    /// Whether an item is a part that a redaction has hidden.
+    pub(crate) fn awaits_redaction<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        item: &Item,
+    ) -> Result<bool, RowsError> {
+        let Some(stream) = stream_of(item) else { return Ok(false) };
+        Ok(self.relation_counts(run, stream)?.removal_of(item.offset) == Some(Removal::Redaction))
+    }
+
+    /// Completes the redaction of a hidden part that is being trimmed. Its id outlives it, with a digest and the app's answer.
+    pub(crate) fn redact_before_trim<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        item: &Item,
+    ) -> Result<(), RowsError> {
+        if self.awaits_redaction(run, item)? {
+            self.log.redact_id(&mut run.writes, item);
+            run.discarded.push(single(&log_keys::message(self.life, item.offset)));
+            run.discarded.push(single(&log_keys::id(self.life, item.id)));
+        }
+        Ok(())
+    }
+}
+
+/// The stream of a part that has content.
+fn stream_of(item: &Item) -> Option<MessageId> {
+    item.payload.attributes().filter(|it| it.is_part() && !it.is_redacted)?.reference
+}
+
+/// Removes the content of the hidden parts among some stored items, and returns whether a redaction has hidden any. Reads one row for
+/// each stream, from the view that the items come from.
+///
+/// Pages and searches do not need this, because they reach parts only through a message that is neither redacted nor trimmed.
+pub(crate) fn mask<'i, R: Rows>(
+    rows: &R,
+    life: LifeId,
+    items: impl IntoIterator<Item = &'i mut Item>,
+) -> Result<bool, RowsError> {
+    let mut streams: BTreeMap<MessageId, RelationCounts> = BTreeMap::new();
+    let mut has_redacted = false;
+    for item in items {
+        let Some(stream) = stream_of(item) else { continue };
+        let counts = match streams.entry(stream) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(entry) => {
+                let key = keys::relation_counts(life, stream);
+                *entry.insert(RelationCounts::decode(&key, rows.get(&key)?)?)
+            }
+        };
+        if let Some(cause) = counts.removal_of(item.offset) {
+            item.payload = item.payload.without_content(true);
+            has_redacted |= cause == Removal::Redaction;
+        }
+    }
+    Ok(has_redacted)
+}
+
+/// Finds the next stream with hidden parts, beginning at the key `from`. A search begins at the empty key.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn page<R: Rows>(rows: &R, from: &[u8]) -> Result<Page, RowsError> {
+    let (start, end) = keys::due_range(Table::Due, DUE_TIME..=DUE_TIME);
+    let range = (start.max(from.to_vec()), end);
+    let mut dues = collect(rows, range, Order::Forward, 2, |key, _| keys::read_due_key(key).map(Some))?;
+    let next = dues.get(1).map(keys::due);
+    dues.truncate(1);
+    Ok(Page { orphans: dues, next })
+}
