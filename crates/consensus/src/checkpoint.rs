@@ -10,8 +10,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use roomkeeper_storage::LogEngine;
+use roomkeeper_timing::shared_tick;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::registry::{Local, Registry};
 use crate::{LogRoom, disk_threads};
@@ -41,7 +42,7 @@ pub(crate) async fn run(
         let mut busy_until = Instant::now();
         let mut used = 0.0;
         loop {
-            sleep(pause).await;
+            shared_tick(pause).await;
             let before = std::mem::replace(&mut used, logs.memtable_use());
             // Any fall is a new memtable.
             if used < before || used - before > BUSY_GROWTH * pause.as_secs_f64() {

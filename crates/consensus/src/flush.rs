@@ -14,6 +14,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::LogEngine;
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LogIndex, LogPosition, ReplicaId};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -80,7 +81,7 @@ pub(crate) async fn run(
     let mut reclaimed = Instant::now();
     loop {
         tokio::select! {
-            () = tokio::time::sleep(INTERVAL) => {}
+            () = shared_tick(INTERVAL) => {}
             // A closed channel means that the node is gone: stop too.
             _ = stop.wait_for(|stop| *stop) => return,
         }

@@ -20,6 +20,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use roomkeeper_storage::{read_checked, write_checked};
 use roomkeeper_telemetry::Job;
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -79,7 +80,7 @@ impl Consensus {
                 Progress::default()
             });
             loop {
-                tokio::time::sleep(TICK).await;
+                shared_tick(TICK).await;
                 let now_ms = now().millis();
                 // A clock that was set back must not postpone the round indefinitely.
                 let is_due = u128::from(now_ms.abs_diff(progress.began_ms)) >= interval.as_millis();

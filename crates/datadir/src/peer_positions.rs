@@ -97,6 +97,12 @@ impl Memory {
         };
         write_checked(&self.path, &bytes).inspect_err(|_| self.known.lock().changed = true)
     }
+
+    /// Whether there is anything to save.
+    #[must_use]
+    pub fn has_changed(&self) -> bool {
+        self.known.lock().changed
+    }
 }
 
 fn set_aside(

@@ -6,8 +6,11 @@
 
 use std::time::Duration;
 
-/// How long the thread sleeps each time.
-pub(crate) const SLEEP: Duration = Duration::from_millis(20);
+/// How long the thread sleeps while it wakes on time. Its wake-ups must not keep their phase within a CPU limit's period.
+const CALM_SLEEP: Duration = Duration::from_millis(70);
+/// After a delay of this length, the thread takes [`SHORT_SLEEPS`] sleeps of this length, which miss less of each pause.
+const SHORT_SLEEP: Duration = Duration::from_millis(20);
+const SHORT_SLEEPS: u32 = 15;
 /// Delays fade from memory with this time constant.
 const MEMORY: Duration = Duration::from_secs(2);
 /// Longer delays count as this one, so that a single pause is no lack of CPU. Others notice it as silence.
@@ -21,13 +24,21 @@ const THROTTLED_UNTIL: f64 = 0.25;
 pub(crate) struct Starvation {
     lost: f64,
     throttled: bool,
+    short_sleeps_left: u32,
 }
 
 impl Starvation {
-    /// The thread woke from a [`SLEEP`] after `passed`. Returns whether the node is throttled.
+    pub(crate) fn next_sleep(&self) -> Duration {
+        if self.short_sleeps_left > 0 { SHORT_SLEEP } else { CALM_SLEEP }
+    }
+
+    /// The thread woke from that sleep after `passed`. Returns whether the node is throttled.
     pub(crate) fn woke(&mut self, passed: Duration) -> bool {
-        let passed = passed.max(SLEEP);
-        let delay = (passed - SLEEP).min(DELAY_MAX);
+        let planned = self.next_sleep();
+        let passed = passed.max(planned);
+        let delay = (passed - planned).min(DELAY_MAX);
+        self.short_sleeps_left =
+            if delay >= SHORT_SLEEP { SHORT_SLEEPS } else { self.short_sleeps_left.saturating_sub(1) };
         let weight = 1.0 - (-passed.div_duration_f64(MEMORY)).exp();
         self.lost += (delay.div_duration_f64(passed) - self.lost) * weight;
         self.throttled = self.lost >= if self.throttled { THROTTLED_UNTIL } else { THROTTLED_FROM };
@@ -44,7 +55,7 @@ mod tests {
     fn changes(pace: &mut Starvation, seconds: u64, (run, pause): (u64, u64)) -> Option<u64> {
         let (mut now, mut changed) = (0, None);
         while now < seconds * 1_000 {
-            let due = now + SLEEP.as_millis() as u64;
+            let due = now + pace.next_sleep().as_millis() as u64;
             let in_cycle = due % (run + pause);
             let woken = if in_cycle < run { due } else { due - in_cycle + run + pause };
             let before = pace.throttled;
@@ -63,6 +74,7 @@ mod tests {
             let noticed = changes(&mut pace, 10, cycle).unwrap();
             assert!(pace.throttled && noticed < 4_000, "{cycle:?}: after {noticed} ms");
             let forgotten = changes(&mut pace, 10, (1_000, 0)).unwrap();
+            assert_eq!(pace.next_sleep(), CALM_SLEEP);
             assert!(
                 !pace.throttled && (1_000..4_000).contains(&forgotten),
                 "{cycle:?}: after {forgotten} ms"

@@ -27,14 +27,19 @@ use roomkeeper_detector::Pings;
 use roomkeeper_platform::DiskSpace;
 use roomkeeper_storage::{Ballast, StorageBudget, open_files};
 use roomkeeper_telemetry::{Event, EventKind, Events};
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::config::Tuning;
 
-/// How often the disk is asked.
+/// How often the disk is asked when it is close to a reserve, and how often otherwise.
 const INTERVAL: Duration = Duration::from_millis(100);
+const ROOMY_INTERVAL: Duration = Duration::from_secs(1);
+/// More bytes and files than a node uses up within the longer interval.
+const ROOMY_BYTES: u64 = 2 << 30;
+const ROOMY_FILES: u64 = 1_024;
 /// Before Linux 6.2 and on macOS, counting the open files lists them all. The next count waits this many times as long as the last one took.
 const COUNT_PAUSE_FACTOR: u32 = 200;
 const COUNT_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -175,7 +180,7 @@ pub(crate) struct SpaceWatch {
 /// Watches the disk until the node stops.
 pub(crate) async fn watch_space(watch: SpaceWatch) {
     let watch = Arc::new(watch);
-    let mut files = None;
+    let mut files: Option<FileCount> = None;
     loop {
         let looking = watch.clone();
         let observe = move || {
@@ -187,7 +192,10 @@ pub(crate) async fn watch_space(watch: SpaceWatch) {
             Ok(Err(error)) => tracing::warn!(%error, "cannot tell how much of the disk is free"),
             Err(error) => tracing::error!(%error, "the disk check failed"),
         }
-        tokio::time::sleep(INTERVAL).await;
+        let DiskUsage { free, reserve, .. } = watch.space.usage();
+        let is_roomy = free.saturating_sub(reserve) >= ROOMY_BYTES
+            && files.is_some_and(|files| files.left >= ROOMY_FILES);
+        shared_tick(if is_roomy { ROOMY_INTERVAL } else { INTERVAL }).await;
     }
 }
 

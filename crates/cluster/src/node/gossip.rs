@@ -8,13 +8,14 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join3;
 use futures::stream::FuturesUnordered;
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::NodeId;
 
 use crate::error::StartError;
 use crate::node::Shared;
 use crate::peer::message::{Answer, Request};
 
-/// Digests are at least this far apart, however many nodes there are.
+/// The shortest period of digests, however many nodes there are.
 const STEP_MIN: Duration = Duration::from_millis(30);
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -28,7 +29,7 @@ pub(crate) async fn gossip(shared: Arc<Shared>) {
         let others = shared.meta.other_nodes();
         let rounds = u32::try_from(others.len().max(1)).unwrap_or(u32::MAX);
         let step = (shared.tuning.gossip_interval / rounds).max(STEP_MIN);
-        let pause = tokio::time::sleep(step);
+        let pause = shared_tick(step);
         tokio::pin!(pause);
         loop {
             tokio::select! {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_meta::{Format, Override};
 use roomkeeper_planner::{Disk, Load, Report};
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{ReplicaId, ShardId};
 use tokio::time::Instant;
 
@@ -20,17 +21,15 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Measures this node's load until it stops.
 pub(crate) async fn measure_load(shared: Arc<Shared>) {
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut meter = Meter::default();
     loop {
-        ticks.tick().await;
         let disk = measure_disk(&shared).await;
         let clients = shared.loads.own_clients.lock().filter(|_| shared.meta.state().format() >= Format(5));
         let report = Report { disk, clients, ..meter.measure(&shared) };
         shared.loads.learn(shared.identity.node, report);
         let nodes = shared.meta.state();
         shared.loads.retain(|node| nodes.nodes.contains_key(&node));
+        shared_tick(INTERVAL).await;
     }
 }
 

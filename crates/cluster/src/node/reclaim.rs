@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_room::garbage::ShardGarbage;
 use roomkeeper_storage::{Reclaimed, ReplicaStore, Urgency};
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ReplicaId;
 use tokio::time::{Instant, sleep};
 
@@ -42,7 +43,7 @@ pub(crate) async fn reclaim_space(shared: Arc<Shared>) {
     let mut reclaimer = Reclaimer { shared, checked: BTreeMap::new(), warned: None };
     let mut due = Instant::now();
     loop {
-        sleep(TICK).await;
+        shared_tick(TICK).await;
         let begun = Instant::now();
         if begun >= due || reclaimer.urgency() == Urgency::DiskFull {
             reclaimer.pass().await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
 use roomkeeper_planner::{Watch, new_beginnings, next_plans};
 use roomkeeper_telemetry::{Event, EventKind};
+use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ pub(crate) async fn drive_placement(leadership: Arc<Leadership>, tuning: Arc<Tun
     let mut watch = Watch::default();
     loop {
         let state = states.borrow_and_update().clone();
-        let mut pause = TICK;
+        let mut pause = until_shared_tick(TICK);
         if leadership.meta.leads() {
             watch.observe(Instant::now(), TICK, &leadership.meta.other_nodes(), |node| {
                 leadership.pings.is_alive(node)

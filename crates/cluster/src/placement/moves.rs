@@ -13,6 +13,7 @@ use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord};
 use roomkeeper_planner::{Step, next_step, wanted};
 use roomkeeper_telemetry::{Event, EventKind};
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LogIndex, NodeId, ShardId};
 use tokio::time::Instant;
 
@@ -51,7 +52,7 @@ pub(crate) async fn carry_out_plans(leadership: Arc<Leadership>) {
         tokio::select! {
             changed = states.changed() => if changed.is_err() { return },
             Some(shard) = working.next() => { busy.remove(&shard); }
-            () = tokio::time::sleep(TICK) => {}
+            () = shared_tick(TICK) => {}
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_meta::{MetaState, NodeState, Override, ShardRecord};
 use roomkeeper_planner::has_caught_up;
+use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
@@ -31,7 +32,7 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
             let is_well = pings.is_well(*node) && !pings.is_throttled(*node) && !pings.is_full(*node);
             trust.observe(*node, is_well, now);
         }
-        let mut pause = TICK;
+        let mut pause = until_shared_tick(TICK);
         if let Some((shard, to)) = next(&leadership, &state, |shard, node| trust.gives(shard, node, now)) {
             let last_move = state.overrides.get(&shard).filter(|it| it.from == leadership.me && it.to == to);
             let reason =

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_consensus::GroupError;
 use roomkeeper_planner::{Step, meta_members, next_step};
+use roomkeeper_timing::until_shared_tick;
 
 use crate::backoff::PATIENT_BACKOFF;
 use crate::failover::leadership::Leadership;
@@ -27,7 +28,7 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
         let state = states.borrow_and_update().clone();
         let mut pause = None;
         if leadership.meta.leads() {
-            pause = Some(TICK);
+            pause = Some(until_shared_tick(TICK));
             let status = group.status();
             let is_well = |node| leadership.pings.is_well(node);
             let wanted = meta_members(&state, &status.voters, is_well);

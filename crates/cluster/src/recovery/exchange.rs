@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roomkeeper_consensus::DurablePosition;
+use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::peer::message::{Answer, Request};
@@ -23,7 +24,7 @@ pub(crate) async fn report_positions(quarantine: Arc<Quarantine>) {
     let mut told: BTreeMap<NodeId, Positions> = BTreeMap::new();
     loop {
         let stopping = tokio::select! {
-            () = tokio::time::sleep(INTERVAL) => false,
+            () = shared_tick(INTERVAL) => false,
             () = quarantine.tasks.stopping() => true,
         };
         if !stopping {
@@ -44,6 +45,9 @@ async fn save(quarantine: &Arc<Quarantine>) {
     let (state, memory) = (quarantine.meta.state(), &quarantine.memory);
     memory.remember(&quarantine.consensus.known_of_others());
     memory.forget(|replica| state.was_dropped(replica));
+    if !memory.has_changed() {
+        return;
+    }
     let keeper = quarantine.clone();
     match tokio::task::spawn_blocking(move || keeper.memory.save()).await {
         Ok(Ok(())) => {}

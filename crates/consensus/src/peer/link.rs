@@ -25,7 +25,7 @@ use super::{
     header, incarnation_in,
 };
 use crate::GroupId;
-use crate::wire::pb::{Envelope, peer_client::PeerClient};
+use crate::wire::pb::{Envelope, IdleHeartbeat, peer_client::PeerClient};
 use crate::wire::{Body, group_number};
 
 /// The time between two attempts to connect.
@@ -70,6 +70,7 @@ struct Pipe {
     out: Option<mpsc::Sender<Envelope>>,
     waiting: HashMap<u64, Waiter>,
     connecting: bool,
+    takes_idle_heartbeats: bool,
     retry_at: Option<Instant>,
     /// Why the last attempt to connect failed.
     why: String,
@@ -129,11 +130,12 @@ impl Link {
     /// One connection's life.
     async fn connect(self: Arc<Self>) {
         match self.open().await {
-            Ok(Connected { out, mut answers, met: _met }) => {
+            Ok(Connected { out, mut answers, met: _met, takes_idle_heartbeats }) => {
                 let generation = {
                     let mut pipe = self.pipe.lock();
                     pipe.generation += 1;
                     pipe.out = Some(out);
+                    pipe.takes_idle_heartbeats = takes_idle_heartbeats;
                     pipe.connecting = false;
                     pipe.failures = 0;
                     pipe.generation
@@ -183,7 +185,8 @@ impl Link {
             }
             None => None,
         };
-        Ok(Connected { out, answers: answers.into_inner(), met })
+        let takes_idle_heartbeats = answers.metadata().contains_key(header::IDLE_HEARTBEATS);
+        Ok(Connected { out, answers: answers.into_inner(), met, takes_idle_heartbeats })
     }
 
     fn deliver(&self, envelope: Envelope) {
@@ -221,11 +224,17 @@ impl Link {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let asking = async {
             let (out, generation) = self.out().await?;
+            let short = IdleHeartbeat::of(&body).filter(|_| self.pipe.lock().takes_idle_heartbeats);
+            let body = short.map_or(body, Body::IdleHeartbeat);
             let (waiter, answer) = oneshot::channel();
             self.wait_for(call, generation, Waiter::Once(waiter))?;
             let envelope = Envelope { call, group: group_number(group), to, body: Some(body) };
             out.try_send(envelope).map_err(|_| self.unreachable("its send queue is full"))?;
-            answer.await.unwrap_or_else(|_| Err(self.unreachable("the connection broke")))
+            match (answer.await, short) {
+                (Ok(Ok(Body::Matched(true))), Some(short)) => Ok(short.matched()),
+                (Ok(answer), _) => answer,
+                (Err(_), _) => Err(self.unreachable("the connection broke")),
+            }
         };
         let result = tokio::time::timeout(timeout, asking).await;
         if !matches!(result, Ok(Ok(_))) {
@@ -309,6 +318,7 @@ struct Connected {
     out: mpsc::Sender<Envelope>,
     answers: Streaming<Envelope>,
     met: Option<UrlCheck>,
+    takes_idle_heartbeats: bool,
 }
 
 /// Opens connections to other nodes in the name of this one.

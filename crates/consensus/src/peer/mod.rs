@@ -4,6 +4,7 @@
 //! Nothing is retried here: a request whose stream breaks fails at once, and Raft tries again.
 
 mod caller;
+mod idle_heartbeat;
 mod incarnations;
 mod link;
 mod server;
@@ -46,6 +47,8 @@ pub(crate) mod header {
     pub(crate) const TO: &str = "roomkeeper-to";
     pub(crate) const SECRET: &str = "roomkeeper-secret";
     pub(crate) const INCARNATION: &str = "roomkeeper-incarnation";
+    /// The answering node reads the short form of heartbeats, which the release of format 5 does not.
+    pub(crate) const IDLE_HEARTBEATS: &str = "roomkeeper-idle-heartbeats";
 }
 
 /// Which process of a node is at the other end of a pipe, if it says so.

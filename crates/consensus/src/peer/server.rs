@@ -185,6 +185,7 @@ impl peer_server::Peer for PeerServer {
         let answers = ReceiverStream::new(answers).inspect(move |_| _ = &met);
         let mut response = Response::new(Box::pin(answers) as Self::PipeStream);
         response.metadata_mut().insert(header::INCARNATION, self.incarnations.own().0.into());
+        response.metadata_mut().insert(header::IDLE_HEARTBEATS, 1_u32.into());
         Ok(response)
     }
 }
@@ -308,16 +309,28 @@ impl PeerServer {
         }
     }
 
+    async fn append_once(
+        &self,
+        from: Option<NodeId>,
+        group: u32,
+        to: u64,
+        append: pb::Append,
+    ) -> Result<Body, String> {
+        self.room_for(&append)?;
+        let local = self.member(from, group, to)?;
+        let request = wire::append_in(append).map_err(|error| error.to_string())?;
+        let result = local.raft.append_entries(request).await.map_err(|error| error.to_string())?;
+        Ok(Body::Appended(wire::appended_out(result)))
+    }
+
     async fn answer(&self, from: Option<NodeId>, group: u32, to: u64, body: Body) -> Result<Body, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         match body {
             Body::Ask(body) => self.handler.handle(from, body).await.map(Body::Answered),
-            Body::Append(append) => {
-                self.room_for(&append)?;
-                let local = self.member(from, group, to)?;
-                let request = wire::append_in(append).map_err(|e| text(&e))?;
-                let result = local.raft.append_entries(request).await.map_err(|e| text(&e))?;
-                Ok(Body::Appended(wire::appended_out(result)))
+            Body::Append(append) => self.append_once(from, group, to, append).await,
+            Body::IdleHeartbeat(short) => {
+                let answer = self.append_once(from, group, to, short.request()).await?;
+                Ok(if answer == short.matched() { Body::Matched(true) } else { answer })
             }
             Body::Vote(vote) => {
                 let local = self.member(from, group, to)?;

@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_timing::shared_tick;
 use roomkeeper_tls::{Protocol, Stream};
 use roomkeeper_types::NodeId;
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::frame::{Frame, Hello, Kind};
 use crate::pings::Inner;
@@ -81,12 +82,10 @@ async fn converse(inner: &Inner, stream: Stream<TcpStream>, hello: Hello) -> io:
     // Pongs come in the order of their pings.
     let (unanswered, mut answered) = tokio::sync::mpsc::channel(UNANSWERED_MAX);
     let ping = async {
-        let mut ticks = interval(inner.timing.interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
             unanswered.send(Instant::now()).await.map_err(io::Error::other)?;
             inner.frame(Kind::Ping).write(&mut output).await?;
+            shared_tick(inner.timing.interval).await;
         }
     };
     let listen = async {

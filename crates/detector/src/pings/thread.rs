@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use crate::pings::answer::answer;
 use crate::pings::dial::dial;
 use crate::pings::{Greeted, Inner, Pings};
-use crate::starvation::{SLEEP, Starvation};
+use crate::starvation::Starvation;
 
 /// What the thread asks of its node.
 pub struct ThreadContext {
@@ -87,9 +87,10 @@ async fn run(pings: Pings, around: ThreadContext, mut arrivals: mpsc::Receiver<G
 async fn watch_pace(pings: Pings) {
     let (mut pace, mut woken) = (Starvation::default(), Instant::now());
     loop {
-        sleep(SLEEP).await;
+        let planned = pace.next_sleep();
+        sleep(planned).await;
         let before = std::mem::replace(&mut woken, Instant::now());
-        pings.inner.recent.lock().woke((woken - before).saturating_sub(SLEEP), woken);
+        pings.inner.recent.lock().woke((woken - before).saturating_sub(planned), woken);
         let throttled = pace.woke(woken - before);
         if pings.set_throttled(throttled) {
             match throttled {
