@@ -145,6 +145,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             let units = payer.extra(applier.overlay.run().meter.units());
             if units > 0 {
                 budget.spend(&payer, units);
+                let units = units + applier.overlay.run().meter.postponed;
                 effects.extend(payer.user.map(|user| Effect::Worked { user, units }));
             }
             decided

@@ -21,6 +21,17 @@ use crate::{Due, DueKind, Item, Rows, RowsError, Table, keys};
 /// The time of these dues. It is not the entry's, because a wrong clock must not postpone a redaction.
 pub const DUE_TIME: Timestamp = Timestamp(0);
 
+/// The [work](crate::work) of rewriting a part: its row, and its link to the previous part.
+const UNITS_PER_PART: u64 = 2;
+
+/// The parts of one step.
+#[derive(Default)]
+pub(crate) struct Step {
+    visited: u64,
+    /// Those that still had content.
+    rewritten: u64,
+}
+
 impl OpenRoom {
     /// Hides all parts of a stream, and takes the first step. Returns how many it has rewritten or left hidden.
     pub(crate) fn hide_parts<R: Rows>(
@@ -40,24 +51,28 @@ impl OpenRoom {
         let cause = counts.hidden.map_or(cause, |earlier| earlier.cause.max(cause));
         counts.hidden = Some(HiddenParts { newest: counts.last_part, cause });
         run.put(keys::relation_counts(self.life, stream), counts.encode());
-        let already_empty = self.rewrite_hidden_parts(run, stream)?;
-        Ok(counts.parts.saturating_sub(already_empty))
+        let step = self.rewrite_hidden_parts(run, stream)?;
+        let left = counts.parts.saturating_sub(step.visited);
+        run.meter.postponed += left * UNITS_PER_PART;
+        Ok(step.rewritten + left)
     }
 
     /// Rewrites hidden parts, the newest first, until the command has done its step. Keeps a due for as long as some are left.
-    /// Returns how many parts it found without content.
     pub(crate) fn rewrite_hidden_parts<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         stream: MessageId,
-    ) -> Result<u64, RowsError> {
+    ) -> Result<Step, RowsError> {
         let mut counts = self.relation_counts(run, stream)?;
-        let Some(HiddenParts { mut newest, cause }) = counts.hidden else { return Ok(0) };
-        let mut already_empty = 0;
+        let mut step = Step::default();
+        let Some(HiddenParts { mut newest, cause }) = counts.hidden else { return Ok(step) };
         while newest >= self.row.first && !run.has_done_step() {
             let part = self.item(run, newest)?;
+            let has_content = part.has_content();
+            step.visited += 1;
+            step.rewritten += u64::from(has_content);
             match cause {
-                _ if !part.has_content() => already_empty += 1,
+                _ if !has_content => {}
                 Removal::Retention => self.log.remove_content(&mut run.writes, &mut self.row, part),
                 Removal::Redaction => {
                     self.log.redact(&mut run.writes, &mut self.row, part);
@@ -77,7 +92,7 @@ impl OpenRoom {
         } else if run.due(&due)?.is_some() {
             run.delete_due(due);
         }
-        Ok(already_empty)
+        Ok(step)
     }
 
     /// Takes all remaining steps at once. Only for a shard that does not run.

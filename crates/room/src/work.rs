@@ -38,6 +38,8 @@ pub(crate) struct Meter {
     bytes: Cell<u64>,
     /// Each hold counts once. Looked up only.
     holds: RefCell<HashSet<HoldId>>,
+    /// Units that the command leaves to sweeps. Its sender pays for them, but they do not fill the entry.
+    pub(crate) postponed: u64,
     /// The units of the run's earlier commands.
     earlier: u64,
     /// See [`Applier::giving_up_after`](crate::Applier::giving_up_after).
@@ -47,6 +49,7 @@ pub(crate) struct Meter {
 impl Meter {
     pub(crate) fn begin_command(&mut self) {
         self.earlier += self.units();
+        self.postponed = 0;
         self.items.set(0);
         self.bytes.set(0);
         self.holds.get_mut().clear();

@@ -72,6 +72,7 @@ impl Shard {
 #[test]
 fn redaction_takes_short_steps_that_no_read_or_export_shows() {
     let [mut shard, whole] = stepped_and_whole(|_| vec![redact("ann", 3, 1)]);
+    assert_eq!(shard.effects, whole.effects, "its sender pays for all steps");
     let mut left = Vec::new();
     loop {
         left.push(shard.secrets());

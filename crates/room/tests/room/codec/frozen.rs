@@ -346,6 +346,8 @@ fn sweep_of_parts_has_these_bytes() {
     assert!(hex(&batch.encode()).ends_with(expected), "{}", hex(&batch.encode()));
     assert_eq!(hex(&keys::due(&due)[1..]), expected);
     assert_eq!(Batch::decode(batch.encode()), Ok(batch));
+    let hidden = Due { what: DueKind::HiddenParts(MessageId([7; 16])), ..due };
+    assert_eq!(hex(&keys::due(&hidden)[1..]), expected.replace("0d", "15"));
 }
 
 #[test]
