@@ -2,7 +2,7 @@
 //!
 //! Only its size counts. Work that depends on the room's rows is bounded and charged when it is [applied](roomkeeper_room::work).
 
-use roomkeeper_room::Command;
+use roomkeeper_room::{Command, DueKind};
 
 /// An account with at most this many units waiting is light. That is 16 short messages, or 8 KiB.
 pub(super) const LIGHT_UNITS: u64 = 16;
@@ -36,6 +36,9 @@ fn items(command: &Command) -> usize {
         Command::Confirm(hold) | Command::Rollback(hold) => hold.ids.len(),
         Command::CreateConversation(create) => create.members.as_ref().map_or(0, Vec::len),
         Command::Refuse(refuse) => refuse.publishes.len(),
+        Command::Sweep(dues) if dues.iter().any(|due| matches!(due.what, DueKind::HiddenParts(_))) => {
+            PART_ITEMS
+        }
         Command::Sweep(dues) => dues.len(),
         Command::Erase(_) | Command::Index(_) | Command::Trim(_) | Command::Import(_) => PART_ITEMS,
         Command::Create(_)

@@ -5,8 +5,11 @@ use std::time::Duration;
 use crate::common::*;
 use roomkeeper_cluster::{Node, Ownership};
 use roomkeeper_room::read::{self, OpenHold};
-use roomkeeper_room::{Command, Create, Hold, HoldRef, Outcome, Refusal, RefusedIds, RoomOptions};
-use roomkeeper_types::{MessageId, RoomName};
+use roomkeeper_room::{
+    Command, Create, Hold, HoldRef, NewMessage, Outcome, Payload, Publish, Refusal, RefusedIds, RoomOptions,
+    hidden_parts,
+};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, RoomName, StreamStep};
 
 fn room() -> RoomName {
     "general".parse().unwrap()
@@ -90,5 +93,48 @@ async fn messages_that_are_too_old_are_trimmed_by_themselves() {
         if info.messages == 0 && info.first == last.next() { Ok(()) } else { Err(format!("{info:?}")) }
     })
     .await;
+    site.stop().await;
+}
+
+/// Publishes a stream that takes many steps to redact, and redacts it.
+async fn redact_long_stream(node: &Node) {
+    let with = |attributes: Attributes, new: NewMessage| NewMessage {
+        payload: Payload::with(&attributes, new.payload),
+        ..new
+    };
+    let opening = with(Attributes::default().in_stream(Some(StreamStep::Open)), message("1"));
+    let stream = opening.id;
+    let part =
+        |_| with(Attributes::of_message(Some(stream), true).in_stream(Some(StreamStep::Part)), message("2"));
+    let Command::Publish(first) = publish(&room(), opening) else { unreachable!() };
+    let parts = Publish { messages: (0..2_000).map(part).collect(), ..first.clone() };
+    let empty = NewMessage { payload: Payload::withheld(), ..message("3") };
+    let redaction = publish(&room(), with(Attributes::of_target(ItemKind::Redaction, stream), empty));
+    for command in [Command::Publish(first), Command::Publish(parts), redaction] {
+        let outcome = submit(&owned(node), command).await;
+        assert!(matches!(outcome, Ok(Outcome::Published { .. })), "{outcome:?}");
+    }
+}
+
+async fn until_no_part_is_hidden(node: &Node) {
+    until(|| {
+        let dues =
+            hidden_parts::page(&node.local(node.shard_of(&room())).unwrap().store, &[]).unwrap().orphans;
+        if dues.is_empty() { Ok(()) } else { Err(format!("{dues:?}")) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn redaction_is_completed_by_its_owner_or_by_the_next_one() {
+    let mut site = one().await;
+    redact_long_stream(site.node()).await;
+    until_no_part_is_hidden(site.node()).await;
+
+    redact_long_stream(site.node()).await;
+    site.stop().await;
+    site.start(bootstrap(2, 1)).await;
+    until_owned(&[site.node()]).await;
+    until_no_part_is_hidden(site.node()).await;
     site.stop().await;
 }
