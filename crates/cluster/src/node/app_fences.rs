@@ -27,7 +27,7 @@ impl Shared {
     pub(super) async fn fence_app(&self, app: &AppName) -> Result<(), String> {
         let deadline = Instant::now() + TIMEOUT;
         let (state, leader) =
-            self.meta.fresh_with_checks(deadline).await.map_err(|error| error.to_string())?;
+            self.meta.fresh_with_records(deadline).await.map_err(|error| error.to_string())?;
         let at = leader.applied.max(self.meta.applied()).ok_or("meta has applied nothing")?;
         // The owner of any other shard will have applied a later entry of meta.
         let served =
