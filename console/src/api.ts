@@ -16,6 +16,8 @@ export interface NodeEntry {
   readonly alive: boolean;
   /** The `warnings` of its own map, which `merge` copies here. */
   readonly warnings?: readonly string[];
+  /** Likewise its `not_ready`. */
+  readonly not_ready?: string | undefined;
   readonly load?: {
     readonly messages_per_s: number;
     readonly bytes_per_s: number;
@@ -74,7 +76,9 @@ export interface ClusterMap {
   readonly shards: readonly ShardEntry[];
   readonly nodes: readonly NodeEntry[];
   readonly moves?: readonly ShardMove[];
-  /** What is wrong with the disk, clock or certificates of the node that answered. */
+  /** Why the node that answered is not ready. */
+  readonly not_ready?: string;
+  /** What is wrong with the requests, disk, clock or certificates of the node that answered. */
   readonly warnings?: readonly string[];
   /** Absent while the cluster is down. */
   readonly survival?: Survival;

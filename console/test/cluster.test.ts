@@ -89,6 +89,11 @@ test("a warning of any node degrades the cluster, and names that node", () => {
   });
 });
 
+test("a node is not ready if it says so", () => {
+  const alone = { ...map(1, [shard(0, 1, 1)], [node(1)]), not_ready: "meta has no quorum" };
+  expect(health(merge(alone, [])).problems).toEqual(["n1 is not ready: meta has no quorum."]);
+});
+
 test("a node that holds nothing is drained", () => {
   const nodes = [node(1), node(4, { state: "draining" }), node(3, { state: "draining" })];
   expect(health(map(1, [shard(0, 1, 1)], nodes)).notes).toEqual([

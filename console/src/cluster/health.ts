@@ -24,6 +24,7 @@ export function health({ nodes, shards, meta_leader, survival }: ClusterMap): He
     ...(ownerless > 0 ? [`${of(ownerless, shards)} without an owner: their rooms wait.`] : []),
     ...(thin > 0 ? [`${of(thin, shards)} missing a copy. Add a node.`] : []),
     ...(damaged > 0 ? [`${of(damaged, shards)} affected by a damaged copy.`] : []),
+    ...nodes.flatMap(({ node, not_ready }) => (not_ready === undefined ? [] : [`n${node} is not ready: ${not_ready}.`])),
     ...nodes.flatMap(({ node, warnings = [] }) => warnings.map((warning) => `n${node}: ${warning}`)),
     ...gaps.filter(degrades).map(describeGap),
   ];

@@ -54,6 +54,9 @@ function state(node: NodeEntry, held: number): string {
   if (!node.alive) {
     return "does not answer";
   }
+  if (node.not_ready !== undefined) {
+    return "not ready";
+  }
   if (node.state === "draining") {
     return held === 0 ? "drained" : "draining";
   }

@@ -6,7 +6,7 @@ import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
-import { Jobs } from "./jobs.js";
+import { Reports } from "./reports.js";
 import { Limits } from "./limits.js";
 import { Webhooks } from "./webhooks.js";
 import { isBehindProxy } from "../nodes.js";
@@ -98,7 +98,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
         <>
-          <Jobs />
+          <Reports />
           <Webhooks />
           <Events />
           <Limits />

@@ -72,7 +72,7 @@ async function askAll(address: string, known: ClusterMap | undefined): Promise<C
   );
 }
 
-/** Of each shard what its owner says, if that is not older than what `here` knows, and of each node its own warnings. */
+/** Of each shard what its owner says, if that is not older than what `here` knows, and of each node its own state. */
 export function merge(here: ClusterMap, others: readonly ClusterMap[]): ClusterMap {
   const newest = (shard: ShardEntry, index: number): ShardEntry =>
     others.reduce((best, { node, shards }) => {
@@ -80,9 +80,12 @@ export function merge(here: ClusterMap, others: readonly ClusterMap[]): ClusterM
       const isOwners = entry !== undefined && entry.shard === shard.shard && entry.owner === node;
       return isOwners && entry.epoch >= best.epoch ? entry : best;
     }, shard);
-  const warnings = new Map([here, ...others].map((map) => [map.node, map.warnings ?? []]));
-  const withWarnings = (entry: NodeEntry): NodeEntry => ({ ...entry, warnings: warnings.get(entry.node) ?? [] });
-  return { ...here, nodes: here.nodes.map(withWarnings), shards: here.shards.map(newest) };
+  const maps = new Map([here, ...others].map((map) => [map.node, map]));
+  const withOwnState = (entry: NodeEntry): NodeEntry => {
+    const own = maps.get(entry.node);
+    return { ...entry, warnings: own?.warnings ?? [], not_ready: own?.not_ready };
+  };
+  return { ...here, nodes: here.nodes.map(withOwnState), shards: here.shards.map(newest) };
 }
 
 function addRates(former: ClusterView["rates"] | undefined, map: ClusterMap): ClusterView["rates"] {

@@ -5,6 +5,7 @@ import { home } from "../home.js";
 import { span } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
 import { useAnswer } from "../use-answer.js";
+import { type FailedRequests, Failures } from "./failures.js";
 import "./status-list.css";
 
 /** Each request makes every node test its disk. */
@@ -18,19 +19,34 @@ interface JobStatus {
   readonly failing_for_s: number;
 }
 
-/** A part of the response to `GET /v1/cluster/doctor`. Nodes of earlier releases report no jobs. */
+/** A part of the response to `GET /v1/cluster/doctor`. Nodes of earlier releases report no jobs or failures. */
 interface Examination {
-  readonly nodes: readonly { readonly node: number; readonly report?: { readonly jobs?: readonly JobStatus[] } }[];
+  readonly nodes: readonly { readonly node: number; readonly report?: Report }[];
+}
+
+interface Report {
+  readonly jobs?: readonly JobStatus[];
+  readonly failures?: readonly FailedRequests[];
 }
 
 type NodeStatus = JobStatus & { readonly node: number; readonly title: string };
 
 const examine = () => ask<Examination>(`${home()}/v1/cluster/doctor`, {}, COMMAND_MS);
 
-/** The background jobs of all nodes, for operators. */
-export function Jobs(): ReactNode {
+/** The failed requests and the background jobs of all nodes, for operators. */
+export function Reports(): ReactNode {
   const { value, error } = useAnswer(examine, EVERY_MS);
   const nodes = value?.nodes ?? [];
+  const failures = nodes.flatMap(({ node, report }) => (report?.failures ?? []).map((failed) => ({ ...failed, node })));
+  return (
+    <div className="reports">
+      <Failures failures={failures} />
+      <Jobs nodes={nodes} error={error} />
+    </div>
+  );
+}
+
+function Jobs({ nodes, error }: Examination & { readonly error: unknown }): ReactNode {
   const statuses = nodes.flatMap(({ node, report }) =>
     (report?.jobs ?? []).map((job) => ({ ...job, node, title: `${job.kind} ${job.name}` })),
   );
