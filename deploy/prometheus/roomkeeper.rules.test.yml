@@ -230,6 +230,40 @@ tests:
               summary: "3 shard(s) without an owner for 30 s"
               description: Publishes to their rooms wait, and end without a known result. A failover takes less than 2 s, so most of their replicas must be missing.
 
+  - name: a disk or a shard has little space for uploads, unless files go to S3
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_disk_free_bytes{instance="disk"}'
+        values: "29x9"
+      - series: 'roomkeeper_files_disk_reserve_bytes{instance="disk"}'
+        values: "20x9"
+      - series: 'roomkeeper_files_disk_reserve_bytes{instance="shard"}'
+        values: "20x9"
+      - series: 'roomkeeper_files_fullest_shard_bytes{instance="shard"}'
+        values: "8x9"
+      - series: 'roomkeeper_files_shard_max_bytes{instance="shard"}'
+        values: "10x9"
+      - series: 'roomkeeper_disk_free_bytes{instance="s3"}'
+        values: "1x9"
+      - series: 'roomkeeper_files_disk_reserve_bytes{instance="s3"}'
+        values: "0x9"
+      - series: 'roomkeeper_files_fullest_shard_bytes{instance="s3"}'
+        values: "8x9"
+      - series: 'roomkeeper_files_shard_max_bytes{instance="s3"}'
+        values: "10x9"
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: RoomkeeperUploadSpaceLow
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: disk}
+            exp_annotations:
+              summary: "The disk or a shard of disk has little space left for uploads"
+              description: Set files.place to store new files in S3, or free space. `roomkeeper doctor` names the disk or the shard.
+          - exp_labels: {severity: ticket, instance: shard}
+            exp_annotations:
+              summary: "The disk or a shard of shard has little space left for uploads"
+              description: Set files.place to store new files in S3, or free space. `roomkeeper doctor` names the disk or the shard.
+
   - name: publishes that are slow, unknown or limited
     interval: 15s
     input_series:
@@ -245,25 +279,31 @@ tests:
         values: "0+95x60"
       - series: 'roomkeeper_gateway_commands_total{cluster="c",command="publish",code="timeout"}'
         values: "0+5x60"
+      - series: 'roomkeeper_gateway_failed_requests_total{cluster="c",command="publish"}'
+        values: "0+5x60"
+      - series: 'roomkeeper_gateway_commands_total{cluster="c",command="join",code="ok"}'
+        values: "0+900x60"
+      - series: 'roomkeeper_gateway_failed_requests_total{cluster="c",command="join"}'
+        values: "0+5x60"
       - series: 'roomkeeper_gateway_limited_total{instance="a",limit="user_messages"}'
         values: "0+150x60"
       - series: 'roomkeeper_gateway_limited_total{instance="a",limit="connections"}'
         values: "0+15x60"
     alert_rule_test:
       - eval_time: 12m
-        alertname: RoomkeeperPublishesUnknown
+        alertname: RoomkeeperRequestsFailing
         exp_alerts:
-          - exp_labels: {severity: page, cluster: c}
+          - exp_labels: {severity: page, cluster: c, command: publish}
             exp_annotations:
-              summary: "5% of the publishes fail without a known result"
-              description: Clients send them again, with the same ids. A shard has no owner, or a node does not answer.
+              summary: "5% of the publish requests fail through no fault of their clients"
+              description: Run `roomkeeper doctor` for the reason that the clients get.
       - eval_time: 12m
         alertname: RoomkeeperAcksSlow
         exp_alerts:
           - exp_labels: {severity: page, cluster: c}
             exp_annotations:
               summary: "1 % of the publishes take longer than 460ms"
-              description: Slow disks or links, or more load than the nodes can take.
+              description: Slow disks, links or checks, or more load than the nodes can take. `roomkeeper doctor` says which.
       - eval_time: 14m
         alertname: RoomkeeperRateLimited
         exp_alerts:

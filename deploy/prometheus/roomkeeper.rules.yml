@@ -186,6 +186,18 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left before it refuses writes"
           description: Enlarge the disk, add a node, or find rooms to trim with `roomkeeper room largest`.
 
+      - alert: RoomkeeperUploadSpaceLow
+        # The reserve is 0 if new files go to S3.
+        expr: |
+          roomkeeper_disk_free_bytes < 1.5 * roomkeeper_files_disk_reserve_bytes
+            or
+          (roomkeeper_files_fullest_shard_bytes >= 0.8 * roomkeeper_files_shard_max_bytes and roomkeeper_files_disk_reserve_bytes > 0)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The disk or a shard of {{ $labels.instance }} has little space left for uploads"
+          description: Set files.place to store new files in S3, or free space. `roomkeeper doctor` names the disk or the shard.
+
       - alert: RoomkeeperDiskFillingUp
         expr: |
           predict_linear(roomkeeper_disk_free_bytes[1h], 4 * 3600) < roomkeeper_disk_reserve_bytes
@@ -238,18 +250,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "1 % of the publishes take longer than {{ $value | humanizeDuration }}"
-          description: Slow disks or links, or more load than the nodes can take.
+          description: Slow disks, links or checks, or more load than the nodes can take. `roomkeeper doctor` says which.
 
-      - alert: RoomkeeperPublishesUnknown
+      - alert: RoomkeeperRequestsFailing
         expr: |
-          sum by (cluster) (rate(roomkeeper_gateway_commands_total{command="publish",code=~"unavailable|timeout|internal"}[5m]))
+          (sum by (cluster, command) (increase(roomkeeper_gateway_failed_requests_total[5m])) >= 3)
             /
-          sum by (cluster) (rate(roomkeeper_gateway_commands_total{command="publish"}[5m])) > 0.01
+          sum by (cluster, command) (increase(roomkeeper_gateway_commands_total[5m])) >= 0.01
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the publishes fail without a known result"
-          description: Clients send them again, with the same ids. A shard has no owner, or a node does not answer.
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.command }} requests fail through no fault of their clients"
+          description: Run `roomkeeper doctor` for the reason that the clients get.
 
       - alert: RoomkeeperSocketsRefused
         expr: |
@@ -271,7 +283,7 @@ groups:
 
       - alert: RoomkeeperRateLimited
         expr: |
-          sum by (instance, limit) (rate(roomkeeper_gateway_limited_total{limit=~"connection_commands|connection_bytes|connection_messages|user_messages|room_messages|customer_messages|customer_bytes|socket_rooms|unread_bytes|user_rooms|user_cursors|user_holds"}[5m])) > 1
+          sum by (instance, limit) (rate(roomkeeper_gateway_limited_total{limit=~"connection_commands|connection_bytes|connection_messages|user_messages|room_messages|customer_messages|customer_bytes|socket_rooms|unread_bytes|user_rooms|user_cursors|user_holds|user_uploads|file_transfers"}[5m])) > 1
         for: 10m
         labels: {severity: ticket}
         annotations:
