@@ -85,6 +85,7 @@ impl Cluster {
         loop {
             match self.command(&["status"], REMOVE_LIMIT).await {
                 Ok(()) => return Ok(()),
+                Err(error) if has_only_failed_requests(&error.to_string()) => return Ok(()),
                 Err(error) if Instant::now() >= end => {
                     return Err(error.context(format!("the cluster is not whole after {WHOLE_LIMIT:?}")));
                 }
@@ -126,4 +127,11 @@ impl Cluster {
         let code = output.status.code().with_context(|| format!("{}", output.status))?;
         Ok((code, String::from_utf8_lossy(&said).trim().to_owned()))
     }
+}
+
+/// Whether nothing else degrades the cluster. `status` shows failed requests for a while after a fault has healed.
+fn has_only_failed_requests(status: &str) -> bool {
+    let warnings = status.lines().filter_map(|line| line.strip_prefix("WARNING: n"));
+    let mut of_nodes = warnings.filter(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
+    status.ends_with("see the warnings above") && of_nodes.all(|line| line.contains("requests are failing"))
 }

@@ -1,6 +1,7 @@
 //! Files on real nodes, through plain HTTP as the user `ann`.
 
 mod embedded;
+mod outages;
 mod s3;
 mod seaweed;
 
