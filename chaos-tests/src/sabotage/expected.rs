@@ -4,7 +4,7 @@ use roomkeeper_sabotage::Bug;
 
 /// These invariants compare recorded events with each other, so a violation in the first part of a history is final. The others
 /// also report missing events, and would mistake a run that hangs for one that has lost messages.
-const FINAL_ON_A_PREFIX: &[&str] = &["I2", "I5", "I9", "I11", "I12", "I17"];
+const FINAL_ON_A_PREFIX: &[&str] = &["I2", "I5", "I9", "I11", "I12", "I17", "I40"];
 
 /// How a bug must show itself.
 #[derive(Debug, Clone, Copy)]
@@ -19,6 +19,7 @@ impl Expected {
             Bug::AckBeforeCommit => Self { scenario: "lost-quorum", invariant: "I1" },
             Bug::AckBeforeWrite => Self { scenario: "blackouts", invariant: "I2" },
             Bug::AckBeforeFsync => Self { scenario: "dark", invariant: "I14" },
+            Bug::HeapNotFlushed => Self { scenario: "flushes", invariant: "I40" },
             Bug::VoteNotKept => Self { scenario: "blackouts", invariant: "I12" },
             Bug::DedupeInMemory => Self { scenario: "kills", invariant: "I5" },
             Bug::DedupeNotInSnapshot => Self { scenario: "long-absence", invariant: "I5" },

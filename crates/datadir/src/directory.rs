@@ -89,10 +89,13 @@ pub struct DataDir {
     memory: Mutex<Option<Memory>>,
 }
 
-/// Only in a directory that is closed to the releases that cannot read blocks.
-fn enable_blocks(data: &DataStore, format: Format) {
+/// Only in a directory that is closed to the releases that cannot read them.
+fn enable_layouts(data: &DataStore, format: Format) {
     if format > Format::UNMARKED {
         data.enable_blocks();
+    }
+    if format >= Format(6) {
+        data.enable_heaps();
     }
 }
 
@@ -147,7 +150,7 @@ impl DataDir {
             DataStore::open_with(&data_path, options)
         };
         let data = open_or_set_aside(path, (&data_path, DATA), open_data)?;
-        enable_blocks(&data, format);
+        enable_layouts(&data, format);
         let memory = Memory::open(&path.join(PEERS))?;
         Ok(Self {
             path: path.to_owned(),
@@ -168,7 +171,7 @@ impl DataDir {
     pub fn mark(&self, format: Format) -> std::io::Result<()> {
         format.mark(&self.path)?;
         *self.format.lock() = format;
-        enable_blocks(&self.data, format);
+        enable_layouts(&self.data, format);
         Ok(())
     }
 
@@ -365,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_stored_only_once_the_directory_is_closed_to_older_releases() {
+    fn blocks_and_heaps_are_stored_only_once_the_directory_is_closed_to_older_releases() {
         let dir = tempfile::tempdir().unwrap();
         let open = || DataDir::open(dir.path(), &FileBudget::default()).unwrap();
         let opened = open();
@@ -373,7 +376,14 @@ mod tests {
         opened.mark(Format(3)).unwrap();
         assert!(opened.data.makes_blocks());
         drop(opened);
-        assert!(open().data.makes_blocks());
+        let opened = open();
+        assert!(opened.data.makes_blocks());
+        opened.mark(Format(5)).unwrap();
+        assert!(!opened.data.uses_heaps());
+        opened.mark(Format(6)).unwrap();
+        assert!(opened.data.uses_heaps());
+        drop(opened);
+        assert!(open().data.uses_heaps());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Deletion (here), export (`transfer/read.rs`), restore (`restore.rs`) and erasure (`walk.rs` in its crate) each match [`Table`]
 //! exhaustively, so a new table does not compile until all four handle it.
 
-use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE};
+use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE, PIECE_TABLE};
 use roomkeeper_types::{LifeId, Offset};
 
 use crate::garbage::KeyRange;
@@ -91,7 +91,7 @@ tables! {
     /// Life and file id → an upload, or an attached file.
     File = 0x23,
     /// Life, file number and index → bytes of the file, or the object that has them.
-    Piece = 0x24,
+    Piece = PIECE_TABLE,
     /// User → its unattached uploads in the shard.
     Uploads = 0x25,
     /// The sum of the shard's embedded files.

@@ -1,4 +1,4 @@
-//! Ranges of keys, and the two tables of a shard that the store treats specially. `room/keys.rs` draws all keys.
+//! Ranges of keys, and the tables of a shard that the store treats specially. `room/keys.rs` draws all keys.
 
 use std::ops::Range;
 
@@ -8,6 +8,10 @@ use roomkeeper_types::{LifeId, Offset};
 pub const MESSAGE_TABLE: u8 = 0x03;
 /// The first byte of the keys of the id index.
 pub const ID_TABLE: u8 = 0x04;
+/// The first byte of the keys of files' pieces, which the store keeps apart from other rows.
+pub const PIECE_TABLE: u8 = 0x24;
+/// The length of a piece's key: a table and a life, a file's number and an index.
+pub const PIECE_KEY_LEN: usize = LIFE_END + 8 + 4;
 /// The length of a table's byte and a life, with which most keys begin.
 pub const LIFE_END: usize = 1 + LifeId::LEN;
 
@@ -53,6 +57,13 @@ pub fn read_message_key(key: &[u8]) -> Option<(LifeId, Offset)> {
 pub fn end_of_messages(key: &[u8]) -> Option<Vec<u8>> {
     let (life, _) = split(MESSAGE_TABLE, key).filter(|(_, rest)| !rest.is_empty())?;
     Some(successor(of_life::<LIFE_END>(MESSAGE_TABLE, life).to_vec()))
+}
+
+/// Whether a row is a piece of a file.
+#[inline]
+#[must_use]
+pub fn is_piece_key(key: &[u8]) -> bool {
+    key.len() == PIECE_KEY_LEN && key[0] == PIECE_TABLE
 }
 
 /// Whether a row belongs to the id index.

@@ -63,6 +63,8 @@ pub trait Rows {
 }
 
 /// One change of the rows. The writes of one applied run are made in one atomic step, in order.
+///
+/// The store reserves the keys that begin with `00 fe`, and `ff` as the first byte of messages and pieces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Write {
     /// Store a row.

@@ -49,6 +49,8 @@ bugs! {
     AckBeforeWrite = "ack_before_write",
     /// The raft log is written but, but for votes, not synced.
     AckBeforeFsync = "ack_before_fsync",
+    /// A replica flushes its rows without the heap that they refer to.
+    HeapNotFlushed = "heap_not_flushed",
     /// Votes are kept in memory only.
     VoteNotKept = "vote_not_kept",
     /// Known message ids are forgotten with the owner that stored them.

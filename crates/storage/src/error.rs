@@ -92,7 +92,7 @@ impl Error {
             rocksdb::ErrorKind::Corruption => {
                 Self::Corrupt { what: format!("the database ({action})"), reason: error.into_string() }
             }
-            rocksdb::ErrorKind::Incomplete => Self::Stalled { action },
+            rocksdb::ErrorKind::Incomplete | rocksdb::ErrorKind::TryAgain => Self::Stalled { action },
             rocksdb::ErrorKind::IOError if is_no_space(error.as_ref()) => {
                 Self::NoSpace { action, reason: error.into_string() }
             }

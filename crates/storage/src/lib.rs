@@ -1,7 +1,7 @@
 //! Disk: the only crate that names RocksDB.
 //!
-//! Per node one raft-log database with group commit ([`LogEngine`]) and one data database with a column
-//! family per replica ([`DataStore`]). Keys are by replica id, never by shard: a shard that leaves a node
+//! Per node one raft-log database with group commit ([`LogEngine`]) and one data database with column
+//! families per replica ([`DataStore`]). Keys are by replica id, never by shard: a shard that leaves a node
 //! and comes back finds nothing of its former copy.
 //!
 //! Every call that reads or waits for the disk blocks its thread, unless it is `async` or made in [`from_memory`].

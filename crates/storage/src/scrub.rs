@@ -47,7 +47,8 @@ struct State {
 }
 
 impl Scrubber {
-    /// Rewrites tables of a family. On success, no file has a value in `extent` that was overwritten or deleted before the call. Blocks.
+    /// Rewrites tables of a family. On success, no file has a value in `extent` that was overwritten or deleted before the
+    /// caller [waited for readers](Self::wait_for_readers) and flushed. Blocks.
     pub(crate) fn rewrite(
         &self,
         db: &DB,
@@ -55,7 +56,6 @@ impl Scrubber {
         name: &str,
         extent: Extent,
     ) -> Result<(), Error> {
-        self.expose_garbage(db, family)?;
         let old = live_tables(db, Some(name))?;
         match extent {
             Extent::All => self.rewrite_range(db, family, name, None)?,
@@ -68,15 +68,14 @@ impl Scrubber {
         self.wait_until_deleted(&(&old - &live_tables(db, Some(name))?))
     }
 
-    /// Returns when a compaction can drop all values that were overwritten or deleted before the call. Blocks.
-    pub(crate) fn expose_garbage(&self, db: &DB, family: &impl AsColumnFamilyRef) -> Result<(), Error> {
+    /// Returns when no reader sees values that were overwritten or deleted before the call. Blocks.
+    pub(crate) fn wait_for_readers(&self, db: &DB) -> Result<(), Error> {
         let written = db.latest_sequence_number();
         self.wait_until("a backup or another reader still sees the old rows", || {
             // Zero: there is no snapshot.
             let oldest = property(db.property_int_value("rocksdb.oldest-snapshot-sequence"))?;
             Ok(oldest == 0 || oldest >= written)
-        })?;
-        db.flush_cf(family).map_err(Error::rocks(ACTION))
+        })
     }
 
     /// A range is widened to include a table of the last level. That level is compacted last, so the table's replacement shows that all
@@ -131,13 +130,15 @@ impl Scrubber {
         let (start, end) = bounds.unzip();
         db.compact_range_cf_opt(family, start, end, &options);
         self.state.lock().compactions -= 1;
-        if self.is_cancelled() {
-            return Err(cancelled());
-        }
+        self.check_not_cancelled()?;
         if errors()? > errors_before {
             return Err(failure(format!("a background job failed, see {}", db.path().join("LOG").display())));
         }
         Ok(())
+    }
+
+    pub(crate) fn check_not_cancelled(&self) -> Result<(), Error> {
+        if self.is_cancelled() { Err(cancelled()) } else { Ok(()) }
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
@@ -240,7 +241,7 @@ fn files(db: &DB, extension: &str) -> Result<Files, Error> {
 }
 
 /// The tables that hold the current rows of one family, or of all.
-fn live_tables(db: &DB, family: Option<&str>) -> Result<Files, Error> {
+pub(crate) fn live_tables(db: &DB, family: Option<&str>) -> Result<Files, Error> {
     Ok(tables::list(db, family)?.into_iter().map(|table| table.path).collect())
 }
 
@@ -248,7 +249,7 @@ fn property(value: Result<Option<u64>, rocksdb::Error>) -> Result<u64, Error> {
     value.map_err(Error::rocks(ACTION))?.ok_or_else(|| failure("RocksDB lacks a property".to_owned()))
 }
 
-fn failure(reason: String) -> Error {
+pub(crate) fn failure(reason: String) -> Error {
     Error::Io { action: ACTION, reason }
 }
 

@@ -28,7 +28,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A replica that was left without garbage needs no survey until one of these changes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Checked {
-    deletions: u64,
+    garbage_version: u64,
     urgency: Urgency,
 }
 
@@ -62,7 +62,8 @@ impl Reclaimer {
         let mut has_failed = false;
         for local in self.shared.shards.all() {
             let replica = local.group.replica();
-            let now = Checked { deletions: local.group.store().deletions(), urgency: self.urgency() };
+            let now =
+                Checked { garbage_version: local.group.store().garbage_version(), urgency: self.urgency() };
             let result = match before.get(&replica) == Some(&now) {
                 true => Ok(Reclaimed::Done),
                 false => self.reclaim(local.group.store().clone(), now.urgency).await,

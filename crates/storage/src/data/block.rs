@@ -54,9 +54,18 @@ impl Block {
     }
 }
 
+/// The life and offset of a block's last message; `None` for other keys.
+fn read_key(key: &[u8]) -> Option<(LifeId, Offset)> {
+    key.strip_suffix(&[KEY_SUFFIX]).and_then(read_message_key)
+}
+
+pub(super) fn is_key(key: &[u8]) -> bool {
+    read_key(key).is_some()
+}
+
 /// The messages of a RocksDB row, in order; `None` if the row is no block.
 pub(super) fn unpack<'v>(key: &[u8], value: &'v [u8]) -> Result<Option<Vec<Message<'v>>>, Error> {
-    let Some((life, last)) = key.strip_suffix(&[KEY_SUFFIX]).and_then(read_message_key) else {
+    let Some((life, last)) = read_key(key) else {
         return Ok(None);
     };
     let (mut rest, mut values) = (rocks::unversioned(WHAT, value)?, Vec::new());

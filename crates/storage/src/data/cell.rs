@@ -1,18 +1,21 @@
-//! What all handles of a replica share: its column family and its write-back cache, and the order of their changes.
+//! What all handles of a replica share: its column families and its write-back cache, and the order of their changes.
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rocksdb::{BoundColumnFamily, WriteBatch};
+use rocksdb::{ReadTier, WriteBatch};
 use roomkeeper_rows::Write;
-use roomkeeper_rows::keys::end_of_messages;
+use roomkeeper_rows::keys::{PIECE_KEY_LEN, PIECE_TABLE, end_of_messages};
 use roomkeeper_types::ReplicaId;
 use tokio::sync::watch;
 
+use super::batch::Batch;
 use super::cache::{Cache, Changes, cached_bytes};
+use super::families::{Families, HeapFamily};
+use super::heap::{self, Heap};
 use super::store::Database;
 use super::stored::Stored;
 use super::{keys, write_back};
@@ -25,34 +28,64 @@ pub(super) struct Cell {
     current: RwLock<Option<Current>>,
     /// One write, write-back, install or removal at a time.
     changing: Mutex<()>,
+    /// Shared by flushes, and held alone while the heap is added: a flush that began without it would leave it out.
+    flushing: RwLock<()>,
+    /// Creating the heap has failed. Large values stay in their rows until the next start.
+    has_heap_failed: AtomicBool,
     damage: watch::Sender<Option<String>>,
-    /// Writes that deleted rows, since the database was opened.
-    pub deletions: AtomicU64,
+    /// See [`ReplicaStore::garbage_version`](super::ReplicaStore::garbage_version).
+    pub garbage_version: AtomicU64,
 }
 
 /// Where a replica's rows are now.
 pub(super) struct Current {
     generation: u64,
-    pub family: String,
+    family: String,
+    /// Added for the first large value, because each family makes creating the next one slower.
+    heap: Option<Arc<Heap>>,
     /// Replaced only after the family has its changes, so that a reader finds them in at least one place.
     pub cache: Arc<Cache>,
 }
 
 impl Current {
-    fn new(replica: ReplicaId, generation: u64) -> Self {
-        Self { generation, family: keys::family(replica, generation), cache: Arc::default() }
+    fn new(replica: ReplicaId, generation: u64, heap: Option<Heap>) -> Self {
+        let family = keys::family(replica, generation);
+        Self { generation, family, heap: heap.map(Arc::new), cache: Arc::default() }
+    }
+
+    pub(super) fn families<'db>(&self, database: &'db Database) -> Result<Families<'db>, Error> {
+        let heap = match &self.heap {
+            Some(state) => Some(HeapFamily { family: database.family(&state.name)?, state: state.clone() }),
+            None => None,
+        };
+        Ok(Families {
+            db: &database.db,
+            generation: self.generation,
+            rows: database.family(&self.family)?,
+            heap,
+        })
+    }
+
+    fn family_names(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.family).chain(self.heap.as_ref().map(|heap| &heap.name))
+    }
+
+    fn drop_families(self, database: &Database) -> Result<(), Error> {
+        self.family_names().try_for_each(|name| database.drop_family(name))
     }
 }
 
 impl Cell {
-    pub(super) fn new(replica: ReplicaId, generation: u64) -> Self {
-        let current = RwLock::new(Some(Current::new(replica, generation)));
+    pub(super) fn new(replica: ReplicaId, generation: u64, heap: Option<Heap>) -> Self {
+        let current = RwLock::new(Some(Current::new(replica, generation, heap)));
         Self {
             replica,
             current,
             changing: Mutex::default(),
+            flushing: RwLock::default(),
+            has_heap_failed: AtomicBool::new(false),
             damage: watch::Sender::default(),
-            deletions: AtomicU64::new(0),
+            garbage_version: AtomicU64::new(0),
         }
     }
 
@@ -60,7 +93,7 @@ impl Cell {
         self.replica
     }
 
-    /// While the guard lives, the family is not dropped and the cache is not replaced.
+    /// While the guard lives, no family is added or dropped, and the cache is not replaced.
     pub(super) fn current(&self) -> RwLockReadGuard<'_, Option<Current>> {
         self.current.read()
     }
@@ -73,18 +106,18 @@ impl Cell {
         self.with_current(|current| current.cache.clone())
     }
 
-    pub(super) fn family_name(&self) -> Result<String, Error> {
-        self.with_current(|current| current.family.clone())
+    pub(super) fn families<'db>(&self, database: &'db Database) -> Result<Families<'db>, Error> {
+        self.with_current(|current| current.families(database))?
     }
 
-    /// A family that is dropped stays readable until its last handle goes.
-    pub(super) fn family<'db>(&self, database: &'db Database) -> Result<Arc<BoundColumnFamily<'db>>, Error> {
-        self.with_current(|current| database.family(&current.family))?
+    /// Whether no snapshot has replaced these families.
+    fn still_has(&self, families: &Families<'_>) -> Result<bool, Error> {
+        self.with_current(|current| current.generation == families.generation)
     }
 
     /// Whether its rows are in that column family.
     pub(super) fn is_in(&self, family: &str) -> bool {
-        self.current().as_ref().is_some_and(|current| current.family == family)
+        self.current().as_ref().is_some_and(|current| current.family_names().any(|name| name == family))
     }
 
     pub(super) fn cached_bytes(&self) -> usize {
@@ -111,7 +144,12 @@ impl Cell {
         if let Some(change) = cache.get(key) {
             return Ok(change.value);
         }
-        let Some((value, block)) = latest(database, &self.family(database)?).get(key)? else {
+        let (families, snapshot) = self.with_current(|current| {
+            (current.families(database), heap::may_refer(key).then(|| database.db.snapshot()))
+        })?;
+        let families = families?;
+        let stored = Stored { families: &families, snapshot: snapshot.as_ref(), fills_cache: true };
+        let Some((value, block)) = stored.get(key)? else {
             return Ok(None);
         };
         if block.is_some() {
@@ -156,13 +194,85 @@ impl Cell {
 
     /// Writes to RocksDB, and begins a new cache: the old one's last block may be outdated.
     fn store(&self, database: &Database, changes: (&[Range<&[u8]>], &Changes)) -> Result<(), Error> {
-        let family = self.family(database)?;
-        let batch = write_back::batch(&latest(database, &family), changes, database.makes_blocks())?;
-        database.write_rows(batch)?;
+        let families = self.families(database)?;
+        let bytes = changes.1.bytes();
+        if families.is_flush_due(bytes, database.options.write_buffer_bytes)? {
+            check_may_block()?;
+            // As `takes_writes`, without waiting for the end of a stall.
+            database.write_rows(WriteBatch::default())?;
+            families.begin_flush()?;
+        }
+        let batch = write_back::batch(&families, changes, database.layout(bytes))?;
+        if batch.wants_heap && self.add_heap(database, &families)? {
+            return self.store(database, changes);
+        }
+        database.write_rows(batch.finish())?;
         if let Some(current) = &mut *self.current.write() {
             current.cache = Arc::default();
         }
         Ok(())
+    }
+
+    /// Returns whether the replica has a heap now. The caller holds `changing`.
+    fn add_heap(&self, database: &Database, families: &Families<'_>) -> Result<bool, Error> {
+        if self.has_heap_failed.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        check_may_block()?;
+        let Some(_no_flush) = self.flushing.try_write() else { return Ok(false) };
+        // From now on a flush waits for the counter, which must therefore be newer than all rows.
+        let mut batch = Batch::new(families, 0)?;
+        batch.put(heap::COUNTER, &(families.counter(ReadTier::All)? + 1).to_be_bytes());
+        database.write_rows(batch.finish())?;
+        let heap = Heap::new(keys::heap_family(self.replica, families.generation));
+        if let Err(error) = database.create_heap(&heap) {
+            // RocksDB may have kept the family without giving us its handle, and would refuse every retry.
+            tracing::warn!(replica = %self.replica, %error, "large values stay in their rows until the next start");
+            self.has_heap_failed.store(true, Ordering::Relaxed);
+            return Ok(false);
+        }
+        self.current.write().as_mut().ok_or(Error::NoReplica(self.replica))?.heap = Some(Arc::new(heap));
+        Ok(true)
+    }
+
+    /// Changes the ledger of a heap in one atomic step, unless a snapshot has replaced it. Blocks.
+    pub(super) fn write_ledger(
+        &self,
+        database: &Database,
+        families: &Families<'_>,
+        fill: impl Fn(&mut Batch<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        database.despite_stalls(|| {
+            let _one_at_a_time = self.changing.lock();
+            if !self.still_has(families)? {
+                return Ok(());
+            }
+            let mut batch = Batch::new(families, 0)?;
+            fill(&mut batch)?;
+            database.write_rows(batch.finish())
+        })
+    }
+
+    /// Puts on disk everything written before. Blocks.
+    pub(super) fn flush(&self, database: &Database) -> Result<(), Error> {
+        database.despite_stalls(|| self.write_back(database))?;
+        let _no_new_heap = self.flushing.read();
+        let families = self.families(database)?;
+        let keeps_waiting = || {
+            database.db.scrubber.check_not_cancelled()?;
+            // A flush that failed shows its error to writers.
+            database.takes_writes()?;
+            // An installed snapshot is on disk.
+            self.still_has(&families)
+        };
+        database.despite_stalls(|| families.flush(keeps_waiting))
+    }
+
+    /// Returns when a compaction may drop all values that were overwritten or deleted before the call. Blocks.
+    pub(super) fn expose_garbage(&self, database: &Database) -> Result<(), Error> {
+        database.despite_stalls(|| self.write_back(database))?;
+        database.db.scrubber.wait_for_readers(&database.db)?;
+        self.flush(database)
     }
 
     /// Replaces all rows by a new column family, which `fill` gets the name of. One synced pointer row switches, then the old family goes.
@@ -172,7 +282,7 @@ impl Cell {
         fill: impl FnOnce(&str) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let _one_at_a_time = self.changing.lock();
-        let next = Current::new(self.replica, self.with_current(|current| current.generation + 1)?);
+        let next = Current::new(self.replica, self.with_current(|current| current.generation + 1)?, None);
         database.create_family(&next.family)?;
         if let Err(error) = fill(&next.family) {
             // Without a pointer to it the family means nothing, but its space is wanted.
@@ -181,7 +291,7 @@ impl Cell {
         }
         database.point(self.replica, next.generation)?;
         let old = self.current.write().replace(next);
-        old.map_or(Ok(()), |old| database.drop_family(&old.family))
+        old.map_or(Ok(()), |old| old.drop_families(database))
     }
 
     /// Makes `removal`, the synced end of this store, then drops its rows.
@@ -189,15 +299,15 @@ impl Cell {
         let _one_at_a_time = self.changing.lock();
         database.write_default(removal)?;
         let old = self.current.write().take();
-        old.map_or(Ok(()), |old| database.drop_family(&old.family))
+        old.map_or(Ok(()), |old| old.drop_families(database))
     }
 }
 
-fn latest<'db>(database: &'db Database, family: &'db Arc<BoundColumnFamily<'db>>) -> Stored<'db> {
-    Stored { db: &database.db, family, snapshot: None, fills_cache: true }
+fn check_may_block() -> Result<(), Error> {
+    if is_memory_only() { Err(Error::NotInMemory) } else { Ok(()) }
 }
 
-/// Without empty ranges: RocksDB refuses one that ends before it begins, and with it the whole batch.
+/// Sorted, and without empty ranges: RocksDB refuses one that ends before it begins, and with it the whole batch.
 fn deleted_ranges(writes: &[Write]) -> Vec<Range<&[u8]>> {
     let mut ranges = Vec::new();
     for write in writes {
@@ -208,8 +318,12 @@ fn deleted_ranges(writes: &[Write]) -> Vec<Range<&[u8]>> {
                 end_of_messages(from).or(end_of_messages(to)).is_none(),
                 "a deleted range divides a block"
             );
+            // A piece and its referrer, whose key is longer, must lie on the same side of each bound.
+            let is_too_long = |bound: &[u8]| bound.len() > PIECE_KEY_LEN && bound[0] == PIECE_TABLE;
+            assert!(!is_too_long(from) && !is_too_long(to), "a deleted range divides a piece");
             ranges.push(&from[..]..&to[..]);
         }
     }
+    ranges.sort_unstable_by_key(|range| (range.start, range.end));
     ranges
 }

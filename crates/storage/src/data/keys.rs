@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! | 1 | replica u64 |  →  | version u8 | generation u64 |    the replica's rows are in the family "r7.3":
-//!                                                          replica 7, generation 3
+//!                                                          replica 7, generation 3. Its heap is "r7.3.heap".
 //! | 2 | replica u64 |  →  | version u8 |                   tombstone: removed, never to come back
 //! ```
 //!
@@ -14,6 +14,7 @@ use crate::{Error, rocks};
 
 const POINTER: u8 = 1;
 const TOMBSTONE: u8 = 2;
+const HEAP_SUFFIX: &str = ".heap";
 
 /// Where the pointers begin and end (exclusive).
 pub(super) const POINTERS: ([u8; 1], [u8; 1]) = ([POINTER], [POINTER + 1]);
@@ -50,7 +51,16 @@ pub(super) fn family(replica: ReplicaId, generation: u64) -> String {
     format!("{replica}.{generation}")
 }
 
-/// The replica in a name that [`family`] made.
+/// The name of the column family with the heap of those rows.
+pub(super) fn heap_family(replica: ReplicaId, generation: u64) -> String {
+    family(replica, generation) + HEAP_SUFFIX
+}
+
+pub(super) fn is_heap_family(name: &str) -> bool {
+    name.ends_with(HEAP_SUFFIX)
+}
+
+/// The replica in a name that [`family`] or [`heap_family`] made.
 pub(super) fn replica_of_family(name: &str) -> Option<ReplicaId> {
     Some(ReplicaId(name.strip_prefix('r')?.split_once('.')?.0.parse().ok()?))
 }

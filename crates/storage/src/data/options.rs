@@ -2,6 +2,7 @@
 
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
 
+use super::heap::Heap;
 use crate::rocks;
 
 /// Sizes of a [`DataStore`](super::DataStore), in bytes.
@@ -11,9 +12,9 @@ pub struct DataOptions {
     pub block_cache_bytes: usize,
     /// A replica's write-back cache. With more than 64 replicas, each gets a part of 64 such caches.
     pub write_cache_bytes: usize,
-    /// A replica's memtable; full, it is written out in the background.
+    /// The memtable of a replica's rows, and that of its heap; nearly full, it is written out in the background.
     pub write_buffer_bytes: usize,
-    /// All memtables of the node together: above it the oldest is written out in the background. What is in
+    /// All memtables of the node together: above it they are written out in the background. What is in
     /// memtables is what a crash makes the node apply again. Writers faster than the disk exceed it for a
     /// while, since it is looked at while writing only; writes to a replica with three full memtables are
     /// [`Error::Stalled`](crate::Error::Stalled).
@@ -45,6 +46,8 @@ impl Default for DataOptions {
 
 /// The write-back caches of a node take as much memory as this many of the full size.
 const FULL_CACHES_MAX: usize = 64;
+/// Full memtables of a family at which RocksDB stalls.
+pub(super) const MEMTABLES_MAX: i32 = 3;
 /// Files of a replica that may wait to be compacted (RocksDB's default).
 pub(super) const LEVEL_ZERO_FILES_MAX: i32 = 36;
 /// Files of a replica that are compacted together. Each has rows of all tables, so a compaction writes the whole next level
@@ -57,6 +60,10 @@ const FILE_PER_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPre
 const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShortening}";
 /// Tables that one compaction below level 0 should read. RocksDB's default, 25, would not fit into a full disk's reserve.
 const COMPACTION_TABLES: u64 = 4;
+/// When a view ends, RocksDB would rewrite each table that reached the last level unmerged, only to reset its sequence numbers.
+const KEEP_LAST_LEVEL: &str = "bottommost_file_compaction_delay=4294967295";
+/// A heap's tables do not overlap, so any number of them may wait in level 0.
+const HEAP_LEVEL_ZERO_FILES_MAX: i32 = 1 << 20;
 
 impl DataOptions {
     /// About as large as the files of level 0 together, because their compaction rewrites this level too. The default is 256 MiB.
@@ -78,17 +85,56 @@ impl DataOptions {
         let mut options = rocks::database_options(self.open_tables_max, self.threads);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_db_write_buffer_size(self.unflushed_bytes);
+        options.set_atomic_flush(true);
+        // A scan fetches a heap's values one at a time, so only the kernel can read ahead.
+        options.set_advise_random_on_open(false);
         // Only the default family's few rows are in the WAL.
         options.set_max_total_wal_size(4 << 20);
         options
     }
 
-    /// Options of the replicas' families and, so that ingested files are like those written here, of snapshot
+    /// What the families of rows and of heaps have in common.
+    fn any_family(&self, cache: &Cache, mut table: BlockBasedOptions) -> Options {
+        table.set_block_cache(cache);
+        table.set_cache_index_and_filter_blocks(true);
+        let mut options = Options::default();
+        options.set_block_based_table_factory(&table);
+        options.set_compression_type(DBCompressionType::Lz4);
+        options.set_write_buffer_size(self.write_buffer_bytes);
+        // What an empty memtable takes, and counts for in `unflushed_bytes`. By default it would be an eighth of
+        // the write buffer, so that 64 idle replicas alone would reach the bound.
+        options.set_arena_block_size(64 << 10);
+        options.set_max_write_buffer_number(MEMTABLES_MAX);
+        options.set_soft_pending_compaction_bytes_limit(0);
+        options.set_target_file_size_base(self.table_bytes);
+        options.set_max_compaction_bytes(COMPACTION_TABLES * self.table_bytes);
+        options
+    }
+
+    /// Options of a heap's family, whose tables RocksDB only moves.
+    pub(super) fn heap_family(&self, cache: &Cache, heap: &Heap) -> Options {
+        let mut options = self.any_family(cache, BlockBasedOptions::default());
+        // A collection rewrites a table at each level that it passes.
+        options.set_num_levels(2);
+        options.set_level_compaction_dynamic_level_bytes(false);
+        options.set_level_zero_slowdown_writes_trigger(HEAP_LEVEL_ZERO_FILES_MAX);
+        options.set_level_zero_stop_writes_trigger(HEAP_LEVEL_ZERO_FILES_MAX);
+        // RocksDB's estimate counts the whole next level.
+        options.set_hard_pending_compaction_bytes_limit(0);
+        // With a filter, it would rewrite every table once a month.
+        options.set_periodic_compaction_seconds(0);
+        options.set_ttl(0);
+        let mut options = options
+            .get_options_from_string([KEEP_LAST_LEVEL, EXACT_INDEX].join(";"))
+            .expect("RocksDB knows these options");
+        options.set_compaction_filter_factory(heap.filter.clone());
+        options
+    }
+
+    /// Options of the families of rows and, so that ingested files are like those written here, of snapshot
     /// files. `cache` is shared by all of them.
     pub(super) fn family(&self, cache: &Cache) -> Options {
         let mut table = BlockBasedOptions::default();
-        table.set_block_cache(cache);
-        table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
         // Every message asks once for an id that is not there, to find duplicates.
         table.set_bloom_filter(10.0, false);
@@ -97,24 +143,14 @@ impl DataOptions {
         // filter of a megabyte. RocksDB partitions filters only along with the index.
         table.set_partition_filters(true);
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        let mut options = Options::default();
-        options.set_block_based_table_factory(&table);
+        let mut options = self.any_family(cache, table);
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(0.02);
-        options.set_compression_type(DBCompressionType::Lz4);
-        options.set_write_buffer_size(self.write_buffer_bytes);
-        // What an empty memtable takes, and counts for in `unflushed_bytes`. By default it would be an eighth of
-        // the write buffer, so that 64 idle replicas alone would reach the bound.
-        options.set_arena_block_size(64 << 10);
-        options.set_max_write_buffer_number(3);
         options.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);
         options.set_max_bytes_for_level_base(self.base_level_bytes());
         // RocksDB's own slowdown would delay all replicas, so `Throttle` takes its place. The full stop remains.
         options.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
-        options.set_soft_pending_compaction_bytes_limit(0);
-        options.set_target_file_size_base(self.table_bytes);
-        options.set_max_compaction_bytes(COMPACTION_TABLES * self.table_bytes);
         options
             .get_options_from_string([FILE_PER_TABLE, EXACT_INDEX].join(";"))
             .expect("RocksDB knows these options")

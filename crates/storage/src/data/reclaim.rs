@@ -1,4 +1,5 @@
 //! Frees the space of a shard's deleted rows. RocksDB does that only when later writes cause compactions, and a full disk takes none.
+//! Values in the heap have [their own collector](super::collect).
 //!
 //! A **survey** divides the keys into one **segment** per table of the last level, and measures each segment's garbage: the bytes
 //! in ranges where the rooms have no rows. It needs no stored state, so it also finds garbage from before a restart or an upgrade.
@@ -47,7 +48,7 @@ impl Urgency {
         }
     }
 
-    fn is_worthwhile(self, freed: u64, rewritten: u64) -> bool {
+    pub(super) fn is_worthwhile(self, freed: u64, rewritten: u64) -> bool {
         match self {
             Self::Routine => freed * 3 > rewritten,
             Self::DiskFull => freed * 50 > rewritten,
@@ -250,6 +251,6 @@ impl<'db> Survey<'db> {
 }
 
 /// The bytes that the tables have in a range, according to their indexes.
-fn measure(db: &Db, family: &Arc<BoundColumnFamily<'_>>, start: &[u8], end: &[u8]) -> u64 {
+pub(super) fn measure(db: &Db, family: &Arc<BoundColumnFamily<'_>>, start: &[u8], end: &[u8]) -> u64 {
     db.get_approximate_sizes_cf(family, &[rocksdb::Range::new(start, end)]).iter().sum()
 }

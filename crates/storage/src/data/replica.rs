@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use rocksdb::{BoundColumnFamily, FlushOptions, IngestExternalFileOptions, ReadOptions};
+use rocksdb::{IngestExternalFileOptions, ReadOptions};
 use roomkeeper_rows::{Garbage, Rows, RowsError, Visitor, Write};
 use tokio::sync::watch;
 
-use super::SnapshotFiles;
 use super::cell::Cell;
+use super::collect::Collector;
+use super::families::Families;
 use super::reclaim::{Reclaimed, Survey, Urgency};
 use super::store::Database;
-use super::stored::Stored;
 use super::view::View;
+use super::{SnapshotFiles, keys};
 use crate::{Error, Extent, rocks};
 
 /// One replica's rows. Cheap to clone. Reads see all writes made before. All calls may block.
@@ -53,15 +54,15 @@ impl ReplicaStore {
     pub fn write(&self, writes: &[Write]) -> Result<(), Error> {
         self.cell.write(&self.database, writes).map_err(|error| self.noted(error))?;
         if writes.iter().any(|write| matches!(write, Write::Delete(_) | Write::DeleteRange(..))) {
-            self.cell.deletions.fetch_add(1, Ordering::Release);
+            self.cell.garbage_version.fetch_add(1, Ordering::Release);
         }
         Ok(())
     }
 
-    /// Counts the writes that deleted rows, since the database was opened.
+    /// Rises whenever [`ReplicaStore::reclaim`] may have new work: when rows are deleted, and when a heap is flushed.
     #[must_use]
-    pub fn deletions(&self) -> u64 {
-        self.cell.deletions.load(Ordering::Acquire)
+    pub fn garbage_version(&self) -> u64 {
+        self.cell.garbage_version.load(Ordering::Acquire)
     }
 
     /// Becomes a description when any reader finds a part of the rows unreadable. Such a replica is not
@@ -80,31 +81,42 @@ impl ReplicaStore {
     /// # Errors
     /// As of [`ReplicaStore::write`].
     pub fn flush(&self) -> Result<(), Error> {
-        self.write_back()?;
-        let mut options = FlushOptions::default();
-        options.set_wait(true);
-        let flushed = self.database.db.flush_cf_opt(&self.family()?, &options);
-        flushed.map_err(|error| self.noted(Error::rocks("flushing rows")(error)))
+        self.cell.flush(&self.database).map_err(|error| self.noted(error))?;
+        if self.families()?.heap.is_some() {
+            self.cell.garbage_version.fetch_add(1, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Removes from the files all values in `extent` that were overwritten or deleted before the call. Blocks while it waits for older
-    /// [views](View), of any replica, and rewrites the tables with those keys.
+    /// [views](View), of any replica, and rewrites the tables with those keys. The heap loses all its dead values.
     ///
     /// # Errors
     /// Old values may remain: try again later. The rows are unharmed.
-    pub fn scrub(&self, mut extent: Extent) -> Result<(), Error> {
-        self.write_back()?;
-        let name = self.cell.family_name()?;
-        let (db, family) = (&self.database.db, self.database.family(&name)?);
+    pub fn scrub(&self, extent: Extent) -> Result<(), Error> {
+        self.after_compacting(self.scrub_rows(extent).and_then(|()| self.scrub_heap()))
+    }
+
+    fn scrub_rows(&self, mut extent: Extent) -> Result<(), Error> {
+        self.cell.expose_garbage(&self.database)?;
         if let Extent::Ranges(ranges) = &mut extent {
-            let stored = Stored { db, family: &family, snapshot: None, fills_cache: false };
+            let view = self.view().uncached();
             for range in ranges {
-                range.end = stored.end_of_blocks(&range.end).map_err(|error| self.noted(error))?;
+                range.end = view.stored()?.end_of_blocks(&range.end)?;
             }
         }
-        let scrubbed = db.scrubber.rewrite(db, &family, &name, extent);
-        // A compaction that failed shows its error to writers.
-        self.database.takes_writes().and(scrubbed).map_err(|error| self.noted(error))
+        let Families { db, generation, rows, .. } = self.families()?;
+        db.scrubber.rewrite(db, &rows, &keys::family(self.cell.replica(), generation), extent)
+    }
+
+    fn scrub_heap(&self) -> Result<(), Error> {
+        let families = self.families()?;
+        Collector::begin(&self.database, &self.cell, &families)?.map_or(Ok(()), |collector| collector.scrub())
+    }
+
+    /// A compaction that failed shows its error to writers.
+    fn after_compacting<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+        self.database.takes_writes().and(result).map_err(|error| self.noted(error))
     }
 
     /// Frees the space of a shard's deleted rows, where that is worth a compaction. Asks `free_bytes` how much each one may write. Blocks,
@@ -118,18 +130,29 @@ impl ReplicaStore {
         urgency: Urgency,
         free_bytes: impl Fn() -> std::io::Result<u64>,
     ) -> Result<Reclaimed, Error> {
-        let db = &self.database.db;
-        let name = self.cell.family_name()?;
-        let family = self.family()?;
-        let survey =
-            Survey::take(&self.database, family.clone(), &name, self.view().uncached(), garbage, urgency)?;
-        if !survey.is_worthwhile()? {
-            return Ok(Reclaimed::Done);
-        }
-        self.write_back()?;
         let free_bytes = || free_bytes().map_err(Error::io("measuring the free space"));
-        let reclaimed = db.scrubber.expose_garbage(db, &family).and_then(|()| survey.compact(free_bytes));
-        self.database.takes_writes().and(reclaimed).map_err(|error| self.noted(error))
+        let families = self.families()?;
+        let collector =
+            Collector::begin(&self.database, &self.cell, &families).map_err(|error| self.noted(error))?;
+        let in_heap = match collector {
+            Some(collector) => self.after_compacting(collector.reclaim(urgency, free_bytes))?,
+            None => Reclaimed::Done,
+        };
+        let name = keys::family(self.cell.replica(), families.generation);
+        let survey = Survey::take(
+            &self.database,
+            families.rows.clone(),
+            &name,
+            self.view().uncached(),
+            garbage,
+            urgency,
+        )?;
+        if !survey.is_worthwhile()? {
+            return Ok(in_heap);
+        }
+        let in_rows = self.cell.expose_garbage(&self.database).and_then(|()| survey.compact(free_bytes));
+        let in_rows = self.after_compacting(in_rows)?;
+        Ok(if in_rows == Reclaimed::Done { in_heap } else { in_rows })
     }
 
     /// The bytes of the replica's tables, and so the most free space that [`ReplicaStore::scrub`] needs.
@@ -137,23 +160,22 @@ impl ReplicaStore {
     /// # Errors
     /// The store was removed.
     pub fn table_bytes(&self) -> Result<u64, Error> {
-        crate::scrub::table_bytes(&self.database.db, &self.family()?)
+        self.families()?.total("rocksdb.live-sst-files-size")
     }
 
     /// The number of flushed files that wait to be compacted.
     pub(super) fn level_zero_files(&self) -> Result<u64, Error> {
-        let files = self.database.db.property_int_value_cf(&self.family()?, "rocksdb.num-files-at-level0");
-        Ok(files.map_err(Error::rocks("counting tables"))?.expect("RocksDB knows this property"))
+        self.families()?.level_zero_files()
     }
 
     /// Bytes of memory that hold rows not yet on disk, about; 0 if and only if all are on disk, or the store
     /// was removed.
     pub fn unflushed_bytes(&self) -> u64 {
-        let Ok(family) = self.family() else { return 0 };
+        let Ok(families) = self.families() else { return 0 };
         // First: these changes may move to a memtable meanwhile.
         let cached = self.cell.cached_bytes() as u64;
-        let property = |name: &str| match self.database.db.property_int_value_cf(&family, name) {
-            Ok(value) => value.unwrap_or(0),
+        let property = |name: &str| match families.total(name) {
+            Ok(value) => value,
             Err(error) => {
                 tracing::warn!(%error, name, "unknown RocksDB property");
                 0
@@ -205,19 +227,8 @@ impl ReplicaStore {
         rocks::scan(db, &family, read, &[], None, &mut |_, _| Ok(ControlFlow::Continue(())))
     }
 
-    /// Moves the cache into a memtable, and fails if the database takes no writes. Blocks for as long as RocksDB stalls, like a flush.
-    fn write_back(&self) -> Result<(), Error> {
-        loop {
-            // The first call waits for the end of a stall, without holding up the replica's writer.
-            match self.database.takes_writes().and_then(|()| self.cell.write_back(&self.database)) {
-                Err(Error::Stalled { .. }) => {}
-                written => return written.map_err(|error| self.noted(error)),
-            }
-        }
-    }
-
-    fn family(&self) -> Result<Arc<BoundColumnFamily<'_>>, Error> {
-        self.cell.family(&self.database)
+    fn families(&self) -> Result<Families<'_>, Error> {
+        self.cell.families(&self.database)
     }
 }
 

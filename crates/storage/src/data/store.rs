@@ -17,10 +17,15 @@ use roomkeeper_types::ReplicaId;
 
 use super::cell::Cell;
 use super::damage::{Damage, table_in};
+use super::heap::Heap;
+use super::write_back::Layout;
 use super::{DataOptions, ReplicaStore, keys};
 use crate::reads::is_memory_only;
 use crate::rocks::{Db, VALUE_VERSION};
 use crate::{Error, rocks};
+
+/// A batch uses the heap only if it has at least this part of a full cache. So a quiet replica has neither a heap nor its small tables.
+const HEAP_BATCH_PART: usize = 8;
 
 /// The data database of a node. Cheap to clone. All calls block.
 #[derive(Clone)]
@@ -39,6 +44,7 @@ pub(super) struct Database {
     /// Their number, for threads that must not wait for that lock.
     replica_count: AtomicUsize,
     makes_blocks: AtomicBool,
+    uses_heaps: AtomicBool,
     /// Held alone by what makes RocksDB hold up all writes while it waits for the disk, shared by writes from memory.
     held_up: RwLock<()>,
 }
@@ -63,10 +69,14 @@ impl DataStore {
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let names = rocks::families(path)?;
         let damage = Damage::open(path)?;
+        let heaps = names.iter().filter(|name| keys::is_heap_family(name));
+        let mut heaps: BTreeMap<String, Heap> =
+            heaps.map(|name| (name.clone(), Heap::new(name.clone()))).collect();
         let families = names.iter().map(|name| {
-            let mut options = match name.as_str() {
-                DEFAULT_COLUMN_FAMILY_NAME => rocks::default_family_options(),
-                _ => options.family(&cache),
+            let mut options = match heaps.get(name) {
+                Some(heap) => options.heap_family(&cache, heap),
+                None if name == DEFAULT_COLUMN_FAMILY_NAME => rocks::default_family_options(),
+                None => options.family(&cache),
             };
             // A compaction that meets damage stops all writes, including the removal of the damaged replica.
             options
@@ -82,6 +92,7 @@ impl DataStore {
             replicas: Mutex::default(),
             replica_count: AtomicUsize::new(0),
             makes_blocks: AtomicBool::new(false),
+            uses_heaps: AtomicBool::new(false),
             held_up: RwLock::default(),
         };
 
@@ -89,6 +100,7 @@ impl DataStore {
         let mut leftovers: BTreeSet<String> = names.into_iter().collect();
         leftovers.remove(DEFAULT_COLUMN_FAMILY_NAME);
         for (&replica, &generation) in &pointers {
+            leftovers.remove(&keys::heap_family(replica, generation));
             if !leftovers.remove(&keys::family(replica, generation)) {
                 let reason = format!("its column family, generation {generation}, is missing");
                 return Err(Error::corrupt(format!("the store of {replica}"), reason));
@@ -101,7 +113,10 @@ impl DataStore {
         database.replica_count.store(pointers.len(), Ordering::Relaxed);
         *database.replicas.lock() = pointers
             .into_iter()
-            .map(|(replica, generation)| (replica, Arc::new(Cell::new(replica, generation))))
+            .map(|(replica, generation)| {
+                let heap = heaps.remove(&keys::heap_family(replica, generation));
+                (replica, Arc::new(Cell::new(replica, generation, heap)))
+            })
             .collect();
         Ok(Self { database: Arc::new(database) })
     }
@@ -115,6 +130,19 @@ impl DataStore {
     #[must_use]
     pub fn makes_blocks(&self) -> bool {
         self.database.makes_blocks()
+    }
+
+    /// Enables blocks, and stores large new blocks and pieces in heaps until the database is closed. Releases before format 6 would
+    /// delete those.
+    pub fn enable_heaps(&self) {
+        self.enable_blocks();
+        self.database.uses_heaps.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [heaps are enabled](Self::enable_heaps).
+    #[must_use]
+    pub fn uses_heaps(&self) -> bool {
+        self.database.uses_heaps.load(Ordering::Relaxed)
     }
 
     /// The age of the oldest disk read in flight; zero if there is none.
@@ -181,7 +209,7 @@ impl DataStore {
             let first = 1;
             self.database.create_family(&keys::family(replica, first))?;
             self.database.point(replica, first)?;
-            let cell = Arc::new(Cell::new(replica, first));
+            let cell = Arc::new(Cell::new(replica, first, None));
             replicas.insert(replica, Arc::clone(&cell));
             self.database.replica_count.store(replicas.len(), Ordering::Relaxed);
             cell
@@ -229,7 +257,18 @@ impl Database {
         }
     }
 
-    pub(super) fn makes_blocks(&self) -> bool {
+    /// The layout for a batch of this size.
+    pub(super) fn layout(&self, bytes: usize) -> Layout {
+        if self.uses_heaps.load(Ordering::Relaxed) && bytes >= self.write_cache_bytes() / HEAP_BATCH_PART {
+            Layout::Heap
+        } else if self.makes_blocks() {
+            Layout::Blocks
+        } else {
+            Layout::Rows
+        }
+    }
+
+    fn makes_blocks(&self) -> bool {
         self.makes_blocks.load(Ordering::Relaxed)
     }
 
@@ -305,6 +344,17 @@ impl Database {
         self.db.write_opt(WriteBatch::default(), &options).map_err(Error::rocks("flushing rows"))
     }
 
+    /// Repeats `change` for as long as RocksDB stalls, and fails if the database takes no writes. Blocks.
+    pub(super) fn despite_stalls(&self, change: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
+        loop {
+            // The first call waits for the end of a stall, without holding up the replica's writer.
+            match self.takes_writes().and_then(|()| change()) {
+                Err(Error::Stalled { .. }) => {}
+                changed => return changed,
+            }
+        }
+    }
+
     /// An error of `cell`'s rows: if it is damage, whoever has these rows is not to be opened again, and whoever
     /// follows [`ReplicaStore::damage`] is told.
     pub(super) fn noted(&self, cell: &Cell, error: Error) -> Error {
@@ -338,14 +388,20 @@ impl Database {
         self.options.family(&self.cache)
     }
 
-    /// Creates an empty family. A leftover of that name goes first, from an attempt that failed.
     pub(super) fn create_family(&self, name: &str) -> Result<(), Error> {
+        self.create(name, &self.family_options())
+    }
+
+    pub(super) fn create_heap(&self, heap: &Heap) -> Result<(), Error> {
+        self.create(&heap.name, &self.options.heap_family(&self.cache, heap))
+    }
+
+    /// Creates an empty family. A leftover of that name goes first, from an attempt that failed.
+    fn create(&self, name: &str, options: &Options) -> Result<(), Error> {
         if self.db.cf_handle(name).is_some() {
             self.drop_family(name)?;
         }
-        self.hold_up(|| {
-            self.db.create_cf(name, &self.family_options()).map_err(Error::rocks("creating a column family"))
-        })
+        self.hold_up(|| self.db.create_cf(name, options).map_err(Error::rocks("creating a column family")))
     }
 
     pub(super) fn drop_family(&self, name: &str) -> Result<(), Error> {

@@ -1,15 +1,17 @@
-//! Reads the rows that RocksDB has of a replica. Each message of a [block](super::block) appears as its own row.
+//! Reads the rows that RocksDB has of a replica. Each message of a [block](super::block) appears as its own row, and a
+//! reference to the [heap](super::heap) as its value.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use rocksdb::{BoundColumnFamily, ReadOptions, Snapshot};
+use rocksdb::{DBPinnableSlice, ReadOptions, Snapshot};
 use roomkeeper_rows::keys::{self, end_of_messages, successor};
 
 use super::block::{self, Block};
+use super::families::Families;
+use super::heap;
 use crate::Error;
-use crate::rocks::{self, Db, Visited};
+use crate::rocks::{self, Visited};
 
 /// Is shown a row's key and value.
 pub(super) type Visitor<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> Visited;
@@ -21,11 +23,10 @@ pub(super) enum Order {
     Backward,
 }
 
-/// A replica's column family.
+/// A replica's column families.
 pub(super) struct Stored<'db> {
-    pub db: &'db Db,
-    pub family: &'db Arc<BoundColumnFamily<'db>>,
-    /// `None`: the latest rows.
+    pub families: &'db Families<'db>,
+    /// `None`: the latest rows. Only the replica's writer may follow their references: for others, the value may be collected meanwhile.
     pub snapshot: Option<&'db Snapshot<'db>>,
     pub fills_cache: bool,
 }
@@ -33,17 +34,26 @@ pub(super) struct Stored<'db> {
 impl Stored<'_> {
     /// A row's value, and the block that holds it, if one does.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Bytes, Option<Block>)>, Error> {
-        if let Some(value) = rocks::get(self.db, self.family, self.options(), key)? {
+        if let Some(value) = rocks::get(self.families.db, &self.families.rows, self.options(), key)? {
+            let value = self.follow(key, &value)?.unwrap_or(value);
             return Ok(Some((Bytes::copy_from_slice(&value), None)));
         }
         self.next_of_life(key, |found, value| {
-            let value = Bytes::copy_from_slice(value);
-            Ok(match Block::read(found, &value)? {
-                Some(block) => block.get(key).map(|message| (message, Some(block))),
-                // Since the first read, its block may have lost all other messages.
-                None => (found == key).then_some((value, None)),
-            })
+            if !block::is_key(found) {
+                return Ok(None);
+            }
+            let value = Bytes::copy_from_slice(self.follow(found, value)?.as_deref().unwrap_or(value));
+            Ok(Block::read(found, &value)?.and_then(|block| Some((block.get(key)?, Some(block)))))
         })
+    }
+
+    /// The value in the heap, if a RocksDB row holds a reference.
+    fn follow(&self, key: &[u8], value: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, Error> {
+        let Some(number) = heap::read_reference(key, value) else { return Ok(None) };
+        let missing = || Error::corrupt(format!("row {key:02x?}"), format!("the heap lacks value {number}"));
+        let heap = self.families.heap.as_ref().ok_or_else(missing)?;
+        let found = rocks::get(self.families.db, &heap.family, self.options(), number.to_be_bytes())?;
+        found.ok_or_else(missing).map(Some)
     }
 
     /// Visits the rows from `from` (inclusive) to `to` (exclusive; `None`: the end, when going forward).
@@ -59,6 +69,12 @@ impl Stored<'_> {
             _ => Ok(ControlFlow::Continue(())),
         };
         let mut visit = |key: &[u8], value: &[u8]| {
+            if key.starts_with(heap::LEDGER) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            let may_be_in_range = to.is_none_or(|to| key < to) || block::is_key(key);
+            let in_heap = if may_be_in_range { self.follow(key, value)? } else { None };
+            let value = in_heap.as_deref().unwrap_or(value);
             let Some(mut messages) = block::unpack(key, value)? else { return visit(key, value) };
             if order == Order::Backward {
                 messages.reverse();
@@ -75,11 +91,18 @@ impl Stored<'_> {
             (Order::Backward, Some(to)) => {
                 let next = self.next_of_life(to, |key, _| Ok(Some(successor(key.to_vec()))))?;
                 let range = (from, next.as_deref().unwrap_or(to));
-                rocks::scan_back(self.db, self.family, self.options(), range, &mut visit)
+                rocks::scan_back(self.families.db, &self.families.rows, self.options(), range, &mut visit)
             }
             _ => {
                 let end = to.and_then(end_of_messages);
-                rocks::scan(self.db, self.family, self.options(), from, end.as_deref().or(to), &mut visit)
+                rocks::scan(
+                    self.families.db,
+                    &self.families.rows,
+                    self.options(),
+                    from,
+                    end.as_deref().or(to),
+                    &mut visit,
+                )
             }
         }
     }
@@ -106,10 +129,17 @@ impl Stored<'_> {
         read: impl Fn(&[u8], &[u8]) -> Result<Option<T>, Error>,
     ) -> Result<Option<T>, Error> {
         let (Some(end), mut found) = (end_of_messages(key), None) else { return Ok(None) };
-        rocks::scan(self.db, self.family, self.options(), key, Some(&end), &mut |key, value| {
-            found = read(key, value)?;
-            Ok(ControlFlow::Break(()))
-        })?;
+        rocks::scan(
+            self.families.db,
+            &self.families.rows,
+            self.options(),
+            key,
+            Some(&end),
+            &mut |key, value| {
+                found = read(key, value)?;
+                Ok(ControlFlow::Break(()))
+            },
+        )?;
         Ok(found)
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rocksdb::{BoundColumnFamily, Snapshot};
+use rocksdb::Snapshot;
 use roomkeeper_rows::keys::is_id_index;
 use roomkeeper_rows::{Rows, RowsError, Visitor};
 use roomkeeper_sabotage::{self as sabotage, Bug};
@@ -15,6 +15,7 @@ use self_cell::self_cell;
 use super::block::Block;
 use super::cache::CacheView;
 use super::cell::Cell;
+use super::families::Families;
 use super::store::Database;
 use super::stored::{self, Order, Stored};
 use super::{SnapshotFiles, files};
@@ -33,8 +34,8 @@ pub struct View {
 struct Moment<'db> {
     snapshot: Snapshot<'db>,
     cache: CacheView,
-    /// None if the store was removed before.
-    family: Option<Arc<BoundColumnFamily<'db>>>,
+    /// An error if the store was removed before.
+    families: Result<Families<'db>, Error>,
 }
 
 self_cell!(
@@ -50,9 +51,13 @@ impl View {
         let pinned = Pinned::new(Arc::clone(database), |database| match &*cell.current() {
             Some(current) => {
                 let (cache, snapshot) = CacheView::new(&current.cache, || database.db.snapshot());
-                Moment { snapshot, cache, family: database.db.cf_handle(&current.family) }
+                Moment { snapshot, cache, families: current.families(database) }
             }
-            None => Moment { snapshot: database.db.snapshot(), cache: CacheView::default(), family: None },
+            None => Moment {
+                snapshot: database.db.snapshot(),
+                cache: CacheView::default(),
+                families: Err(Error::NoReplica(cell.replica())),
+            },
         });
         Self { cell: Arc::clone(cell), pinned, fills_cache: true, last_block: Mutex::default() }
     }
@@ -123,11 +128,10 @@ impl View {
         Ok(scanned.map_err(|error| self.noted(error))?)
     }
 
-    fn stored(&self) -> Result<Stored<'_>, Error> {
-        let Moment { snapshot, family, .. } = self.pinned.borrow_dependent();
-        let family = family.as_ref().ok_or(Error::NoReplica(self.cell.replica()))?;
-        let db = &self.pinned.borrow_owner().db;
-        Ok(Stored { db, family, snapshot: Some(snapshot), fills_cache: self.fills_cache })
+    pub(super) fn stored(&self) -> Result<Stored<'_>, Error> {
+        let Moment { snapshot, families, .. } = self.pinned.borrow_dependent();
+        let families = families.as_ref().map_err(Error::clone)?;
+        Ok(Stored { families, snapshot: Some(snapshot), fills_cache: self.fills_cache })
     }
 
     fn noted(&self, error: Error) -> Error {

@@ -227,6 +227,8 @@ impl LogEngine {
         let db = &self.engine.db;
         let family = disk::family(db)?;
         let logs = scrub::logs_to_flush(db, &family)?;
+        db.scrubber.wait_for_readers(db)?;
+        db.flush_cf(&family).map_err(Error::rocks("flushing the logs"))?;
         db.scrubber.rewrite(db, &family, disk::FAMILY, Extent::All)?;
         db.scrubber.wait_until_deleted(&logs)
     }

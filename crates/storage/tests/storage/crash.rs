@@ -120,7 +120,9 @@ fn step(number: u64) -> Vec<Write> {
     for part in 0..3 {
         writes.push(put(row(number * 7 + part), format!("{number} {}", "x".repeat(400))));
     }
-    writes.push(Write::Insert(message(0, number), format!("message {number}").into()));
+    // Some blocks are large enough for the heap.
+    let width = if number.is_multiple_of(20) { 5_000 } else { 0 };
+    writes.push(Write::Insert(message(0, number), format!("message {number:width$}").into()));
     match number % 25 {
         0 | 5 | 10 => writes.push(Write::Delete(Bytes::from(row(number * 3)))),
         1 => writes.push(Write::DeleteRange(Bytes::from(row(number)), Bytes::from(row(number + 4)))),
@@ -143,7 +145,7 @@ fn small_buffers() -> DataOptions {
 
 fn write_data(dir: &Path) {
     let data = DataStore::open_with(dir, small_buffers()).unwrap();
-    data.enable_blocks();
+    data.enable_heaps();
     let store = data.replica(REPLICA).unwrap();
     for number in last_step(&store) + 1.. {
         write(&store, &step(number));

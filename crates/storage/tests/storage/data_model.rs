@@ -1,4 +1,4 @@
-//! The claim: **the cache and the blocks are invisible**. A store and its views read like rows in a map.
+//! The claim: **the cache, the blocks and the heap are invisible**. A store and its views read like rows in a map.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -8,7 +8,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use roomkeeper_room::keys::life_range;
 use roomkeeper_room::{MemRows, Rows, Table, Write};
-use roomkeeper_storage::{DataOptions, DataStore, Error, ReplicaStore, from_memory};
+use roomkeeper_storage::{DataOptions, DataStore, Error, Extent, ReplicaStore, from_memory};
 use roomkeeper_types::ReplicaId;
 
 use crate::support::{life, message, put, write};
@@ -39,6 +39,8 @@ enum Step {
     Write(Vec<Change>),
     KeepView,
     EnableBlocks,
+    EnableHeaps,
+    Scrub,
     Flush,
     Reopen,
     InstallOwnSnapshot,
@@ -74,7 +76,9 @@ fn any_step() -> impl Strategy<Value = Step> {
     prop_oneof![
         30 => vec(change, 1..4).prop_map(Step::Write),
         3 => Just(Step::KeepView),
-        6 => Just(Step::EnableBlocks),
+        3 => Just(Step::EnableBlocks),
+        4 => Just(Step::EnableHeaps),
+        1 => Just(Step::Scrub),
         2 => Just(Step::Flush),
         1 => Just(Step::Reopen),
         1 => Just(Step::InstallOwnSnapshot),
@@ -163,6 +167,11 @@ proptest! {
                 }
                 Step::KeepView => views.push((store.view(), model.clone())),
                 Step::EnableBlocks => data.enable_blocks(),
+                Step::EnableHeaps => data.enable_heaps(),
+                Step::Scrub => {
+                    views.clear();
+                    store.scrub(Extent::All).unwrap();
+                }
                 Step::Flush => store.flush().unwrap(),
                 Step::Reopen => {
                     views.clear();

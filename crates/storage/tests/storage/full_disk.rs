@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use roomkeeper_rows::Write;
 use roomkeeper_storage::{DataOptions, DataStore, LogEngine, LogOptions};
 use roomkeeper_types::{LogIndex, ReplicaId};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::support::{self, all_rows, append, put};
+use crate::support::{self, all_rows, append, message, put};
 
 const REPLICA: ReplicaId = ReplicaId(1);
 const MIB: usize = 1 << 20;
@@ -71,13 +72,14 @@ fn rows_refused_by_a_full_disk_are_taken_when_there_is_room() {
     let path = disk.path().join("data");
     let data = DataStore::open_with(&path, options.clone()).unwrap();
     let store = data.replica(REPLICA).unwrap();
-    let row = |number: usize| put(format!("{number:06}"), noise(number));
-    store.write(&[row(0)]).unwrap();
+    data.enable_heaps();
+    let row = |number: usize| Write::Insert(message(0, number as u64), noise(number).into());
+    store.write(&[row(0), row(1)]).unwrap();
     store.flush().unwrap();
 
     let filler = disk.fill();
     // Rows go to memory until a flush of it meets the full disk.
-    let mut written = 1;
+    let mut written = 2;
     let refused = loop {
         match store.write(&[row(written)]) {
             Ok(()) => written += 1,
@@ -111,6 +113,11 @@ fn flushes_asked_for_again_and_again_do_not_keep_a_database_from_going_on() {
     let options = DataOptions { write_buffer_bytes: MIB, ..DataOptions::default() };
     let data = DataStore::open_with(&disk.path().join("data"), options).unwrap();
     let stores: Vec<_> = (1..=8).map(|replica| data.replica(ReplicaId(replica)).unwrap()).collect();
+    data.enable_heaps();
+    // Every other replica has a heap.
+    for store in stores.iter().step_by(2) {
+        store.write(&[Write::Insert(message(0, 1), noise(0).repeat(20).into())]).unwrap();
+    }
     for store in &stores {
         store.write(&[put("row", noise(1))]).unwrap();
     }
