@@ -43,17 +43,17 @@ impl Run {
     /// A room or a log cannot be read, or the history not be written: then there is no verdict. It can be
     /// judged later, as far as it goes, by [`replay`].
     pub async fn judge(self, client: &Client, rooms: &[RoomName], logs: &[PathBuf]) -> Result<Verdict> {
-        let read = self.observe(client, rooms, logs).await;
+        let read = self.observe(client, rooms).await;
+        // Only now: reading every copy may make a node find damage.
+        let mut logs = logs.iter().enumerate();
+        let logged = logs.try_for_each(|(node, log)| node_log::take_over(&self.recorder, node, log));
         // Whatever went wrong, what is known is kept.
         self.recorder.flush()?;
-        read?;
+        read.and(logged)?;
         replay(&self.folder)
     }
 
-    async fn observe(&self, client: &Client, rooms: &[RoomName], logs: &[PathBuf]) -> Result<()> {
-        for (node, log) in logs.iter().enumerate() {
-            node_log::take_over(&self.recorder, node, log)?;
-        }
+    async fn observe(&self, client: &Client, rooms: &[RoomName]) -> Result<()> {
         let map = client.cluster_map().await?;
         let urls = &client.config().urls;
         for entry in &map.nodes {

@@ -47,6 +47,7 @@ mod i36_calls;
 mod i37_pages;
 mod i38_summaries;
 mod i39_readers_catch_up;
+mod i40_rows_intact;
 mod lost;
 mod verdict;
 
@@ -130,6 +131,7 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I37", "pages match the log", i37_pages::check),
     safety("I38", "summaries match the log", i38_summaries::check),
     liveness("I39", "readers catch up", i39_readers_catch_up::check),
+    safety("I40", "rows stay intact", i40_rows_intact::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

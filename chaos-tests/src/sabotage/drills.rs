@@ -71,6 +71,24 @@ pub const DRILLS: &[Scenario] = &[
         at_most: &[],
     },
     Scenario {
+        name: "flushes",
+        about: "kill -9 of one node, eight times, while large messages make it flush",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: |seed| Plan {
+            seed,
+            large_values: true,
+            pause: ms(20),
+            retry_every: 60,
+            ..Plan::new("r", 1).with_relaxed_clients()
+        },
+        steps: |_, _| (0..8).map(|_| Step::new(Kill(Target::Node(1)), ms(1_000))).collect(),
+        at_least: &[("faults.kill", 8)],
+        at_most: &[],
+    },
+    Scenario {
         name: "lost-log",
         about: "a node without its logs is needed for the quorum",
         needs: &[],

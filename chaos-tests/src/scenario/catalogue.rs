@@ -122,6 +122,11 @@ fn large(seed: u64) -> Plan {
     Plan { filling: 16_000..=24_000, pause: ms(24), ..memberless(seed) }
 }
 
+/// The same load with large messages in one room, and files in another.
+fn with_large_values(plan: Plan) -> Plan {
+    Plan { large_values: true, ..plan }
+}
+
 /// All scenarios of the suite, in its order.
 pub const SUITE: &[Scenario] = &[
     Scenario {
@@ -233,7 +238,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         disk: DiskKind::Folder,
         timers: Timers::Production,
-        plan: with_chat,
+        plan: |seed| with_large_values(with_chat(seed)),
         steps: chat::steps,
         at_least: &[("kills", 6), ("elections", 4), (REBUILT_OWNERS, 1)],
         at_most: &[],
@@ -290,7 +295,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         disk: IMAGE,
         timers: Timers::Production,
-        plan: batches,
+        plan: |seed| with_large_values(batches(seed)),
         steps: |_, _| {
             let cut = |target| Step::new(PowerOff(target), ms(200));
             vec![
@@ -346,7 +351,7 @@ pub const SUITE: &[Scenario] = &[
         // Room for a whole ballast beside the data.
         disk: DiskKind::Image { mib: 1_280 },
         timers: Timers::Production,
-        plan: large,
+        plan: |seed| with_large_values(large(seed)),
         steps: |_, _| {
             vec![
                 Step::new(DiskFull::new(Target::Owner), ms(6_000)),
@@ -448,7 +453,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         disk: IMAGE,
         timers: Timers::Production,
-        plan: through_outages,
+        plan: |seed| with_large_values(through_outages(seed)),
         steps: cuts::replacement,
         at_least: &[("bytes_dropped", 1), ("faults.power_cut", 7)],
         at_most: &[],
@@ -532,7 +537,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         disk: DiskKind::Folder,
         timers: Timers::Relaxed,
-        plan: |seed| through_restarts(light(seed)),
+        plan: |seed| with_large_values(through_restarts(light(seed))),
         steps: |_, machine| upgrade::steps(machine),
         at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
         at_most: &[("fails", 0), ("infos", 0)],

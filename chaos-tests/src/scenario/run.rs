@@ -20,7 +20,7 @@ use crate::machine::{Machine, Need};
 use crate::nemesis::{Attack, ENDED, Field};
 use crate::outboxes::Outboxes;
 use crate::run::Run;
-use crate::workload::{Chat, Plan, Workload, deploy};
+use crate::workload::{Chat, Files, Plan, Workload, deploy};
 
 /// Acks of every room before the first fault, after each, and after all.
 const SOME: u64 = 10;
@@ -40,6 +40,8 @@ const COME_BACK_TRIES: u32 = 3;
 const FINISH_LIMIT: Duration = Duration::from_secs(75);
 /// How long an operation may take: the load's own deadline, which has to outlast the longest fault.
 const OP_LIMIT: Duration = Duration::from_secs(61);
+/// The count that shows that large values have reached a heap.
+const HEAPS: &str = "heaps";
 
 /// What may be chosen of a run.
 #[derive(Debug, Clone)]
@@ -127,6 +129,10 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
         Some(focus) => Some(Chat::start(&cluster, run.recorder(), &plan, focus).await?),
         None => None,
     };
+    let files = match plan.large_values {
+        true => Some(Files::start(run.recorder(), &cluster.urls(), &plan).await?),
+        false => None,
+    };
     let rooms = chat.as_ref().map_or(&plan.rooms[..], Chat::rooms).to_vec();
     let rng = StdRng::seed_from_u64(seed);
     let recorder = run.recorder().clone();
@@ -157,6 +163,14 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     {
         trouble.push(format!("the chat load did not end well: {error:#}"));
     }
+    if let Some(files) = files {
+        if let Err(error) = files.finish(run.recorder(), &field.cluster.urls()).await {
+            trouble.push(format!("the files did not end well: {error:#}"));
+        }
+        for k in (0..field.cluster.size()).filter(|k| field.cluster.runs(*k)) {
+            run.recorder().count(HEAPS, count_heaps(&field.cluster.data_dir(k))?);
+        }
+    }
     let logs: Vec<PathBuf> = (0..field.cluster.size()).map(|k| field.cluster.log(k).to_owned()).collect();
     let verdict = run.judge(field.cluster.client(), &plan.rooms, &logs).await?;
     for (name, most) in scenario.at_most.iter().chain(&[(ENDED, 0)]) {
@@ -168,6 +182,13 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     Ok(Outcome::Judged(Box::new(Judged { verdict, trouble, took: begun.elapsed() })))
 }
 
+/// The heaps that the manifest of a node's rows names.
+fn count_heaps(data_dir: &Path) -> Result<u64> {
+    let database = data_dir.join("data");
+    let manifest = fs::read(database.join(fs::read_to_string(database.join("CURRENT"))?.trim()))?;
+    Ok(String::from_utf8_lossy(&manifest).matches(".heap").count() as u64)
+}
+
 fn info(scenario: &Scenario, options: &Options, plan: &Plan, nodes: usize) -> RunInfo {
     // With outboxes beside the load, a small machine has no CPU time to spare.
     let may_stall = scenario.timers == Timers::Relaxed || options.clients > 0;
@@ -177,7 +198,7 @@ fn info(scenario: &Scenario, options: &Options, plan: &Plan, nodes: usize) -> Ru
         seed: plan.seed,
         nodes,
         binary: env!("CARGO_PKG_VERSION").to_owned(),
-        gates: gates.chain(plan.gates()).collect(),
+        gates: gates.chain(plan.gates()).chain(plan.large_values.then(|| Gate::new(HEAPS, 1))).collect(),
         op_limit_us: u64::try_from(OP_LIMIT.as_micros()).ok(),
         stall_us: if may_stall { STALL_US } else { 0 },
         sabotage: std::env::var(roomkeeper_sabotage::VARIABLE).ok(),

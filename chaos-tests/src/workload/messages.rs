@@ -47,6 +47,7 @@ impl Writer {
             recorder,
             speech: Speech::new(room.name(), number, &plan.rooms),
             running: Running::default(),
+            filling: plan.filling_of(room.name()),
             room,
             retries: Retries::new(retries, plan.retry_every),
             rng: plan.rng("writer", number as usize),
@@ -54,7 +55,6 @@ impl Writer {
             pause: plan.pause,
             bulk_every: plan.bulk_every,
             bulk: plan.bulk.clone(),
-            filling: plan.filling.clone(),
         }
     }
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 pub use apps::deploy;
-pub use chat::{Chat, ChatFocus};
+pub use chat::{Chat, ChatFocus, Files};
 pub(crate) use chat::{begin_burst, read_chat_room, shard_of};
 pub(crate) use crowd::Crowd;
 pub use plan::Plan;

@@ -12,6 +12,9 @@ use crate::check::counts;
 use crate::history::Gate;
 use crate::history::readers::Transport;
 
+/// Alone and in blocks, such messages lie on both sides of the size from which a node stores values in its heap.
+const LARGE_FILLING_MAX: usize = 12_000;
+
 /// What to run. Everything random follows from `seed`.
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -37,6 +40,8 @@ pub struct Plan {
     pub bulk: RangeInclusive<usize>,
     /// Bytes that a message is filled up with.
     pub filling: RangeInclusive<usize>,
+    /// Whether the first room has messages of up to 12 kB, or more by `filling`, and a scenario also sends [`Files`](super::Files).
+    pub large_values: bool,
     /// One acked publish in this many is repeated through another node; 0: none, 1: all. Those
     /// that end unknown always are.
     pub retry_every: u64,
@@ -96,6 +101,7 @@ impl Plan {
             bulk_every: 10,
             bulk: 2..=8,
             filling: 0..=200,
+            large_values: false,
             retry_every: 4,
             churn: None,
             deadline: Duration::from_secs(60),
@@ -139,6 +145,14 @@ impl Plan {
     #[must_use]
     pub fn needs_apps(&self) -> bool {
         apps::are_needed(&self.rooms)
+    }
+
+    /// Bytes that a message of this room is filled up with.
+    pub(super) fn filling_of(&self, room: &RoomName) -> RangeInclusive<usize> {
+        match self.large_values && self.rooms.first() == Some(room) {
+            true => *self.filling.start()..=LARGE_FILLING_MAX.max(*self.filling.end()),
+            false => self.filling.clone(),
+        }
     }
 
     /// The rooms with more than messages.

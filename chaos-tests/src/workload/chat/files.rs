@@ -8,13 +8,16 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use roomkeeper_client::protocol::{Data, ErrorCode};
 use roomkeeper_client::{Draft, Error, NewFile, NewGrant, NewRoom};
-use roomkeeper_types::{FileId, MessageId, Since};
+use roomkeeper_types::{FileId, MessageId, RoomName, Since};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::users::User;
+use super::{AUTHOR, user};
+use crate::history::Recorder;
 use crate::history::chat::ChatEvent;
+use crate::workload::Plan;
 
 /// No webhook covers it.
 pub(super) const ROOM: &str = "files";
@@ -27,16 +30,25 @@ type Sent = (FileId, Vec<u8>);
 
 /// The running sender.
 #[derive(Debug)]
-pub(super) struct Files(JoinHandle<Vec<Sent>>);
+pub struct Files {
+    sender: JoinHandle<Vec<Sent>>,
+    stop: watch::Sender<bool>,
+}
 
 impl Files {
-    /// Creates the room with its first file, and keeps sending until `stop` is set.
-    pub(super) async fn start(author: User, mut rng: StdRng, stop: watch::Receiver<bool>) -> Result<Self> {
+    /// Creates the room with its first file, and keeps sending.
+    ///
+    /// # Errors
+    /// The cluster refuses the room or the file.
+    pub async fn start(recorder: &Recorder, urls: &[String], plan: &Plan) -> Result<Self> {
+        let author = user(recorder, urls, AUTHOR, &ROOM.parse()?)?;
+        let mut rng = plan.rng("files", 0);
+        let (stop, stopped) = watch::channel(false);
         author.open().create_with(NewRoom::granted()).await.context("cannot create the room of files")?;
         let first: Sent = send(&author, &mut rng).await.context("cannot send the first file")?;
-        Ok(Self(tokio::spawn(async move {
+        let sender = tokio::spawn(async move {
             let mut sent: Vec<Sent> = vec![first];
-            while stop.has_changed().is_ok_and(|is_stopped| !is_stopped) {
+            while stopped.has_changed().is_ok_and(|is_stopped| !is_stopped) {
                 match send(&author, &mut rng).await {
                     Ok(file) => sent.push(file),
                     Err(error) => tracing::debug!(%error, "a file is not acked"),
@@ -44,12 +56,20 @@ impl Files {
                 sleep(PAUSE).await;
             }
             sent
-        })))
+        });
+        Ok(Self { sender, stop })
     }
 
-    /// Downloads every acked file, as its author and as a user who is granted only now.
-    pub(super) async fn finish(self, author: &User, newcomer: &User) -> Result<()> {
-        let sent: Vec<Sent> = self.0.await.context("the sender of files panicked")?;
+    /// Stops, and downloads every acked file, as its author and as a user who is granted only now.
+    ///
+    /// # Errors
+    /// A file is missing, or has other bytes.
+    pub async fn finish(self, recorder: &Recorder, urls: &[String]) -> Result<()> {
+        self.stop.send_replace(true);
+        let room: RoomName = ROOM.parse()?;
+        let author = &user(recorder, urls, AUTHOR, &room)?;
+        let newcomer = &user(recorder, urls, "newcomer", &room)?;
+        let sent: Vec<Sent> = self.sender.await.context("the sender of files panicked")?;
         author.client.grant(&author.room, NewGrant::to(newcomer.name.clone()).since(Since::Now)).await?;
         for (id, content) in sent {
             let stored = download(author, id).await.with_context(|| format!("cannot download file {id}"))?;

@@ -1,5 +1,5 @@
 //! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
-//! A [`ChatFocus`] adds files and an app that calls a service, or readers on every transport.
+//! A [`ChatFocus`] adds an app that calls a service, or readers on every transport.
 
 mod calls;
 mod files;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub(crate) use self::calls::begin_burst;
-use self::files::Files;
+pub use self::files::Files;
 use self::http::Server;
 use self::readers::Readers;
 use self::receiver::Receiver;
@@ -42,7 +42,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// What a chat load has besides its members, edits and redactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChatFocus {
-    /// Outages of the webhook's receiver, quiet rooms with a backlog, files, and an app that calls a service.
+    /// Outages of the webhook's receiver, quiet rooms with a backlog, and an app that calls a service.
     Backends,
     /// Subscribers on every transport, readers of pages, and watchers of summaries.
     Readers,
@@ -51,7 +51,7 @@ pub enum ChatFocus {
 /// What runs for a [`ChatFocus`].
 #[derive(Debug)]
 enum Extras {
-    Backends { service: Server, files: Files },
+    Backends { service: Server },
     Readers(Readers),
 }
 
@@ -108,9 +108,7 @@ impl Chat {
                 }
                 let author = user(recorder, &urls, AUTHOR, &rooms[0])?;
                 tasks.spawn(until(&stop, author.fill_quiet_rooms(receiver.backlog())));
-                let sender = user(recorder, &urls, AUTHOR, &files::ROOM.parse()?)?;
-                let files = Files::start(sender, plan.rng("files", 0), stop.subscribe()).await?;
-                Extras::Backends { service, files }
+                Extras::Backends { service }
             }
             ChatFocus::Readers => {
                 receiver.backlog().accept_all();
@@ -147,15 +145,12 @@ impl Chat {
 impl Extras {
     async fn finish(self, recorder: &Recorder, urls: &[String], rooms: &[RoomName]) -> Result<()> {
         match self {
-            Self::Backends { service, files } => {
+            Self::Backends { service } => {
                 for room in rooms {
                     let asker = calls::asker(recorder, urls, room)?;
                     asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
                 }
-                service.finish().context("the service failed")?;
-                let room: RoomName = files::ROOM.parse()?;
-                let author = user(recorder, urls, AUTHOR, &room)?;
-                files.finish(&author, &user(recorder, urls, "newcomer", &room)?).await
+                service.finish().context("the service failed")
             }
             Self::Readers(readers) => readers.finish().await,
         }

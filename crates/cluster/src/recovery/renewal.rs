@@ -35,7 +35,7 @@ impl Quarantine {
     pub(crate) async fn isolate_running(self: &Arc<Self>, local: &LocalShard, reason: &str) {
         let (group, replica) = (local.group.id(), local.group.replica());
         // Before it is taken out, or it would be opened again.
-        self.isolate(group, replica, reason);
+        self.isolate(group, replica, &format!("a part of its rows is unreadable: {reason}"));
         self.shards.take(local);
         self.consensus.close(group, replica).await;
     }
