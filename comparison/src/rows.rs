@@ -23,6 +23,8 @@ pub(crate) enum Scenario {
     Steady(Load),
     /// A steady load of sessions, with TLS on all its connections, and tokens.
     Secure(Load),
+    /// A steady load whose rooms all share one Raft group.
+    OneShard(Load),
     /// Uploads files, and downloads them.
     Files,
     /// Runs `flood`, deletes its rooms, and measures the first seconds of `probe` in other rooms.
@@ -70,6 +72,12 @@ pub(crate) static ROWS: &[Row] = &[
     steady("pipelined-1k", PIPELINED_1K, JetStream, &[
         ("pipelined, 1 KiB, random ids: acks/s", PerSecond),
     ]),
+    Row {
+        name: "pipelined-1k-rooms",
+        scenario: Scenario::OneShard(Load { rooms: 30, publishers: 30, pace: Pace::Window(64), ..PIPELINED_1K }),
+        peer: Some(JetStream),
+        lines: &[("pipelined, 1 KiB, 30 rooms in one shard: acks/s", PerSecond)],
+    },
     steady("chat", CHAT, JetStream, &[
         ("chat, 1,000 connections in 250 rooms, random ids: acks/s", PerSecond),
     ]),

@@ -77,6 +77,9 @@ impl<'a, C: Cluster> Run<'a, C> {
             let secrets = Secrets::create(&settings.binary, servers).await?;
             let cluster = C::start_secure(program, servers, secrets).await?;
             Self { cluster, pids: servers.pids(), settings }
+        } else if matches!(scenario, Scenario::OneShard(_)) {
+            let cluster = C::start_with_one_shard(program, servers).await?;
+            Self { cluster, pids: servers.pids(), settings }
         } else {
             Self::new(program, servers, settings).await?
         };
@@ -84,13 +87,16 @@ impl<'a, C: Cluster> Run<'a, C> {
             Scenario::IdleNodes(load) if settings.is_held => run.hold(Load { listeners: 0, ..load }).await,
             Scenario::Steady(load)
             | Scenario::Secure(load)
+            | Scenario::OneShard(load)
             | Scenario::AfterFlood { flood: load, .. }
             | Scenario::IdleClients(load)
                 if settings.is_held =>
             {
                 run.hold(load).await
             }
-            Scenario::Steady(load) | Scenario::Secure(load) => run.steady("rooms", load).await,
+            Scenario::Steady(load) | Scenario::Secure(load) | Scenario::OneShard(load) => {
+                run.steady("rooms", load).await
+            }
             Scenario::Files => files::rates(&run.cluster, settings).await,
             Scenario::AfterFlood { flood, probe } => run.after_flood(flood, probe).await,
             Scenario::IdleNodes(load) => run.idle_nodes(load).await,

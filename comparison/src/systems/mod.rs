@@ -35,6 +35,11 @@ pub(crate) trait Cluster: Sized {
         bail!("this system is not set up for TLS")
     }
 
+    /// Starts a cluster that keeps the rooms of a group in one Raft group, as JetStream's stream does anyway.
+    async fn start_with_one_shard(program: &Path, servers: &mut Servers) -> Result<Self> {
+        Self::start(program, servers).await
+    }
+
     /// The address for clients of the first node.
     fn address(&self) -> SocketAddr;
 

@@ -41,6 +41,10 @@ impl Cluster for Roomkeeper {
         Self::start_with(program, servers, "").await
     }
 
+    async fn start_with_one_shard(program: &Path, servers: &mut Servers) -> Result<Self> {
+        Self::start_with(program, servers, "[cluster]\nshards = 1\n").await
+    }
+
     async fn start_secure(program: &Path, servers: &mut Servers, secrets: Secrets) -> Result<Self> {
         Self::launch(program, servers, CONFIG, Some(secrets)).await
     }
