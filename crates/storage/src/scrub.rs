@@ -137,6 +137,11 @@ impl Scrubber {
         Ok(())
     }
 
+    /// Keeps manual compactions from beginning while the guard lives; `None` if one is running.
+    pub(crate) fn try_pause(&self) -> Option<impl Sized + '_> {
+        Some(self.state.lock()).filter(|state| state.compactions == 0)
+    }
+
     pub(crate) fn check_not_cancelled(&self) -> Result<(), Error> {
         if self.is_cancelled() { Err(cancelled()) } else { Ok(()) }
     }

@@ -220,6 +220,8 @@ impl Cell {
         }
         check_may_block()?;
         let Some(_no_flush) = self.flushing.try_write() else { return Ok(false) };
+        // A manual compaction of any replica flushes all families, but lists them before it waits for its turn.
+        let Some(_no_compaction) = database.db.scrubber.try_pause() else { return Ok(false) };
         // From now on a flush waits for the counter, which must therefore be newer than all rows.
         let mut batch = Batch::new(families, 0)?;
         batch.put(heap::COUNTER, &(families.counter(ReadTier::All)? + 1).to_be_bytes());

@@ -1,6 +1,6 @@
 //! The column families of one replica, which reach the disk together.
 //!
-//! With `atomic_flush`, RocksDB switches the memtables of a flush between two writes, and commits their tables in one record of its
+//! With `atomic_flush`, RocksDB switches the memtables of a flush between two writes, and commits their tables as one group in its
 //! manifest. The flushes that it begins itself include all families. Ours include only those that we name, so all of them are here.
 
 use std::sync::Arc;
