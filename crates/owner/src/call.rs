@@ -176,7 +176,8 @@ impl Rooms {
                 call.stale = Some(route.tenure());
                 match route {
                     Route::Owned(owned) => {
-                        let room = LocalRoom::new(self.clone(), owned, name.clone());
+                        let room =
+                            LocalRoom::new(self.clone(), owned, name.clone()).retried(attempt.may_be_done);
                         let failure = match local(room.clone(), attempt).await.map_err(E::into) {
                             // This node may have been paused since it read.
                             Ok(_) if is_read && !room.owned.is_current() => errors::no_owner().into(),

@@ -83,14 +83,19 @@ impl Rooms {
         let has_ticket = matches!(step, Step::Read(Read { ticket: Some(_), .. }));
         let priority = if has_ticket { Priority::Low } else { Priority::High };
         let messages = usize::from(matches!(step, Step::Begin { .. } | Step::Drop(_)));
+        if !is_relayed {
+            self.charge_request(identity.user(), messages)?;
+        }
         let has_object = matches!(step, Step::Append { object: Some(_), .. });
         let may_be_done = &AtomicBool::new(false);
         let note = |attempt: Attempt| may_be_done.fetch_or(attempt.may_be_done, Ordering::Relaxed);
         let local = |room: LocalRoom, attempt: Attempt| async move {
             note(attempt);
-            room.check_rates(identity, messages, attempt)?;
-            let answer = room.run_file_step(identity, request.clone(), deadline.reply).await?;
-            Ok::<_, Error>(Ok::<_, Error>(answer))
+            let admitted = room.admit_messages(identity, messages);
+            let admitted = admitted.inspect_err(|error| self.customers.note_error(identity.user(), error))?;
+            let answer = room.run_file_step(identity, request.clone(), deadline.reply).await;
+            admitted.settle_reply(answer.as_ref().err());
+            answer.map(Ok::<_, Error>)
         };
         let remote = |owner: Owner, attempt: Attempt| async move {
             note(attempt);

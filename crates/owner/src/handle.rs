@@ -2,62 +2,50 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Command, Commit, CommitOk, Error, Join, JoinOk, Publish, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, Join, JoinOk, Publish, Reply};
 use roomkeeper_room::Outcome;
-use roomkeeper_telemetry::Trace;
 use roomkeeper_types::LifeId;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::app_runtime::{ViewId, Viewer, WatchGuard};
-use crate::customers::{Denial, Reservation};
+use crate::call::Deadline;
 use crate::errors;
 use crate::fanout::MemberId;
-use crate::host::{Completion, Owned, Sequence};
-use crate::limits::{Exceeded, Payer, Turn, needs_turn};
-use crate::local::{LocalRoom, Waiter};
+use crate::host::Owned;
+use crate::limits::{Pause, Payer};
+use crate::local::{LocalRoom, Proposal};
 use crate::metrics::Limit;
 use crate::subscription::{Opened, Recipient, Subscription};
 
+/// How long a search may hold up the commands behind it. After that it no longer follows its room to the next owner.
+const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
+
 /// One sender's ordered access to a room that this node owns.
+#[derive(Clone)]
 pub struct RoomHandle {
     /// Shared with publishes in flight.
     room: Arc<LocalRoom>,
 }
 
-/// What a publish holds of the owner's limits. Keep it until the log has decided, even if the sender was told `timeout` before.
-#[derive(Default)]
-pub struct Admitted {
-    _reservation: Reservation,
-    _turn: Option<Turn>,
-}
+/// Takes the reply to one command.
+pub trait Respond: Send + 'static {
+    /// Whether the caller can bring a repeatable command to the room's next owner.
+    const FOLLOWS_ROOM: bool;
 
-/// Why the owner does not admit a publish.
-pub enum Unadmitted {
-    /// The user has used up its work.
-    Work(Exceeded),
-    /// The limit of a customer is reached. With the error for the sender.
-    Customer(Box<Denial>, Box<Error>),
-}
+    /// Must not block.
+    fn respond(self, reply: Result<Reply, Error>);
 
-/// How a publish is proposed.
-#[derive(Clone)]
-pub struct Proposal {
-    /// When it reached this node.
-    pub arrived: Instant,
-    /// After this time the sender is told `timeout`.
-    pub deadline: Instant,
-    /// No publish is stored unless the earlier ones of its sequence are.
-    pub sequence: Sequence,
-    /// Records its stages.
-    pub trace: Trace,
+    /// The command goes on waiting in a queue of its own.
+    fn detach(&mut self) {}
 }
 
 impl From<LocalRoom> for RoomHandle {
     fn from(room: LocalRoom) -> Self {
-        Self { room: Arc::new(room) }
+        Self { room: Arc::new(room.retried(false)) }
     }
 }
 
@@ -77,81 +65,86 @@ impl RoomHandle {
         self.room.has_moved(error, is_repeatable).await
     }
 
-    /// Waits for the user's turn if the publish may be expensive, and charges it to its customers. `earlier` refused the publish before it.
-    ///
-    /// # Errors
-    /// A limit refuses it.
-    pub async fn admit(
-        &self,
-        identity: &Identity,
-        publish: &Publish,
-        arrived: Instant,
-        earlier: Option<&Denial>,
-    ) -> Result<Admitted, Unadmitted> {
-        let work = &self.room.rooms.limiter.work;
-        let turn = match needs_turn(publish) {
-            true => Box::pin(work.admit_write(identity.user().clone())).await.map_err(Unadmitted::Work)?,
-            false => None,
-        };
-        match self.room.admit_publish(identity, publish, arrived, earlier).await {
-            Ok(reservation) => Ok(Admitted { _reservation: reservation, _turn: turn }),
-            Err(denied) => Err(Unadmitted::Customer(Box::new(denied.denial), Box::new(denied.error))),
-        }
+    /// The pause after the last write that a rate has refused.
+    pub fn pause(&self) -> Pause {
+        self.room.pause()
     }
 
-    /// Hands a publish to the room's checks, or to the shard. Waits while their queue is full.
-    pub async fn publish(
-        &mut self,
-        identity: &Identity,
+    /// Admits a publish, and hands it on. The future resolves when the next one may follow.
+    pub fn publish(
+        &self,
+        identity: Identity,
         publish: Publish,
         proposal: Proposal,
         done: impl FnOnce(Result<Reply, Error>) + Send + 'static,
-    ) {
-        let Proposal { arrived, deadline, sequence, trace } = proposal;
+    ) -> BoxFuture<'static, ()> {
         let count = publish.messages.len();
         let room = self.room.clone();
         let reply = move |outcome: Result<Outcome, Error>| {
             done(outcome.and_then(|outcome| room.published(outcome, count)).map(Reply::Publish));
         };
-        let command = |publish: Publish| {
-            let create = self.room.options_if_missing(identity, &publish);
-            self.room.publish_command(identity, publish, create)
-        };
-        if self.room.is_checked(identity) {
-            let waiter = Waiter { arrived, deadline, sequence, trace, reply: Box::new(reply) };
-            // Boxed, because it is rare and large.
-            return Box::pin(self.room.enter_checks(identity, command(publish), waiter)).await;
-        }
-        let done = Completion::new(move |outcome| {
-            reply(outcome.map_err(|error| errors::unsubmitted(&error)));
-        });
-        self.room
-            .propose(command(publish), deadline, done.in_sequence(sequence).traced(trace).arrived_at(arrived))
-            .await;
+        let room = self.room.clone();
+        Box::pin(async move {
+            let create = room.options_if_missing(&identity, &publish);
+            room.submit_publish(&identity, publish, create, proposal, reply).await;
+        })
     }
 
-    /// Runs a command that needs no subscription. It may outlast the handle. `address` is the sender's, unless another node relays for it.
-    pub fn execute(
+    /// Runs a command that needs no subscription, until the next one may follow. `address` is the sender's, unless another node relays for it.
+    /// Returns the responder if the command must go to another owner.
+    pub async fn execute<R: Respond>(
+        &self,
+        identity: Identity,
+        address: Option<IpAddr>,
+        command: Command,
+        mut responder: R,
+        deadline: Deadline,
+    ) -> Option<R> {
+        let is_repeatable = R::FOLLOWS_ROOM && command.properties().is_repeatable();
+        let reply = match command {
+            Command::Commit(commit) if commit.lazy => {
+                let answer = move |ok: Result<_, Error>| responder.respond(ok.map(Reply::Commit));
+                self.room.clone().commit_lazily(&identity, commit, answer).await;
+                return None;
+            }
+            search @ Command::Search(_) => {
+                let mut running = self.run(identity, address, search, deadline.reply);
+                let Ok(reply) = timeout(SEARCH_HOLD_UP_MAX, &mut running).await else {
+                    responder.detach();
+                    self.room.rooms.spawn_for_client(async move { responder.respond(running.await) });
+                    return None;
+                };
+                reply
+            }
+            command => self.run(identity, address, command, deadline.reply).await,
+        };
+        if let Err(error) = &reply
+            && deadline.allows_retry()
+            && self.has_moved(error, is_repeatable).await
+        {
+            return Some(responder);
+        }
+        responder.respond(reply);
+        None
+    }
+
+    /// Not generic, so that the commands are compiled once.
+    fn run(
         &self,
         identity: Identity,
         address: Option<IpAddr>,
         command: Command,
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Reply, Error>> {
-        let room = self.room.clone();
+        let handle = self.clone();
+        let is_read = command.properties().effect == Effect::Read;
         Box::pin(async move {
-            room.execute((&identity, address), command, deadline).await.map_err(|failure| failure.error)
+            match handle.room.execute((&identity, address), command, deadline).await {
+                // This node may have been paused since it read.
+                Ok(_) if is_read && !handle.is_current() => Err(errors::no_owner()),
+                reply => reply.map_err(|failure| failure.error),
+            }
         })
-    }
-
-    /// Queues a commit that may wait for other commands of the shard.
-    pub async fn commit_lazily(
-        &self,
-        identity: &Identity,
-        commit: Commit,
-        done: impl FnOnce(Result<CommitOk, Error>) + Send + 'static,
-    ) {
-        self.room.clone().commit_lazily(identity, commit, done).await;
     }
 
     /// Subscribes straight to the room's feed, until this node loses the room.

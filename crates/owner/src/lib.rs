@@ -27,6 +27,7 @@ mod local;
 mod parts;
 mod rooms;
 
+mod admitted;
 mod app_runtime;
 pub mod audit;
 mod checks;
@@ -53,10 +54,12 @@ pub use checks::{Check, CheckAnswer, Checks};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use files::{FileInfo, FilePlace, FileSettings, UploadState, folder_prefix};
-pub use handle::{Admitted, Proposal, RoomHandle, Unadmitted};
+pub use handle::{Respond, RoomHandle};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
-pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
+pub use local::{
+    Cursor, LocalRoom, Proposal, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of,
+};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
 pub use search::{SearchConfig, SearchPage, Searches};

@@ -6,12 +6,11 @@ use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
 use roomkeeper_relay::Failure;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
-use crate::call::Attempt;
 use crate::errors;
-use crate::limits::{Charge, Publisher, needs_turn};
+use crate::limits::Charge;
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 
@@ -58,18 +57,16 @@ impl SingleCommand {
     pub fn run(
         &self,
         room: LocalRoom,
-        attempt: Attempt,
         address: Option<IpAddr>,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Reply, Failure>> {
         // Boxed, so that transports do not compile every command again.
-        Box::pin(self.execute(room, attempt, address, deadline))
+        Box::pin(self.execute(room, address, deadline))
     }
 
     async fn execute(
         &self,
         room: LocalRoom,
-        attempt: Attempt,
         address: Option<IpAddr>,
         deadline: Instant,
     ) -> Result<Reply, Failure> {
@@ -78,18 +75,6 @@ impl SingleCommand {
             return Err(errors::revoked_meanwhile().into());
         }
         let room = room.single();
-        room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
-        let turn = match &self.command {
-            Command::Publish(publish) if needs_turn(publish) && !attempt.may_be_done => room
-                .rooms
-                .limiter
-                .work
-                .admit_write(self.identity.user().clone())
-                .await
-                .map_err(Error::from)?,
-            _ => None,
-        };
-        let room = room.holding(turn);
         let reply = room.execute((&self.identity, address), self.command.clone(), deadline).await;
         reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
     }
@@ -104,19 +89,16 @@ impl SingleCommand {
     }
 }
 
-impl LocalRoom {
-    /// Counts the messages of a single command against the rates of its user and room.
+impl Rooms {
+    /// Counts the messages of a request against its user's rate. Only the node that the client has asked does so.
     ///
     /// # Errors
     /// `rate_limited`.
-    pub fn check_rates(&self, identity: &Identity, messages: usize, attempt: Attempt) -> Result<(), Error> {
-        // A limit is a definite no, which would be wrong if a former owner has run the command.
-        if messages == 0 || attempt.may_be_done {
+    pub fn charge_request(&self, user: &UserId, messages: usize) -> Result<(), Error> {
+        if messages == 0 {
             return Ok(());
         }
-        self.rooms.limiter.work.check(identity.user(), Instant::now())?;
-        let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
-        let admitted = self.rooms.limiter.publish(by, messages, Instant::now()).map_err(Error::from);
-        admitted.inspect_err(|error| self.rooms.customers.note_error(identity.user(), error))
+        let charged = self.limiter.charge_sender(None, user, messages, Instant::now()).map_err(Error::from);
+        charged.inspect_err(|error| self.customers.note_error(user, error))
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use roomkeeper_owner::ViewId;
 use roomkeeper_owner::limits::{Slot, reply_size};
 use roomkeeper_owner::metrics::{Asked, ServedBy};
 use roomkeeper_owner::subscription::Grant;
+use roomkeeper_owner::{Respond, ViewId};
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Reply};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
@@ -98,6 +98,11 @@ impl Responder {
         u32::try_from(units).unwrap_or(u32::MAX)
     }
 
+    /// Frees a publish's place in the node's backlog, which other sockets need while this one waits for a check.
+    pub(crate) fn leave_backlog(&mut self) {
+        self.claim.backlog = None;
+    }
+
     /// When the command arrived. Its timeouts count from then.
     pub(crate) fn taken(&self) -> Instant {
         self.taken
@@ -168,6 +173,19 @@ impl Responder {
         if let Some((room, grant)) = granted {
             self.client.send(Outgoing::Grant(room, grant));
         }
+    }
+}
+
+impl Respond for Responder {
+    const FOLLOWS_ROOM: bool = true;
+
+    fn respond(self, reply: Result<Reply, Error>) {
+        self.answer(reply);
+    }
+
+    /// A search must not keep other reads out while it waits.
+    fn detach(&mut self) {
+        self.slot = None;
     }
 }
 

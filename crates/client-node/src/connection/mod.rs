@@ -167,7 +167,15 @@ async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut
     Ended::Closing
 }
 
-async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, responder: Responder) -> Flow {
+async fn run_bound(
+    client: &Client,
+    pipeline: &mut Pipeline,
+    command: Command,
+    mut responder: Responder,
+) -> Flow {
+    if client.rooms.checks().covers(pipeline.room()) {
+        responder.leave_backlog();
+    }
     match authorised_target(client, command, Some(pipeline.room())) {
         Ok(Target::Room(_, command)) => return pipeline.handle(command, responder).await,
         Ok(Target::Heartbeat(heartbeat)) => {

@@ -34,9 +34,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use roomkeeper_owner::customers::Denial;
 use roomkeeper_owner::errors::{self, Outage};
-use roomkeeper_owner::limits::Exceeded;
+use roomkeeper_owner::limits::Pause;
 use roomkeeper_owner::metrics::ServedBy;
 use roomkeeper_owner::{RoomHandle, ViewId};
 use roomkeeper_protocol::{CloseCode, Command, OwnerHint, Push};
@@ -48,6 +47,7 @@ use admit::Urgent;
 use exemption::Exemption;
 use joins::{Joined, Served};
 use machine::{Machine, Role};
+use publishes::Submission;
 use resume::{Resuming, Waited};
 use upstream::{LocalUpstream, Notice, RelayPool, Upstream};
 use window::Window;
@@ -94,10 +94,7 @@ pub(crate) struct Pipeline {
     window: Arc<Window>,
     /// The client's relays to other owners.
     relays: Arc<RelayPool>,
-    /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
-    limited: Option<(Exceeded, Instant)>,
-    /// The same for the limit of a customer, which lets retries of stored messages pass.
-    denied: Option<Box<Denial>>,
+    pause: Pause,
     /// Shared with the multiplexer.
     exemption: Arc<Exemption>,
     urgent: Arc<Urgent>,
@@ -130,8 +127,7 @@ impl Pipeline {
             resuming: None,
             window: Arc::default(),
             relays,
-            limited: None,
-            denied: None,
+            pause: Pause::default(),
             exemption: Arc::default(),
             urgent: Arc::default(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -194,18 +190,42 @@ impl Pipeline {
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
     /// other command is answered.
-    pub(crate) async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
+    pub(crate) fn handle(
+        &mut self,
+        command: Command,
+        responder: Responder,
+    ) -> impl Future<Output = Flow> + Send {
+        match command {
+            Command::Publish(publish)
+                if self.upstream.is_some() && !self.is_over() && !self.client.is_revoked() =>
+            {
+                let submission = self.publish(publish, responder);
+                self.conclude(submission).left_future()
+            }
+            // Boxed, because an idle pipeline's task is as large as its largest future.
+            command => self.handle_any(command, responder).boxed().right_future(),
+        }
+    }
+
+    async fn handle_any(&mut self, command: Command, responder: Responder) -> Flow {
         if self.is_over() && Box::pin(self.lose()).await == Flow::End {
             // Before the client is closed.
             let error = self.window.status().outage.map_or_else(errors::no_owner, Outage::error);
             responder.answer(Err(error));
             return self.close();
         }
+        let mut submission = None;
         match command {
             _ if self.client.is_revoked() => responder.answer(Err(errors::revoked_meanwhile())),
-            Command::Publish(publish) => self.publish(publish, responder).await,
-            // Boxed, because an idle client's task is as large as its largest future.
-            other => Box::pin(self.request(other, responder)).await,
+            Command::Publish(publish) => submission = self.connect_and_publish(publish, responder).await,
+            other => self.request(other, responder).await,
+        }
+        self.conclude(submission).await
+    }
+
+    async fn conclude(&mut self, submission: Option<Submission>) -> Flow {
+        if let Some(submission) = submission {
+            self.submit(submission).await;
         }
         if self.is_over() { self.let_go().await } else { Flow::On }
     }

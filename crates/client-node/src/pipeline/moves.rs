@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::machine::{Machine, OwnerState, Step, Wait};
 use super::requests::ask;
-use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Upstream};
+use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Status, Upstream};
 use super::{Flow, Pipeline};
 use crate::client::{Client, Responder};
 
@@ -160,7 +160,10 @@ impl Pipeline {
             Wait::Nothing => {}
         }
         self.arm(None);
-        let tenure = upstream.status().tenure;
+        let Status { tenure, pause, .. } = upstream.status();
+        if pause.is_active(Instant::now()) {
+            self.pause = pause;
+        }
         let receiving = self.receiving(&*upstream);
         let steps =
             self.machine.on_loss(self.window.status(), owner_state(&*upstream), receiving, Instant::now());
@@ -225,7 +228,13 @@ impl Pipeline {
         let next = self.window.first_deadline();
         self.arm(next);
         for (publish, answer) in self.window.again() {
-            self.submit(publish, answer).await;
+            let window = self.window.status();
+            // An earlier one has failed, perhaps before the owner had it.
+            if window.is_broken || window.is_fenced() {
+                return;
+            }
+            let submission = self.submission(publish, answer);
+            self.submit(submission).await;
         }
     }
 }

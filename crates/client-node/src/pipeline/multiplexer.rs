@@ -122,6 +122,7 @@ impl Multiplexer {
         let is_paused = self.checked.as_ref().is_some_and(|checked| checked.is_paused(room, now));
         if is_paused || (self.client.is_measured_here() && self.client.rooms.checks().covers(room)) {
             let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
+            responder.leave_backlog();
             responder.checked = Some(Box::new(units));
         }
         Ok(())
@@ -253,8 +254,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                         pipeline.urgent.remove();
                     }
                     let leaves = matches!(next.0, Command::Leave(_) | Command::Unwatch(_));
-                    // Boxed, because an idle pipeline's task is as large as its largest future.
-                    let handling = Box::pin(pipeline.handle(next.0, next.1));
+                    let handling = pipeline.handle(next.0, next.1);
                     handling.await;
                     if leaves && pipeline.joined.is_none() && end_if_idle(pipeline, work, shared) {
                         return;
@@ -272,7 +272,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
             event = pipeline.watch() => {
                 pipeline.react(event).await;
             }
-            () = async { Box::pin(sleep(IDLE_MAX)).await }, if may_end => {
+            () = sleep(IDLE_MAX), if may_end => {
                 if !pipeline.is_limited() && end_if_idle(pipeline, work, shared) {
                     return;
                 }

@@ -2,10 +2,9 @@
 
 use std::future::pending;
 
-use roomkeeper_owner::customers::Denial;
-use roomkeeper_owner::limits::{Exceeded, Publisher};
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::{Admitted, Deadline, Unadmitted};
+use futures::future::BoxFuture;
+use roomkeeper_owner::Deadline;
+use roomkeeper_owner::limits::{Exceeded, Pause};
 use roomkeeper_protocol::{Error, OwnerHint, Publish, Push, RoomRef};
 use tokio::time::Instant;
 
@@ -13,82 +12,63 @@ use super::Pipeline;
 use super::window::InFlight;
 use crate::client::Responder;
 
+/// A publish that the upstream has yet to take.
+pub(super) type Submission = BoxFuture<'static, ()>;
+
 impl Pipeline {
-    pub(super) async fn publish(&mut self, publish: Publish, mut responder: Responder) {
-        let limits = Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
-        let deadline = limits.reply;
-        responder.trace.set("roomkeeper.room", &self.room);
+    /// As [`Pipeline::publish`], for a pipeline that may have no upstream.
+    pub(super) async fn connect_and_publish(
+        &mut self,
+        publish: Publish,
+        responder: Responder,
+    ) -> Option<Submission> {
+        let deadline =
+            Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
         if self.upstream.is_none()
-            && let Err(error) = Box::pin(self.connect_for_publish(limits)).await
+            && let Err(error) = Box::pin(self.connect_for_publish(deadline)).await
         {
-            return responder.answer(Err(error));
+            responder.trace.set("roomkeeper.room", &self.room);
+            responder.answer(Err(error));
+            return None;
         }
+        self.publish(publish, responder)
+    }
+
+    /// Takes a publish into the window. `None`: it is answered, or waits for the next owner.
+    pub(super) fn publish(&mut self, publish: Publish, mut responder: Responder) -> Option<Submission> {
+        let deadline =
+            Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms).reply;
+        responder.trace.set("roomkeeper.room", &self.room);
         responder.note_owner(self.owner());
-        if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
-            return responder.answer(Err(exceeded.into()));
+        if let Err(exceeded) = self.charge_sender(publish.messages.len()) {
+            responder.answer(Err(exceeded.into()));
+            return None;
         }
         let life = publish.room.life.or(self.life());
         let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
-        let admitted = match self.admit_at_owner(&publish, responder.taken()).await {
-            Ok(admitted) => admitted,
-            Err(error) => return responder.answer(Err(error)),
-        };
-        let entered = self.window.enter(responder, deadline, publish.clone(), admitted);
+        let entered = self.window.enter(responder, deadline, publish.clone());
         if self.armed.is_none_or(|armed| deadline < armed) {
             self.arm(Some(deadline));
         }
-        if let Some(answer) = entered {
-            self.submit(publish, answer).await;
-        }
+        entered.map(|answer| self.submission(publish, answer))
     }
 
-    /// Whether a rate limit still refuses its publishes.
+    /// Whether a rate still refuses its publishes.
     pub(super) fn is_limited(&self) -> bool {
-        self.limited.is_some_and(|(_, until)| Instant::now() < until) || self.denial().is_some()
+        let now = Instant::now();
+        self.pause.is_active(now) || self.upstream.as_ref().is_some_and(|it| it.status().pause.is_active(now))
     }
 
-    /// The limit of a customer that still refuses its publishes.
-    fn denial(&self) -> Option<&Denial> {
-        self.denied.as_deref().filter(|denial| denial.until.is_some_and(|until| Instant::now() < until))
-    }
-
-    /// Checks the rates for `messages` more messages. Not called when publishes go to the next owner: the former one
-    /// may have stored them, so a definite refusal would be wrong.
-    pub(super) fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
-        let limiter = self.client.rooms.limiter();
-        if !limiter.limits_messages() && !limiter.work.is_limited() {
+    /// Counts a command's messages against the rates of its connection and user, once for all owners that it goes to.
+    pub(super) fn charge_sender(&mut self, messages: usize) -> Result<(), Exceeded> {
+        if messages == 0 {
             return Ok(());
         }
-        if let Some((exceeded, until)) = self.limited.filter(|(_, until)| now < *until) {
-            return Err(limiter.still(exceeded, until - now));
-        }
-        let meter = self.client.meter();
-        let user = meter.map(|_| self.client.user());
-        let room = (self.owner() == ServedBy::Here).then_some(&self.room);
-        let by = Publisher { meter, user: user.as_ref(), room };
-        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now));
-        let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
-        self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
-        admitted
-    }
-
-    /// Checks the owner's limits, and remembers a refusal.
-    async fn admit_at_owner(&mut self, publish: &Publish, arrived: Instant) -> Result<Admitted, Error> {
-        if self.denial().is_none() {
-            self.denied = None;
-        }
-        let upstream = self.upstream.as_mut().expect("a publish has found its upstream");
-        let admitted = upstream.admit(publish, arrived, self.denied.as_deref()).await;
-        admitted.map_err(|refusal| match refusal {
-            Unadmitted::Work(exceeded) => {
-                self.limited = exceeded.until(Instant::now()).map(|until| (exceeded, until));
-                exceeded.into()
-            }
-            Unadmitted::Customer(denial, error) => {
-                self.denied = Some(denial);
-                *error
-            }
-        })
+        let limiter = self.client.rooms.limiter();
+        let now = Instant::now();
+        self.pause.check(limiter, now)?;
+        let charged = limiter.charge_sender(self.client.meter(), &self.client.user(), messages, now);
+        charged.inspect_err(|exceeded| self.pause = Pause::after(*exceeded, now))
     }
 
     /// Finds an upstream for a publish. If there is no owner in time, the outcome is unknown and the client has to join
@@ -106,11 +86,14 @@ impl Pipeline {
         Err(error)
     }
 
-    /// Hands a publish to the upstream. Waits while the owner's queue is full, until a publish in flight is overdue.
-    pub(super) async fn submit(&mut self, publish: Publish, answer: InFlight) {
+    pub(super) fn submission(&self, publish: Publish, answer: InFlight) -> Submission {
+        self.upstream.as_ref().expect("a publish has found its upstream").publish(publish, answer)
+    }
+
+    /// Waits until the upstream has taken a publish or is lost, or a publish in flight is overdue.
+    pub(super) async fn submit(&mut self, mut submitting: Submission) {
         let Self { upstream, window, timer, armed, .. } = self;
-        let mut submitting =
-            upstream.as_mut().expect("a publish has found its upstream").publish(publish, answer);
+        let upstream = upstream.as_mut().expect("a publish has found its upstream");
         loop {
             let overdue = async {
                 match armed {
@@ -121,6 +104,7 @@ impl Pipeline {
             tokio::select! {
                 biased;
                 () = &mut submitting => return,
+                () = upstream.lost() => return,
                 () = overdue => {}
             }
             *armed = window.expire(Instant::now());

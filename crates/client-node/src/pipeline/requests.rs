@@ -63,6 +63,9 @@ impl Pipeline {
         if matches!(command, Command::Join(_) | Command::Watch(_)) {
             self.exemption.note_token(&self.client, &self.room);
         }
+        if let Err(exceeded) = self.charge_sender(command.properties().messages) {
+            return responder.answer(Err(exceeded.into()));
+        }
         let mut stale = None;
         loop {
             if self.machine.leaving().is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
@@ -112,13 +115,6 @@ impl Pipeline {
     }
 
     async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
-        let properties = command.properties();
-        if properties.messages > 0
-            && let Err(exceeded) = self.admit(properties.messages, Instant::now())
-        {
-            responder.answer(Err(exceeded.into()));
-            return None;
-        }
         match &mut self.upstream {
             Some(upstream) => upstream.execute(command, responder, deadline).await,
             None => Some(responder),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_owner::{Admitted, Proposal, errors};
+use roomkeeper_owner::{Proposal, errors};
 use roomkeeper_protocol::{Error, Publish, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -38,7 +38,6 @@ impl Window {
         responder: Responder,
         deadline: Instant,
         publish: Publish,
-        admitted: Admitted,
     ) -> Option<InFlight> {
         let mut order = self.order.lock();
         let proposal = Proposal {
@@ -46,13 +45,12 @@ impl Window {
             deadline,
             sequence: order.sequence().clone(),
             trace: responder.trace.clone(),
+            is_resent: false,
         };
         let entered = order.enter(Entry { responder, publish }, deadline);
         drop(order);
         match entered {
-            Entered::Send(ticket) => {
-                Some(InFlight { window: Some(self.clone()), ticket, proposal, admitted })
-            }
+            Entered::Send(ticket) => Some(InFlight { window: Some(self.clone()), ticket, proposal }),
             Entered::Kept => None,
             Entered::Refused(entry) => {
                 entry.responder.answer(Err(self.status().fence_error()));
@@ -71,9 +69,9 @@ impl Window {
                 deadline,
                 sequence: order.sequence().clone(),
                 trace: responder.trace.clone(),
+                is_resent: true,
             };
-            let answer =
-                InFlight { window: Some(self.clone()), ticket, proposal, admitted: Admitted::default() };
+            let answer = InFlight { window: Some(self.clone()), ticket, proposal };
             (publish.clone(), answer)
         });
         again.collect()
@@ -174,7 +172,6 @@ pub(crate) struct InFlight {
     window: Option<Arc<Window>>,
     ticket: Ticket,
     pub(super) proposal: Proposal,
-    admitted: Admitted,
 }
 
 impl InFlight {
@@ -183,7 +180,6 @@ impl InFlight {
     }
 
     fn complete(&mut self, result: impl FnOnce() -> Result<Reply, Error>) {
-        drop(std::mem::take(&mut self.admitted));
         if let Some(window) = self.window.take() {
             window.complete(self.ticket, result());
         }

@@ -194,7 +194,8 @@ async fn execute(
     };
     let mut command = (form.decode)(&encoded)?;
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
-    let accepted = SingleCommand::accept(&edge.rooms, identity, command, Some(&call.room))?;
+    let accepted = SingleCommand::accept(&edge.rooms, identity.clone(), command, Some(&call.room))?;
+    call.charge_sender(identity.user(), accepted.command().properties().messages)?;
     match accepted.command() {
         Command::Publish(publish) => call.limit_as_publish(publish.timeout_ms),
         Command::Create(create) if create.placement == Some(Placement::LeastLoaded) => {
@@ -202,7 +203,7 @@ async fn execute(
         }
         _ => {}
     }
-    let run = |room, attempt| accepted.run(room, attempt, call.address(), call.deadline.reply);
+    let run = |room, _| accepted.run(room, call.address(), call.deadline.reply);
     let (_, reply) = call.run(accepted.command().properties().is_repeatable(), run).await?;
     let is_new = matches!(&reply, Reply::Create(created) if !created.existed);
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };

@@ -69,6 +69,14 @@ impl HttpCall {
         credentials::address(&self.parts).filter(|_| !self.ask.relayed)
     }
 
+    /// Counts the request's messages against its user's rate, unless a relaying node has done so.
+    ///
+    /// # Errors
+    /// `rate_limited`.
+    pub(crate) fn charge_sender(&self, user: &UserId, messages: usize) -> Result<(), Error> {
+        if self.ask.relayed { Ok(()) } else { self.edge.rooms.charge_request(user, messages) }
+    }
+
     /// Puts the room on a shard with little load, unless the room has a shard already.
     ///
     /// # Errors

@@ -185,9 +185,11 @@ impl SessionRequest {
         let mut call = self.call(grant, id).await?;
         call.limit_as_publish(None);
         let (publish, deadline) = (&publish_of([(id, self.event.clone())], None), call.deadline.reply);
-        let local = |room: LocalRoom, attempt: Attempt| async move {
-            room.check_rates(&grant.identity(), publish.messages.len(), attempt)?;
-            self.edge.sessions.publish(&room, grant, publish.clone(), deadline).await
+        let sender = &grant.identity();
+        call.charge_sender(sender.user(), publish.messages.len())?;
+        let local = |room: LocalRoom, _: Attempt| async move {
+            let published = self.edge.sessions.publish(&room, grant, publish.clone(), deadline).await;
+            published.inspect_err(|error| self.edge.rooms.customers().note_error(sender.user(), error))
         };
         let (_, ok) = call.run(true, local).await?;
         Ok(self.answer(grant, &ok)?)

@@ -1,7 +1,7 @@
 //! One client's WebSocket: what its reader and its writer share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_client_node::{BACKGROUND_HEARTBEAT_MS, Client, HEARTBEAT_MS};
@@ -15,17 +15,33 @@ pub(crate) struct Conn {
     opened: Instant,
     /// The client's last sign of life, in milliseconds after `opened`.
     alive_ms: AtomicU64,
+    /// Whether this node waits for the client's next frame. Under backpressure it does not, and so reads no pong.
+    is_reading: AtomicBool,
 }
 
 impl Conn {
     pub(crate) fn new(edge: Arc<Edge>, client: Arc<Client>) -> Self {
-        Self { edge, client, opened: Instant::now(), alive_ms: AtomicU64::new(0) }
+        Self {
+            edge,
+            client,
+            opened: Instant::now(),
+            alive_ms: AtomicU64::new(0),
+            is_reading: AtomicBool::new(true),
+        }
     }
 
     /// Notes a sign of life.
     pub(super) fn note_alive(&self) {
         let ms = u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.alive_ms.store(ms, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_reading(&self, is_reading: bool) {
+        self.is_reading.store(is_reading, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_reading(&self) -> bool {
+        self.is_reading.load(Ordering::Relaxed)
     }
 
     pub(super) fn ping_timeouts(&self) -> PingTimeouts {

@@ -31,6 +31,7 @@ pub(crate) fn frames(
     conn: &Conn,
 ) -> impl Stream<Item = Result<Frame, Refusal>> + Unpin {
     stream::poll_fn(move |context| {
+        conn.set_reading(true);
         while let Some(message) = ready!(messages.poll_next_unpin(context)) {
             conn.note_alive();
             let frame = match message {
@@ -45,6 +46,7 @@ pub(crate) fn frames(
                 }
             };
             conn.edge.metrics.bytes_received.inc_by(frame.bytes().len() as u64);
+            conn.set_reading(false);
             return Poll::Ready(Some(Ok(frame)));
         }
         Poll::Ready(None)

@@ -153,7 +153,7 @@ where
             self.conn.edge.rooms.config().write_stall
         };
         // One check is not enough: this node may have been paused, and not have read what arrived meanwhile.
-        if silent >= longest && self.silent_checks > SILENT_CHECKS {
+        if silent >= longest && self.silent_checks > SILENT_CHECKS && self.conn.is_reading() {
             return Err(WriteError::Silent);
         }
         self.feed(Message::Ping(Bytes::new())).await?;

@@ -1,6 +1,6 @@
 //! A publish that waits for its checks, and the ways in which it ends.
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{Command, Hold, NewMessage, Outcome, Publish};
 use roomkeeper_telemetry::Trace;
@@ -8,6 +8,8 @@ use roomkeeper_types::{LifeId, Offset, RoomName, UserId, Via};
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::admitted::Admitted;
+use crate::customers::Reservation;
 use crate::errors;
 use crate::host::{Completion, Owned, Sequence, SubmitError, Tenure};
 
@@ -39,6 +41,9 @@ pub(crate) struct Job {
     pub(crate) deadline: Instant,
     pub(crate) sequence: Sequence,
     pub(crate) trace: Trace,
+    pub(crate) admitted: Admitted,
+    /// Reserves its bytes at its customers, once the checks have accepted it.
+    pub(crate) space: Option<BoxFuture<'static, Result<Reservation, Error>>>,
     pub(crate) propose: Propose,
     pub(crate) reply: Reply,
     /// Keeps the pipeline's later commands behind this one.
@@ -79,18 +84,26 @@ impl Job {
     /// Ends it with an unknown result, which also stops the later publishes of its pipeline.
     pub(super) fn fail(self, error: Error) {
         self.in_sequence().complete(Err(SubmitError::NotProposed));
+        self.admitted.refund();
         (self.reply)(Err(error));
     }
 
     /// Ends it with a definite refusal.
     pub(super) fn refuse(self, error: Error) {
+        self.admitted.refund();
         (self.reply)(Err(error));
     }
 
-    /// Hands it on to be stored. `undecided` is held until the log has answered.
-    pub(super) async fn store(self, undecided: Option<TaskTrackerToken>) {
-        let Self { command, arrived, sequence, trace, propose, reply, .. } = self;
+    /// Hands it on to be stored, if its customers have space. `undecided` is held until the log has answered.
+    pub(super) async fn store(mut self, undecided: Option<TaskTrackerToken>) {
+        let space = match OptionFuture::from(self.space.take()).await.transpose() {
+            Ok(space) => Admitted::from(space.unwrap_or_default()),
+            Err(error) => return self.refuse(error),
+        };
+        let Self { command, arrived, sequence, trace, admitted, propose, reply, .. } = self;
         let done = Completion::new(move |outcome| {
+            admitted.settle(&outcome);
+            space.settle(&outcome);
             reply(outcome.map_err(|error| errors::unsubmitted(&error)));
             drop(undecided);
         });
@@ -131,6 +144,7 @@ impl Job {
             }
             _ => {}
         }
+        self.space = None;
         let owned = self.owned.clone();
         self.propose = Box::new(move |command: Command, done: Completion| -> BoxFuture<'static, ()> {
             Box::pin(async move { owned.submit(command, done).await })

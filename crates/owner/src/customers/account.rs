@@ -1,11 +1,14 @@
 //! What one node knows about one account. Pure: the caller brings the time.
 
+use std::collections::HashMap;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
+use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
 use super::rules::Limit;
+use crate::limits::{Bucket, Rate};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// How long a measurement of bytes lets this node fill its share of the free space.
@@ -27,6 +30,13 @@ pub(crate) struct Load {
     pub(crate) bytes: u64,
     /// When the command arrived. Only a later measurement can refuse it.
     pub(crate) arrived: Instant,
+}
+
+/// What an account has paid for a command without an outcome.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Advance {
+    pub(super) load: Load,
+    tokens: f64,
 }
 
 /// Whether bytes fit into an account.
@@ -104,7 +114,7 @@ pub(super) struct Stored {
 pub(super) struct Account {
     /// When a command was last checked.
     pub(super) used: Instant,
-    /// Messages admitted.
+    /// Messages that it has paid for.
     pub(super) messages: u64,
     /// Commands refused.
     pub(super) refused: u64,
@@ -118,6 +128,8 @@ pub(super) struct Account {
     throttled_until: Instant,
     /// The other nodes' demands that are not zero, ascending.
     demands: Vec<f64>,
+    /// Each sender's messages that the account was refunded for.
+    refunded: HashMap<UserId, Bucket>,
 
     measurement: Option<Measurement>,
     /// Bytes written here since the measurement began.
@@ -137,6 +149,7 @@ impl Account {
             tokens: f64::INFINITY,
             throttled_until: now,
             demands: Vec::new(),
+            refunded: HashMap::new(),
             measurement: None,
             unmeasured: 0,
             in_flight: 0,
@@ -173,7 +186,7 @@ impl Account {
     pub(super) fn wait_for(&mut self, rate: NonZeroU32, messages: u64, now: Instant) -> Option<Duration> {
         let share = self.share(rate);
         let missing = (messages as f64).min(share.max(1.0)) - self.tokens;
-        if messages == 0 || missing <= 0.0 {
+        if missing <= 0.0 {
             return None;
         }
         let wait = Duration::from_secs_f64((missing / share).min(WAIT_MAX.as_secs_f64()));
@@ -206,19 +219,48 @@ impl Account {
         }
     }
 
-    /// Counts an admitted load. Its bytes stay in flight until [`Account::settle`].
-    pub(super) fn admit(&mut self, load: Load, now: Instant) {
-        self.messages += load.messages;
-        self.tokens -= load.messages as f64;
-        self.recent = self.recent.at(now);
-        self.recent.current += load.messages as f64;
+    /// Admits a load, which is in flight until [`Account::settle`] or [`Account::refund`]. Until then it causes no debt.
+    pub(super) fn admit(&mut self, load: Load) -> Advance {
+        let tokens = self.tokens.clamp(0.0, load.messages as f64);
+        self.tokens -= tokens;
         self.in_flight += load.bytes;
+        Advance { load, tokens }
     }
 
-    /// Notes that an admitted command has its outcome. Its bytes count until the next measurement, even if it was refused.
-    pub(super) fn settle(&mut self, bytes: u64) {
-        self.in_flight -= bytes;
-        self.unmeasured += bytes;
+    /// Charges all of an admitted load. Its bytes count until the next measurement.
+    pub(super) fn settle(&mut self, Advance { load, tokens }: Advance, now: Instant) {
+        self.messages += load.messages;
+        self.tokens -= load.messages as f64 - tokens;
+        self.recent = self.recent.at(now);
+        self.recent.current += load.messages as f64;
+        self.in_flight -= load.bytes;
+        self.unmeasured += load.bytes;
+    }
+
+    /// Charges the sender of an admitted load instead.
+    pub(super) fn refund(&mut self, advance: Advance, sender: &UserId, limit: Limit, now: Instant) {
+        self.tokens += advance.tokens;
+        self.in_flight -= advance.load.bytes;
+        if let Some(rate) = limit.messages_per_second.and_then(|rate| Rate::new(rate.get())) {
+            self.refunded.entry(sender.clone()).or_default().owe(rate, advance.load.messages, now);
+        }
+    }
+
+    /// How long a sender has to wait because of its refunded messages, if at all.
+    pub(super) fn wait_of(&self, sender: &UserId, now: Instant) -> Option<Duration> {
+        let debt = self.refunded.get(sender)?.debt(now);
+        (!debt.is_zero()).then(|| debt.min(WAIT_MAX))
+    }
+
+    /// Forgets the senders that owe nothing.
+    pub(super) fn sweep(&mut self, now: Instant) {
+        self.refunded.retain(|_, bucket| !bucket.is_full(now));
+        self.refunded.shrink_to_fit();
+    }
+
+    /// Forgets the senders' debts, which were computed for a former rate.
+    pub(super) fn clear_debts(&mut self) {
+        self.refunded.clear();
     }
 
     /// Whether the other nodes should be asked, although no command waits for that.
@@ -262,7 +304,7 @@ impl Account {
         }
     }
 
-    /// Messages admitted in the last second.
+    /// Messages paid for in the last second.
     pub(super) fn messages_per_second(&self, now: Instant) -> f64 {
         self.recent.per_second(now)
     }
@@ -319,7 +361,7 @@ mod tests {
         let load = Load { messages: 1, bytes: 600_000, arrived: now };
         let mut account = Account::new(now);
         assert_eq!(account.space(limit, load, 3, now), Space::Free);
-        account.admit(load, now);
+        account.admit(load);
         assert_eq!(account.space(limit, load, 3, now), Space::Uncertain { fits: true });
     }
 

@@ -12,7 +12,7 @@ use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::account::{Account, Findings, Load, Space};
+use super::account::{Account, Advance, Findings, Load, Space};
 use super::rules::{AccountId, Bound, Rules};
 use crate::metrics::Limit as LimitLabel;
 
@@ -67,11 +67,11 @@ pub(crate) enum Verdict {
 
 /// Why a command exceeds a limit.
 #[derive(Debug, Clone)]
-pub struct Denial {
+pub(crate) struct Denial {
     account: AccountId,
     reason: Reason,
     /// From when the command may be sent again. `None`: waiting does not help.
-    pub until: Option<Instant>,
+    pub(crate) until: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -81,24 +81,40 @@ enum Reason {
     NearlyFull { limit: u64 },
 }
 
-/// The bytes of an admitted command. Drop it when the command has its outcome.
+/// What an admitted command holds of its accounts until its outcome. Dropping it makes the charge final.
 #[derive(Default)]
 pub(crate) struct Reservation(Option<Box<Reserved>>);
 
 struct Reserved {
     ledger: Arc<Ledger>,
-    accounts: Vec<AccountId>,
-    bytes: u64,
+    sender: UserId,
+    advances: Vec<(Bound, Advance)>,
+}
+
+impl Reservation {
+    /// The command has had no effect, so its sender pays instead.
+    pub(crate) fn refund(mut self) {
+        let Some(reserved) = self.0.take() else { return };
+        let mut state = reserved.ledger.state.lock();
+        let now = Instant::now();
+        for (bound, advance) in &reserved.advances {
+            state.account(&bound.account, now).refund(*advance, &reserved.sender, bound.limit, now);
+        }
+    }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         let Some(reserved) = self.0.take() else { return };
         let mut state = reserved.ledger.state.lock();
-        for id in &reserved.accounts {
+        let now = Instant::now();
+        for (bound, advance) in &reserved.advances {
             // No account is forgotten while it has bytes in flight.
-            if let Some(account) = state.accounts.get_mut(id) {
-                account.settle(reserved.bytes);
+            if let Some(account) = state.accounts.get_mut(&bound.account) {
+                account.settle(*advance, now);
+            }
+            if matches!(bound.account, AccountId::OwnRooms(_)) {
+                state.own_rooms.messages += advance.load.messages;
             }
         }
     }
@@ -123,6 +139,7 @@ impl Ledger {
         if rules != **self.rules.load() {
             rules.errors.iter().for_each(|error| tracing::error!(error, "a limit is unreadable"));
             self.rules.store(Arc::new(rules));
+            self.state.lock().accounts.values_mut().for_each(Account::clear_debts);
         }
     }
 
@@ -132,12 +149,18 @@ impl Ledger {
     }
 
     /// Charges a load to all accounts, or to none. Unless it `may_wait` for a measurement, estimates decide.
-    pub(crate) fn admit(self: &Arc<Self>, bounds: &[Bound], load: Load, may_wait: bool) -> Verdict {
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        sender: &UserId,
+        bounds: &[Bound],
+        load: Load,
+        may_wait: bool,
+    ) -> Verdict {
         let nodes = self.nodes.load(Ordering::Relaxed).max(1);
         let mut state = self.state.lock();
         let now = Instant::now();
-        let verdict = check(&mut state, bounds, load, may_wait, nodes, now)
-            .unwrap_or_else(|| Verdict::Admitted(self.charge(&mut state, bounds, load, now)));
+        let verdict = check(&mut state, sender, bounds, load, may_wait, nodes, now)
+            .unwrap_or_else(|| Verdict::Admitted(self.charge(&mut state, sender, bounds, load, now)));
         for bound in bounds {
             if state.account(&bound.account, now).is_due(bound.limit, nodes, now) {
                 state.enqueue(bound, false);
@@ -152,20 +175,26 @@ impl Ledger {
     fn charge(
         self: &Arc<Self>,
         state: &mut State,
+        sender: &UserId,
         bounds: &[Bound],
         load: Load,
         now: Instant,
     ) -> Reservation {
-        let mut accounts = Vec::new();
-        for Bound { account: id, .. } in bounds {
-            let stores = load.bytes > 0 && id.prefix().is_some();
-            state.account(id, now).admit(Load { bytes: if stores { load.bytes } else { 0 }, ..load }, now);
-            accounts.extend(stores.then(|| id.clone()));
-            if matches!(id, AccountId::OwnRooms(_)) {
-                state.own_rooms.messages += load.messages;
+        let mut advances = Vec::new();
+        for bound in bounds {
+            let account = state.account(&bound.account, now);
+            match bound.account {
+                // A sender pays for every attempt.
+                AccountId::Sender(_) => {
+                    let advance = account.admit(Load { bytes: 0, ..load });
+                    account.settle(advance, now);
+                }
+                AccountId::Prefix(_) | AccountId::OwnRooms(_) => {
+                    advances.push((bound.clone(), account.admit(load)));
+                }
             }
         }
-        Reservation(Some(Box::new(Reserved { ledger: self.clone(), accounts, bytes: load.bytes })))
+        Reservation(Some(Box::new(Reserved { ledger: self.clone(), sender: sender.clone(), advances })))
     }
 
     /// Counts a denial that its client is told.
@@ -231,6 +260,7 @@ impl Ledger {
         let State { accounts, queue, queued, .. } = &mut *self.state.lock();
         let idle = if accounts.len() > CROWDED { IDLE_IF_CROWDED } else { IDLE };
         accounts.retain(|id, account| !account.is_idle(idle, now) || rules.names(id));
+        accounts.values_mut().for_each(|account| account.sweep(now));
         accounts.shrink_to(2 * accounts.len());
         queue.retain(|bound| accounts.contains_key(&bound.account));
         queued.retain(|id| accounts.contains_key(id));
@@ -240,6 +270,7 @@ impl Ledger {
 /// `None`: the load is within all limits. Bytes come first, so that a full account's refusals leave its rate to redactions.
 fn check(
     state: &mut State,
+    sender: &UserId,
     bounds: &[Bound],
     load: Load,
     may_wait: bool,
@@ -271,8 +302,9 @@ fn check(
         return Some(Verdict::Measuring);
     }
     bounds.iter().find_map(|bound| {
-        let rate = bound.limit.messages_per_second?;
-        let wait = state.account(&bound.account, now).wait_for(rate, load.messages, now)?;
+        let rate = bound.limit.messages_per_second.filter(|_| load.messages > 0)?;
+        let account = state.account(&bound.account, now);
+        let wait = account.wait_of(sender, now).or_else(|| account.wait_for(rate, load.messages, now))?;
         deny(bound, Reason::Rate { limit: rate.get() }, Some(wait))
     })
 }

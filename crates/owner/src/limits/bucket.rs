@@ -84,6 +84,11 @@ impl Bucket {
         self.full_at = self.full_at.and_then(|at| at.checked_sub(rate.time_of(amount)));
     }
 
+    /// How long it takes until its debt is paid off.
+    pub(crate) fn debt(&self, now: Instant) -> Duration {
+        self.missing(now).saturating_sub(BURST)
+    }
+
     /// Whether it is full.
     pub(crate) fn is_full(&self, now: Instant) -> bool {
         self.missing(now).is_zero()
@@ -146,7 +151,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
     /// How long it takes until a key's debt is paid off.
     pub(crate) fn debt(&self, key: &K, now: Instant) -> Duration {
         let stripe = self.stripe(key).lock();
-        stripe.get(key).map_or(Duration::ZERO, |bucket| bucket.missing(now).saturating_sub(BURST))
+        stripe.get(key).map_or(Duration::ZERO, |bucket| bucket.debt(now))
     }
 
     /// Forgets those that are full.

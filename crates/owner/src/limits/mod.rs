@@ -8,6 +8,7 @@ mod admission;
 mod bucket;
 mod connections;
 mod files;
+mod messages;
 mod replies;
 mod starts;
 mod transfers;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_types::{RoomName, UserId};
+use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
@@ -26,6 +27,7 @@ use crate::metrics::{Limit, Limited};
 use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
 use files::FileQueues;
+use messages::RoomRates;
 use replies::Replies;
 use starts::Starts;
 
@@ -33,6 +35,8 @@ pub use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use files::SHARD_FLIGHT_BYTES;
+pub use messages::Pause;
+pub(crate) use messages::RoomCharge;
 pub use replies::{Charge, REPLY_BYTES, reply_size};
 pub(crate) use replies::{hit_size, item_size, member_size, room_size};
 pub use transfers::TransferPermit;
@@ -48,9 +52,8 @@ pub struct Limiter {
     bytes: CurrentRate,
     messages: CurrentRate,
     user_messages: CurrentRate,
-    room_messages: CurrentRate,
     users: Buckets<UserId>,
-    rooms: Buckets<RoomName>,
+    rooms: Arc<RoomRates>,
     /// How many clients may be connected at once.
     places: usize,
     connections: Arc<UserConnections>,
@@ -72,17 +75,6 @@ pub struct Meter {
     messages: Mutex<Bucket>,
 }
 
-/// The limits of this node that apply to a publish.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Publisher<'p> {
-    /// Over this connection.
-    pub meter: Option<&'p Meter>,
-    /// In this user's name.
-    pub user: Option<&'p UserId>,
-    /// To this room, of which this node is the owner.
-    pub room: Option<&'p RoomName>,
-}
-
 /// A limit, in words and for the metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bound {
@@ -101,10 +93,6 @@ impl Bound {
 const COMMANDS: Bound =
     Bound { kind: Limit::ConnectionCommands, what: "commands per second of one connection" };
 const BYTES: Bound = Bound { kind: Limit::ConnectionBytes, what: "bytes per second of one connection" };
-const MESSAGES: Bound =
-    Bound { kind: Limit::ConnectionMessages, what: "messages per second of one connection" };
-const USER: Bound = Bound { kind: Limit::UserMessages, what: "messages per second of one user" };
-const ROOM: Bound = Bound { kind: Limit::RoomMessages, what: "messages per second to one room" };
 const CONNECTIONS: Bound =
     Bound { kind: Limit::UserConnections, what: "connections of one user to this node" };
 const REPLIES: Bound =
@@ -126,15 +114,14 @@ pub struct Exceeded {
 impl Limiter {
     /// `places`: how many clients may be connected at once.
     pub(crate) fn new(config: &GatewayConfig, places: usize, limited: Limited) -> Self {
-        let (commands, bytes, messages, user_messages, room_messages) = Default::default();
+        let (commands, bytes, messages, user_messages) = Default::default();
         let limiter = Self {
             commands,
             bytes,
             messages,
             user_messages,
-            room_messages,
             users: Buckets::new(),
-            rooms: Buckets::new(),
+            rooms: RoomRates::new(),
             places,
             connections: Arc::default(),
             replies: Replies::new(config.max_unread_bytes),
@@ -155,7 +142,7 @@ impl Limiter {
         self.bytes.set(config.rates.bytes_per_connection);
         self.messages.set(config.rates.messages_per_connection);
         self.user_messages.set(config.rates.messages_per_user);
-        self.room_messages.set(config.rates.messages_per_room);
+        self.rooms.rate.set(config.rates.messages_per_room);
         let part = || u32::try_from((self.places / USER_PART).max(1)).unwrap_or(u32::MAX);
         self.connections.set_most(config.max_connections_per_user.unwrap_or_else(part));
         self.replies.set_most(config.max_unread_bytes);
@@ -177,53 +164,6 @@ impl Limiter {
             taken.map_err(|wait| self.exceeded(BYTES, rate, wait))?;
         }
         Ok(())
-    }
-
-    /// Counts the messages of a publish against all its rates, or against none if one is exceeded.
-    ///
-    /// # Errors
-    /// A rate is exceeded.
-    pub fn publish(&self, by: Publisher<'_>, messages: usize, now: Instant) -> Result<(), Exceeded> {
-        let amount = messages as u64;
-        let own = by.meter.zip(self.messages.get());
-        let user = by.user.zip(self.user_messages.get());
-        let room = by.room.zip(self.room_messages.get());
-        let put_back_own = || {
-            if let Some((meter, rate)) = own {
-                meter.messages.lock().put_back(rate, amount);
-            }
-        };
-        if let Some((meter, rate)) = own {
-            let taken = meter.messages.lock().take(rate, amount, now);
-            taken.map_err(|wait| self.exceeded(MESSAGES, rate, wait))?;
-        }
-        if let Some((user, rate)) = user
-            && let Err(wait) = self.users.take(user, rate, amount, now)
-        {
-            put_back_own();
-            return Err(self.exceeded(USER, rate, wait));
-        }
-        if let Some((room, rate)) = room
-            && let Err(wait) = self.rooms.take(room, rate, amount, now)
-        {
-            put_back_own();
-            if let Some((user, rate)) = user {
-                self.users.put_back(user, rate, amount);
-            }
-            return Err(self.exceeded(ROOM, rate, wait));
-        }
-        Ok(())
-    }
-
-    /// Whether any rate limits messages.
-    pub fn limits_messages(&self) -> bool {
-        [&self.messages, &self.user_messages, &self.room_messages].iter().any(|rate| rate.get().is_some())
-    }
-
-    /// The same limit, which is still exceeded for `wait`.
-    pub fn still(&self, exceeded: Exceeded, wait: Duration) -> Exceeded {
-        self.limited.of(exceeded.bound.kind).inc();
-        Exceeded { wait: Some(wait), ..exceeded }
     }
 
     /// Whether any rate limits commands.
@@ -323,12 +263,12 @@ mod tests {
     fn default_limits_let_a_busy_client_through_and_stop_a_flood() {
         let (limiter, meter, now) = (limiter(|_| ()), Meter::default(), Instant::now());
         let (user, room) = ("ann".parse().unwrap(), "a".parse().unwrap());
-        let by = Publisher { meter: Some(&meter), user: Some(&user), room: Some(&room) };
         for _ in 0..10_000 {
             assert_eq!(limiter.command(&meter, 1 << 10, now), Ok(()));
-            assert_eq!(limiter.publish(by, 1, now), Ok(()));
+            assert_eq!(limiter.charge_sender(Some(&meter), &user, 1, now), Ok(()));
+            assert!(limiter.charge_room(&room, &user, 1, now).is_ok());
         }
-        assert!((0..100).any(|_| limiter.publish(by, 1_000, now).is_err()));
+        assert!((0..100).any(|_| limiter.charge_sender(Some(&meter), &user, 1_000, now).is_err()));
         assert!((0..100).any(|_| limiter.command(&meter, 1 << 20, now).is_err()));
     }
 
@@ -354,17 +294,7 @@ mod tests {
         }
         let said = text(limiter.command(&meter, 0, now));
         assert_eq!(said, "commands per second of one connection: at most 10; try again in 100 ms");
-        let (user, room) = ("ann".parse().unwrap(), "a".parse().unwrap());
-        let cases = [
-            (Publisher { meter: Some(&meter), ..Publisher::default() }, "connection: at most 20"),
-            (Publisher { user: Some(&user), ..Publisher::default() }, "one user: at most 30"),
-            (Publisher { room: Some(&room), ..Publisher::default() }, "one room: at most 40"),
-        ];
-        for (by, words) in cases {
-            limiter.publish(by, 50, now).unwrap();
-            let said = text(limiter.publish(by, 1, now));
-            assert!(said.contains(words), "{said}");
-        }
+        let user = "ann".parse().unwrap();
         let connections = limiter.connections;
         let _open: Vec<_> = (0..25).map(|_| connections.open(&user).unwrap()).collect();
         let said = Error::from(connections.open(&user).unwrap_err()).message;
@@ -377,31 +307,10 @@ mod tests {
             limiter(|config| (config.rates, config.max_connections_per_user) = (RateLimits::NONE, Some(0)));
         let (user, now) = ("ann".parse().unwrap(), Instant::now());
         let _open = limiter.connections.open(&user).unwrap();
-        assert!(!limiter.limits_messages());
         let rates = RateLimits { messages_per_user: 5, ..RateLimits::NONE };
         limiter.configure(&GatewayConfig { rates, max_connections_per_user: Some(1), ..Default::default() });
         assert!(limiter.connections.open(&user).is_err());
-        let by = Publisher { user: Some(&user), ..Publisher::default() };
-        limiter.publish(by, 5, now).unwrap();
-        assert_eq!(limiter.publish(by, 1, now).unwrap_err().most, 5);
-    }
-
-    #[test]
-    fn publish_that_one_limit_refuses_costs_nothing_at_the_others() {
-        let limiter = limiter(|config| {
-            config.rates.messages_per_connection = 10;
-            config.rates.messages_per_user = 10;
-            config.rates.messages_per_room = 5;
-        });
-        let (meter, now) = (Meter::default(), Instant::now());
-        let user = "ann".parse().unwrap();
-        let [full, other]: [RoomName; 2] = ["full", "other"].map(|room| room.parse().unwrap());
-        let to = |room| Publisher { meter: Some(&meter), user: Some(&user), room: Some(room) };
-        limiter.publish(to(&full), 5, now).unwrap();
-        for _ in 0..10 {
-            assert_eq!(limiter.publish(to(&full), 1, now).unwrap_err().bound, ROOM);
-        }
-        limiter.publish(to(&other), 5, now).unwrap();
-        assert_eq!(limiter.publish(to(&other), 1, now).unwrap_err().bound, MESSAGES);
+        limiter.charge_sender(None, &user, 5, now).unwrap();
+        assert_eq!(limiter.charge_sender(None, &user, 1, now).unwrap_err().most, 5);
     }
 }

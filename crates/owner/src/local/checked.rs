@@ -3,32 +3,30 @@
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::Error;
-use roomkeeper_room::{Command, Outcome};
-use roomkeeper_telemetry::Trace;
+use roomkeeper_room::Command;
 use roomkeeper_types::Via;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use super::LocalRoom;
+use super::{LocalRoom, Proposal};
+use crate::admitted::Admitted;
 use crate::checks::{Job, Reply};
 use crate::customers::Reservation;
 use crate::errors;
-use crate::host::{Completion, Sequence};
+use crate::host::Completion;
 
 /// The sender's side of a publish.
-pub(crate) struct Waiter {
-    pub(crate) arrived: Instant,
-    pub(crate) deadline: Instant,
-    pub(crate) sequence: Sequence,
-    pub(crate) trace: Trace,
-    pub(crate) reply: Reply,
+pub(super) struct Waiter {
+    pub(super) proposal: Proposal,
+    pub(super) admitted: Admitted,
+    pub(super) space: Option<BoxFuture<'static, Result<Reservation, Error>>>,
+    pub(super) reply: Reply,
 }
 
 impl LocalRoom {
     /// Whether a publish must take [`LocalRoom::enter_checks`]. That is also so if its check was just removed, and an earlier publish
     /// still waits there.
-    pub(crate) fn is_checked(&self, identity: &Identity) -> bool {
+    pub(super) fn is_checked(&self, identity: &Identity) -> bool {
         let checks = &self.rooms.checks;
         let has_earlier = || self.learned.in_checks.get().is_some_and(|earlier| !earlier.is_empty());
         checks.is_in_use()
@@ -38,12 +36,12 @@ impl LocalRoom {
     }
 
     /// Queues a publish or a hold for the checks, which propose it if they accept it. Waits while their queue is full.
-    pub(crate) async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
-        let Waiter { arrived, deadline, sequence, trace, reply } = waiter;
-        trace.end_stage("route");
+    pub(super) async fn enter_checks(&self, identity: &Identity, command: Command, waiter: Waiter) {
+        let Waiter { proposal, admitted, space, reply } = waiter;
+        let Proposal { arrived, deadline, sequence, trace, .. } = proposal;
         let room = self.clone();
         let propose = move |command: Command, done: Completion| -> BoxFuture<'static, ()> {
-            Box::pin(async move { room.propose_checked(command, deadline, done).await })
+            Box::pin(async move { room.propose(command, deadline, done).await })
         };
         let in_checks = self.learned.in_checks.get_or_init(|| {
             let tracker = TaskTracker::new();
@@ -60,41 +58,13 @@ impl LocalRoom {
             deadline,
             sequence,
             trace,
+            admitted,
+            space,
             propose: Box::new(propose),
             reply,
             _place_in_order: in_checks.token(),
         };
         self.rooms.checks.enter(job).await;
-    }
-
-    /// The same for a single publish, whose outcome is awaited until `deadline`.
-    pub(super) async fn submit_to_checks(
-        &self,
-        identity: &Identity,
-        command: Command,
-        deadline: Instant,
-        reservation: Reservation,
-    ) -> Result<Outcome, Error> {
-        let (done, outcome) = oneshot::channel();
-        let turn = self.turn.clone();
-        let reply: Reply = Box::new(move |outcome| {
-            drop(reservation);
-            drop(turn);
-            // After a timeout the receiver is gone.
-            drop(done.send(outcome));
-        });
-        let waiter = Waiter {
-            arrived: self.arrival(),
-            deadline,
-            sequence: Sequence::default(),
-            trace: self.trace.clone(),
-            reply,
-        };
-        let ended = async {
-            self.enter_checks(identity, command, waiter).await;
-            outcome.await.unwrap_or_else(|_| Err(errors::no_owner()))
-        };
-        timeout_at(deadline, ended).await.unwrap_or_else(|_| Err(errors::timed_out()))
     }
 
     /// Waits until the pipeline's publishes have left the checks, so that a `confirm` does not overtake its hold.

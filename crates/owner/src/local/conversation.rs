@@ -37,7 +37,6 @@ impl LocalRoom {
         identity: &Identity,
         describe: protocol::Describe,
     ) -> Result<(), Error> {
-        self.admit_change(identity).await?;
         let entry = Describe {
             room: self.name.clone(),
             life: describe.room.life,
@@ -61,7 +60,6 @@ impl LocalRoom {
         identity: &Identity,
         notify: protocol::Notify,
     ) -> Result<NotifySetting, Error> {
-        self.admit_change(identity).await?;
         let entry = Notify {
             room: self.name.clone(),
             life: notify.room.life,
@@ -85,7 +83,6 @@ impl LocalRoom {
         identity: &Identity,
         restrict: protocol::Restrict,
     ) -> Result<(), Error> {
-        self.admit_change(identity).await?;
         let entry = Restrict {
             room: self.name.clone(),
             life: restrict.room.life,

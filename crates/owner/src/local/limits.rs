@@ -1,8 +1,10 @@
-//! Enforces the limits of customers. Every transport's publishes pass here, at the room's owner, before they are proposed.
+//! Enforces the limits of customers. Every transport's writes pass here, at the room's owner, before they are proposed.
 
 use std::time::Duration;
 
-use roomkeeper_auth::Identity;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{Error, HoldRef, NewMessage, Publish};
 use roomkeeper_room::{RowsError, is_notice_room, read};
 use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Via};
@@ -10,19 +12,34 @@ use tokio::time::{Instant, timeout_at};
 
 use super::LocalRoom;
 use crate::customers::{Bound, Denial, Load, MESSAGE_OVERHEAD, ROOM_BYTES_MIN, Reservation, Verdict};
+use crate::errors;
 use crate::host::View;
+use crate::visibility::Reader;
 
 /// Longest wait for measurements. Then an estimate decides.
 const MEASURE_WAIT: Duration = Duration::from_secs(2);
 
-/// A command that a limit refuses.
-pub(crate) struct Denied {
-    pub(crate) error: Error,
-    pub(crate) denial: Denial,
+/// The denial of a sender's last publish. It also refuses the publishes that arrive before the retry is due, so that none overtakes it.
+#[derive(Default)]
+pub(super) struct LastDenial(Mutex<Option<Box<Denial>>>);
+
+impl LastDenial {
+    fn at(&self, arrived: Instant) -> Option<Denial> {
+        self.0.lock().as_deref().filter(|denial| denial.until.is_some_and(|until| arrived < until)).cloned()
+    }
+}
+
+/// Which limits a publish is charged to.
+#[derive(Clone, Copy)]
+pub(super) enum Charging {
+    All,
+    /// Before its checks.
+    Rates,
+    /// After them, so that it holds no space while it waits.
+    Bytes,
 }
 
 /// The ids by which the room recognises a command that it has carried out.
-#[derive(Clone)]
 struct Ids {
     life: Option<LifeId>,
     ids: Vec<MessageId>,
@@ -31,41 +48,61 @@ struct Ids {
 }
 
 impl LocalRoom {
-    /// Charges a publish to its limits. It may wait until its accounts are measured. `earlier` refused the publish before it,
-    /// which this one must not overtake. A retry of stored messages always passes, so that the log answers it.
+    /// Returns the future that charges a publish to its customers, if it has any. That may wait until their accounts are measured.
+    /// A retry of stored messages always passes, so that the log answers it.
     ///
     /// # Errors
     /// `rate_limited`; `too_large`: the rooms store as much as they may.
-    pub(crate) async fn admit_publish(
+    pub(super) fn reserve_publish(
         &self,
         identity: &Identity,
         publish: &Publish,
         arrived: Instant,
-        earlier: Option<&Denial>,
-    ) -> Result<Reservation, Box<Denied>> {
+        charging: Charging,
+    ) -> Option<BoxFuture<'static, Result<Reservation, Error>>> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
-            return Ok(Reservation::default());
+            return None;
         }
         let size = |new: &NewMessage| new.content_size() as u64 + MESSAGE_OVERHEAD;
         let bytes = match publish.kind() {
             ItemKind::Redaction => 0,
             _ => publish.messages.iter().map(size).sum(),
         };
-        let load = Load { messages: publish.messages.len() as u64, bytes, arrived };
-        let ids = || Ids {
+        let messages = publish.messages.len() as u64;
+        let ids = Ids {
             life: publish.room.life,
             ids: publish.messages.iter().map(|new| new.id).collect(),
             may_be_held: true,
         };
-        // Boxed, because an idle client's task is as large as its largest future.
-        Box::pin(self.admit(identity, &bounds, load, earlier, ids)).await
+        let room = self.clone();
+        let identity = identity.clone();
+        Some(Box::pin(async move {
+            let (load, last) = match charging {
+                Charging::All => (Load { messages, bytes, arrived }, &room.learned.denial),
+                Charging::Rates => (Load { messages, bytes: 0, arrived }, &room.learned.denial),
+                Charging::Bytes => {
+                    (Load { messages: 0, bytes, arrived: Instant::now() }, &room.learned.denial_after_checks)
+                }
+            };
+            let charged = match last.at(arrived) {
+                Some(denial) => Err(denial),
+                None => room.charge(&identity, &bounds, load).await,
+            };
+            match room.pass_retry(charged, ids).await {
+                Ok(reservation) => Ok(reservation),
+                Err(denial) => {
+                    *last.0.lock() = Some(Box::new(denial.clone()));
+                    Err(room.refuse(&identity, &denial).await)
+                }
+            }
+        }))
     }
 
     /// Refuses to confirm a hold that does not fit into its rooms. Its messages have counted against the rate already.
     ///
     /// # Errors
-    /// As [`LocalRoom::admit_publish`].
+    /// As [`LocalRoom::reserve_publish`].
     pub(super) async fn admit_confirm(
         &self,
         identity: &Identity,
@@ -83,14 +120,14 @@ impl LocalRoom {
         };
         let data = Box::pin(self.read(&self.owned.view(), held_bytes)).await?;
         let load = Load { messages: 0, bytes: data + hold.ids.len() as u64 * MESSAGE_OVERHEAD, arrived };
-        let ids = || Ids { life: hold.room.life, ids: hold.ids.clone(), may_be_held: false };
-        Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
+        let ids = Ids { life: hold.room.life, ids: hold.ids.clone(), may_be_held: false };
+        Box::pin(self.reserve(identity, &bounds, load, Some(ids))).await
     }
 
     /// Charges an empty room as one message, and each of its first members as another. If the room exists, the command passes, so that the log answers it.
     ///
     /// # Errors
-    /// As [`LocalRoom::admit_publish`].
+    /// As [`LocalRoom::reserve_publish`].
     pub(super) async fn admit_room(&self, identity: &Identity, members: usize) -> Result<Reservation, Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
@@ -99,15 +136,15 @@ impl LocalRoom {
         // A user whose rooms are full must still learn of its grants.
         let bytes = if is_notice_room(&self.name) { 0 } else { ROOM_BYTES_MIN };
         let load = Load { messages: 1 + members as u64, bytes, arrived: Instant::now() };
-        let ids = || Ids { life: None, ids: Vec::new(), may_be_held: false };
-        Box::pin(self.admit(identity, &bounds, load, None, ids)).await.map_err(|denied| denied.error)
+        let ids = Ids { life: None, ids: Vec::new(), may_be_held: false };
+        Box::pin(self.reserve(identity, &bounds, load, Some(ids))).await
     }
 
     /// Charges a new upload as one message of its whole size, so that a file that cannot fit is refused early. The next measurement
     /// finds only its pieces, so empty uploads fill no account.
     ///
     /// # Errors
-    /// As [`LocalRoom::admit_publish`].
+    /// As [`LocalRoom::reserve_publish`].
     pub(super) async fn admit_upload(&self, identity: &Identity, size: u64) -> Result<Reservation, Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
@@ -115,13 +152,13 @@ impl LocalRoom {
         }
         // It may create its room.
         let load = Load { messages: 1, bytes: size.max(ROOM_BYTES_MIN), arrived: Instant::now() };
-        Box::pin(self.charge(&bounds, load)).await.map_err(|denial| self.refuse(identity, denial).error)
+        Box::pin(self.reserve(identity, &bounds, load, None)).await
     }
 
     /// Charges a piece of an upload to the limits of stored bytes.
     ///
     /// # Errors
-    /// As [`LocalRoom::admit_publish`], unless `is_stored` finds that the piece is a retry.
+    /// As [`LocalRoom::reserve_publish`], unless `is_stored` finds that the piece is a retry.
     pub(super) async fn admit_upload_piece(
         &self,
         identity: &Identity,
@@ -133,25 +170,24 @@ impl LocalRoom {
             return Ok(Reservation::default());
         }
         let load = Load { messages: 0, bytes, arrived: Instant::now() };
-        let denial = match Box::pin(self.charge(&bounds, load)).await {
+        let denial = match Box::pin(self.charge(identity, &bounds, load)).await {
             Ok(reservation) => return Ok(reservation),
             Err(denial) => denial,
         };
-        if is_stored.await? { Ok(Reservation::default()) } else { Err(self.refuse(identity, denial).error) }
+        if is_stored.await? { Ok(Reservation::default()) } else { Err(self.refuse(identity, &denial).await) }
     }
 
     /// Counts a grant, a description or a user's setting as one message against the rates.
     ///
     /// # Errors
     /// `rate_limited`.
-    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<(), Error> {
+    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<Reservation, Error> {
         let bounds = self.bounds(identity);
         if bounds.is_empty() {
-            return Ok(());
+            return Ok(Reservation::default());
         }
         let load = Load { messages: 1, bytes: 0, arrived: Instant::now() };
-        let charged = Box::pin(self.charge(&bounds, load)).await;
-        charged.map(drop).map_err(|denial| self.refuse(identity, denial).error)
+        Box::pin(self.reserve(identity, &bounds, load, None)).await
     }
 
     /// Events of apps and of the cluster have no limit, because their sender could not react to a refusal.
@@ -162,52 +198,68 @@ impl LocalRoom {
         self.rooms.customers.ledger.bounds(identity.user(), &self.name)
     }
 
-    async fn admit(
+    /// Charges a command other than a publish. It passes anyway if the room knows its `ids`.
+    async fn reserve(
         &self,
         identity: &Identity,
         bounds: &[Bound],
         load: Load,
-        earlier: Option<&Denial>,
-        ids: impl FnOnce() -> Ids,
-    ) -> Result<Reservation, Box<Denied>> {
-        let charged = match earlier {
-            Some(denial) => Err(denial.clone()),
-            None => self.charge(bounds, load).await,
-        };
-        let denial = match charged {
-            Ok(reservation) => return Ok(reservation),
-            Err(denial) => denial,
-        };
-        let (name, ids) = (self.name.clone(), ids());
-        let is_done = self.read(&self.owned.view(), move |rows| may_be_done(rows, &name, &ids)).await;
-        let denial = match is_done {
-            Ok(true) => return Ok(Reservation::default()),
-            Ok(false) if self.owned.is_current() => denial,
-            // These rows may lack an earlier attempt, so the refusal must not be final.
-            Ok(false) | Err(_) => denial.provisional(Instant::now()),
-        };
-        Err(Box::new(self.refuse(identity, denial)))
+        ids: Option<Ids>,
+    ) -> Result<Reservation, Error> {
+        let mut charged = self.charge(identity, bounds, load).await;
+        if let Some(ids) = ids {
+            charged = self.pass_retry(charged, ids).await;
+        }
+        match charged {
+            Ok(reservation) => Ok(reservation),
+            Err(denial) => Err(self.refuse(identity, &denial).await),
+        }
     }
 
-    fn refuse(&self, identity: &Identity, denial: Denial) -> Denied {
+    /// Lifts the denial of a command for which the log would store nothing.
+    async fn pass_retry(
+        &self,
+        charged: Result<Reservation, Denial>,
+        ids: Ids,
+    ) -> Result<Reservation, Denial> {
+        let Err(denial) = charged else { return charged };
+        let name = self.name.clone();
+        match self.read(&self.owned.view(), move |rows| may_be_done(rows, &name, &ids)).await {
+            Ok(true) => Ok(Reservation::default()),
+            Ok(false) if self.owned.is_current() => Err(denial),
+            // These rows may lack an earlier attempt, so the refusal must not be final.
+            Ok(false) | Err(_) => Err(denial.provisional(Instant::now())),
+        }
+    }
+
+    /// Counts a denial, and returns the sender's error. A user without a grant learns no figures of the customer.
+    async fn refuse(&self, identity: &Identity, denial: &Denial) -> Error {
+        let seen = Box::pin(self.seen_by(&self.owned.view(), Reader::new(identity, &self.name), None)).await;
         let error = denial.error(Instant::now());
-        self.rooms.customers.ledger.count(&denial);
         self.rooms.metrics.limited(denial.label());
+        if seen.is_ok_and(|room| !room.visibility.is_admitted()) {
+            return match error.retry_after_ms {
+                // An earlier attempt may be in flight, behind a new grant.
+                Some(ms) => Error { message: format!("a limit is reached; try again in {ms} ms"), ..error },
+                None => errors::no_grant(Action::Publish),
+            };
+        }
+        self.rooms.customers.ledger.count(denial);
         if !error.retry {
             // Transports note `rate_limited` themselves.
             self.rooms.customers.note_refusal(identity.user(), &error);
         }
-        Denied { error, denial }
+        error
     }
 
-    async fn charge(&self, bounds: &[Bound], load: Load) -> Result<Reservation, Denial> {
+    async fn charge(&self, identity: &Identity, bounds: &[Bound], load: Load) -> Result<Reservation, Denial> {
         let ledger = &self.rooms.customers.ledger;
         let until = Instant::now() + MEASURE_WAIT;
         let mut may_wait = true;
         loop {
             // Before the check, so that no round is missed.
             let measured = ledger.measured.notified();
-            match ledger.admit(bounds, load, may_wait) {
+            match ledger.admit(identity.user(), bounds, load, may_wait) {
                 Verdict::Admitted(reservation) => return Ok(reservation),
                 Verdict::Denied(denial) => return Err(denial),
                 Verdict::Measuring => may_wait = timeout_at(until, measured).await.is_ok(),

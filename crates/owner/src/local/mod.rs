@@ -1,6 +1,7 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod across;
+mod admission;
 mod app_rows;
 mod badges;
 mod checked;
@@ -27,6 +28,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use roomkeeper_auth::{Identity, LinkHolder};
 use roomkeeper_cluster::from_memory;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
@@ -39,12 +41,12 @@ use tokio_util::task::TaskTracker;
 
 use crate::errors;
 use crate::host::{Owned, View};
-use crate::limits::{Bill, Payer, Turn};
+use crate::limits::{Bill, Pause, Payer};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
+use limits::LastDenial;
 
 pub use app_rows::RowsQuery;
-pub(crate) use checked::Waiter;
 pub(crate) use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
@@ -53,7 +55,7 @@ pub(crate) use join::Start;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
 pub use transfer::StepOutcome;
-pub use write::publish_of;
+pub use write::{Proposal, publish_of};
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
 ///
@@ -72,13 +74,13 @@ pub struct LocalRoom {
     learned: Arc<Learned>,
     /// Counts the rows that a client's command reads.
     bill: Option<Arc<Bill>>,
-    /// The turn of a single command, which the log keeps until it has decided.
-    turn: Option<Arc<Turn>>,
+    /// Whether a former owner may have run the single command.
+    may_be_done: bool,
     /// When a single command arrived. A pipeline's commands each have their own time.
     arrived: Option<Instant>,
 }
 
-/// Facts about a room that commands have learned, shared by all clones.
+/// Facts about a room that one sender's commands have learned, shared by all clones.
 #[derive(Default)]
 struct Learned {
     /// The room is in another shard.
@@ -87,6 +89,10 @@ struct Learned {
     has_no_app: AtomicBool,
     /// Has a token for each publish that waits for a check. Made for the first one.
     in_checks: OnceLock<TaskTracker>,
+    pause: Mutex<Pause>,
+    denial: LastDenial,
+    /// Apart, because publishes that wait for checks are ahead of the one in `denial`.
+    denial_after_checks: LastDenial,
 }
 
 impl LocalRoom {
@@ -99,7 +105,7 @@ impl LocalRoom {
             trace: Trace::default(),
             learned: Arc::default(),
             bill: None,
-            turn: None,
+            may_be_done: false,
             arrived: None,
         }
     }
@@ -124,8 +130,9 @@ impl LocalRoom {
         &self.owned
     }
 
-    pub(crate) fn holding(self, turn: Option<Turn>) -> Self {
-        Self { turn: turn.map(Arc::new), ..self }
+    /// Says whether a former owner may have run the command.
+    pub(crate) fn retried(self, may_be_done: bool) -> Self {
+        Self { may_be_done, ..self }
     }
 
     /// Whether it was placed on this shard, and does not belong there by its name's hash.
@@ -261,7 +268,10 @@ impl LocalRoom {
             // The rates of messages include the check, and the other commands take little work.
             _ => None,
         };
-        Self { bill, ..self.clone() }.run((identity, from), command, deadline).await
+        let admitted = self.admit_command(identity, &command).await?;
+        let reply = Self { bill, ..self.clone() }.run((identity, from), command, deadline).await;
+        admitted.settle_reply(reply.as_ref().err().map(|failure| &failure.error));
+        reply
     }
 
     async fn wait_until_paid(&self, identity: &Identity, deadline: Instant) -> Result<(), Error> {
@@ -284,7 +294,6 @@ impl LocalRoom {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
-                self.admit_change(identity).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change, grant.unread).await?)

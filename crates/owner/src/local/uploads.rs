@@ -96,7 +96,7 @@ impl LocalRoom {
         };
         // As after a join, the room's name decides its app.
         let new = NewUpload { size, key, folder, limits, create, placed: self.is_placed(), app: None };
-        uploaded(self.submit_upload(target, UploadStep::Begin(new), deadline, reservation).await?)
+        uploaded(self.submit_upload(target, UploadStep::Begin(new), deadline, reservation, ()).await?)
     }
 
     async fn find_upload(&self, target: Target<'_>) -> Result<Option<FileRow>, Error> {
@@ -177,7 +177,7 @@ impl LocalRoom {
         }
         let object = matches!(piece.content, PieceContent::Object { .. }).then(|| piece.clone());
         let outcome =
-            self.submit_upload(target, UploadStep::Append(piece), deadline, (reservation, permit)).await?;
+            self.submit_upload(target, UploadStep::Append(piece), deadline, reservation, permit).await?;
         if matches!(outcome, Outcome::Uploaded { duplicate: false, .. }) {
             self.rooms.customers.note_upload(&self.name, target.identity.user(), size);
         }
@@ -207,7 +207,7 @@ impl LocalRoom {
     }
 
     async fn drop_upload(&self, target: Target<'_>, deadline: Instant) -> Result<(), Error> {
-        match self.submit_upload(target, UploadStep::Drop, deadline, ()).await? {
+        match self.submit_upload(target, UploadStep::Drop, deadline, Reservation::default(), ()).await? {
             Outcome::UploadDropped { existed: true } => Ok(()),
             Outcome::UploadDropped { existed: false } => Err(errors::upload(UploadError::Unknown(target.id))),
             other => Err(unexpected(&other)),
@@ -220,6 +220,7 @@ impl LocalRoom {
         target: Target<'_>,
         step: UploadStep,
         deadline: Instant,
+        reservation: Reservation,
         held: impl Send + 'static,
     ) -> Result<Outcome, Error> {
         let upload = Upload {
@@ -230,7 +231,7 @@ impl LocalRoom {
             id: target.id,
             step,
         };
-        match self.submit_until(Command::Upload(Box::new(upload)), deadline, held).await? {
+        match self.submit_until(Command::Upload(Box::new(upload)), deadline, reservation, held).await? {
             Outcome::Refused(refusal) => Err(self.refused(&refusal)),
             outcome => Ok(outcome),
         }

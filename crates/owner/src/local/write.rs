@@ -1,6 +1,7 @@
 //! Submits commands to the shard's log, and turns a publish into such a command.
 
 use bytes::Bytes;
+use futures::FutureExt;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{self as protocol, Data, Error, ErrorCode, Publish, PublishOk};
 use roomkeeper_relay::Failure;
@@ -8,14 +9,33 @@ use roomkeeper_room::{
     Command, Hold as HoldEntry, NewMessage as NewEntry, Outcome, Payload, PayloadKind,
     Publish as PublishEntry, Refusal, RoomOptions,
 };
+use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{LifeId, MessageId, Via};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::LocalRoom;
+use super::checked::Waiter;
+use super::limits::Charging;
+use crate::admitted::Admitted;
 use crate::customers::Reservation;
 use crate::errors;
-use crate::host::{Completion, SubmitError};
+use crate::host::{Completion, Sequence, SubmitError};
+
+/// How a publish is proposed.
+#[derive(Clone)]
+pub struct Proposal {
+    /// When it reached this node.
+    pub arrived: Instant,
+    /// After this time the sender is told `timeout`.
+    pub deadline: Instant,
+    /// No publish is stored unless the earlier ones of its sequence are.
+    pub sequence: Sequence,
+    /// Records its stages.
+    pub trace: Trace,
+    /// Whether it follows its room from a former owner. That one may have stored it, so it is not admitted again.
+    pub is_resent: bool,
+}
 
 /// A publish of these JSON events.
 pub fn publish_of(events: impl IntoIterator<Item = (MessageId, Bytes)>, life: Option<LifeId>) -> Publish {
@@ -58,16 +78,17 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<PublishOk, Failure> {
         let count = publish.messages.len();
-        let room = self.clone().single();
-        let admitted = self.admit_publish(identity, &publish, Instant::now(), None).await;
-        let reservation = admitted.map_err(|denied| denied.error)?;
-        let outcome = if self.is_checked(identity) {
-            let command = self.publish_command(identity, publish, create);
-            Box::pin(room.submit_to_checks(identity, command, deadline, reservation)).await?
-        } else {
-            let command = self.publish_command(identity, publish, create);
-            room.submit_until(command, deadline, reservation).await?
+        let proposal = Proposal {
+            arrived: self.arrival(),
+            deadline,
+            sequence: Sequence::default(),
+            trace: self.trace.clone(),
+            is_resent: false,
         };
+        let (sender, outcome) = oneshot::channel();
+        let done = move |outcome| drop(sender.send(outcome));
+        let submitting = self.submit_publish(identity, publish, create, proposal, done);
+        let outcome = await_outcome(submitting, outcome, deadline).await?;
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
             _ => None,
@@ -87,51 +108,68 @@ impl LocalRoom {
         let deadline = Instant::now() + self.rooms.config().command_timeout;
         let room = self.clone().single();
         room.await_checks(deadline).await?;
-        match room.submit_until(command, deadline, reservation).await {
+        match room.submit_until(command, deadline, reservation, ()).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
         }
     }
 
-    /// Keeps `held` until the log has decided.
+    /// Keeps `held` until the log has decided, and then settles the reservation.
     pub(super) async fn submit_until(
         &self,
         command: Command,
         deadline: Instant,
+        reservation: Reservation,
         held: impl Send + 'static,
     ) -> Result<Outcome, Error> {
-        let (done, outcome) = oneshot::channel();
-        let turn = self.turn.clone();
-        let ended = async {
-            // After a timeout the receiver is gone, and the client was told that the outcome is unknown.
-            let done = Completion::new(move |outcome| {
-                drop(held);
-                drop(turn);
-                drop(done.send(outcome));
-            });
-            self.propose(command, deadline, done.traced(self.trace.clone()).arrived_at(self.arrival())).await;
-            outcome.await
-        };
-        match tokio::time::timeout_at(deadline, ended).await {
-            Ok(Ok(outcome)) => outcome.map_err(|error| errors::unsubmitted(&error)),
-            Ok(Err(_)) => Err(errors::unsubmitted(&SubmitError::Unknown("it was dropped".to_owned()))),
-            Err(_) => Err(errors::timed_out()),
+        let (sender, outcome) = oneshot::channel();
+        let done = settling(reservation.into(), move |outcome| {
+            drop(held);
+            drop(sender.send(outcome));
+        });
+        self.trace.end_stage("route");
+        let done = done.traced(self.trace.clone()).arrived_at(self.arrival());
+        await_outcome(self.owned.submit(command, done), outcome, deadline).await
+    }
+
+    /// The way of every publish: admission, the room's checks, its app, and the log. Returns when the sender's next publish may follow.
+    pub(crate) async fn submit_publish(
+        &self,
+        identity: &Identity,
+        publish: Publish,
+        create: Option<RoomOptions>,
+        proposal: Proposal,
+        done: impl FnOnce(Result<Outcome, Error>) + Send + 'static,
+    ) {
+        let mut admitted = Admitted::default();
+        let mut space = None;
+        if !proposal.is_resent {
+            if self.is_checked(identity) {
+                space = self.reserve_publish(identity, &publish, proposal.arrived, Charging::Bytes);
+            }
+            let charging = if space.is_some() { Charging::Rates } else { Charging::All };
+            admitted = match self.admit_publish(identity, &publish, proposal.arrived, charging).await {
+                Ok(admitted) => admitted,
+                Err(error) => return done(Err(error)),
+            };
         }
+        proposal.trace.end_stage("route");
+        let command = self.publish_command(identity, publish, create);
+        // The checks may have changed during the admission.
+        if space.is_some() || self.is_checked(identity) {
+            let waiter = Waiter { proposal, admitted, space, reply: Box::new(done) };
+            // Boxed, because it is rare and large.
+            return Box::pin(self.enter_checks(identity, command, waiter)).await;
+        }
+        let Proposal { arrived, deadline, sequence, trace, .. } = proposal;
+        let done = settling(admitted, done).in_sequence(sequence).traced(trace).arrived_at(arrived);
+        self.propose(command, deadline, done).await;
     }
 
-    /// Hands a command to the shard's log; a publish goes through the room's app first, if there is one. Waits while the queue is full.
-    /// After `deadline` the outcome is ignored.
-    pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
-        done.trace().end_stage("route");
-        self.propose_checked(command, deadline, done).await;
-    }
-
-    /// The part of [`LocalRoom::propose`] that follows the room's checks.
-    pub(super) async fn propose_checked(&self, command: Command, deadline: Instant, done: Completion) {
+    /// Hands a publish or a hold to the room's app if there is one, and to the log otherwise. Waits while the queue is full.
+    pub(super) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
         let (apps, has_no_app) = (&self.rooms.apps, &self.learned.has_no_app);
-        if matches!(command, Command::Publish(_) | Command::Hold(_))
-            && apps.may_have_app(&self.name, has_no_app)
-        {
+        if apps.may_have_app(&self.name, has_no_app) {
             apps.clone().propose((&self.owned, &self.name, has_no_app), command, deadline, done).await;
         } else {
             self.owned.submit(command, done).await;
@@ -139,12 +177,7 @@ impl LocalRoom {
     }
 
     /// The log's form of a publish.
-    pub(crate) fn publish_command(
-        &self,
-        identity: &Identity,
-        publish: Publish,
-        create: Option<RoomOptions>,
-    ) -> Command {
+    fn publish_command(&self, identity: &Identity, publish: Publish, create: Option<RoomOptions>) -> Command {
         let messages = publish.messages.into_iter().map(|message| {
             let content = match message.data {
                 Data::Json(bytes) => Payload { kind: PayloadKind::Json, bytes },
@@ -207,6 +240,27 @@ impl LocalRoom {
         };
         self.rooms.metrics.published(&ok);
         Ok(ok)
+    }
+}
+
+/// Settles a write's charges before its sender gets the outcome.
+fn settling(admitted: Admitted, done: impl FnOnce(Result<Outcome, Error>) + Send + 'static) -> Completion {
+    Completion::new(move |outcome| {
+        admitted.settle(&outcome);
+        done(outcome.map_err(|error| errors::unsubmitted(&error)));
+    })
+}
+
+/// After `deadline` the outcome is unknown to the sender.
+async fn await_outcome(
+    submitting: impl Future<Output = ()>,
+    outcome: oneshot::Receiver<Result<Outcome, Error>>,
+    deadline: Instant,
+) -> Result<Outcome, Error> {
+    match tokio::time::timeout_at(deadline, submitting.then(|()| outcome)).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(_)) => Err(errors::unsubmitted(&SubmitError::Unknown("it was dropped".to_owned()))),
+        Err(_) => Err(errors::timed_out()),
     }
 }
 

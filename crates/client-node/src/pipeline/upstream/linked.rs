@@ -3,14 +3,16 @@
 //! Each client has its own channel to each owner that it needs. The channel carries the client's commands in order, and brings back
 //! replies and views. It brings messages only to the reader of a range or of held messages.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, OptionFuture};
-use roomkeeper_owner::customers::Denial;
 use roomkeeper_owner::host::Owner;
+use roomkeeper_owner::limits::Pause;
 use roomkeeper_owner::metrics::ServedBy;
 use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{Admitted, Deadline, Unadmitted, ViewId, errors};
+use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::{Command, Error, ErrorCode, Join, Publish, Reply, RoomRef, Watch};
 use roomkeeper_relay::Done;
 use roomkeeper_types::{LifeId, RoomName};
@@ -41,6 +43,7 @@ pub(crate) struct LinkedUpstream {
     asked_views: Arc<()>,
     /// The same for the commands of [`Upstream::execute`].
     asked: Arc<()>,
+    lost: BoxFuture<'static, ()>,
     /// Known to be lost.
     is_over: bool,
 }
@@ -55,6 +58,7 @@ impl LinkedUpstream {
         let state = relay.rooms.add(&room);
         let overtaken = client.node.tenures.overtaken(owner.tenure());
         Box::new(Self {
+            lost: loss(state.clone(), overtaken.clone(), None),
             client,
             relay,
             room,
@@ -68,19 +72,9 @@ impl LinkedUpstream {
         })
     }
 
-    /// Resolves when it is lost.
-    async fn await_loss(&mut self) {
-        if self.is_over {
-            return;
-        }
-        let messages_lost = OptionFuture::from(self.messages_lost.as_ref().map(CancellationToken::cancelled));
-        tokio::select! {
-            // The owner says so, or its channel has ended.
-            () = self.state.lost() => {}
-            Some(()) = messages_lost => {}
-            () = self.overtaken.cancelled() => {}
-        }
-        self.is_over = true;
+    fn set_messages_lost(&mut self, messages_lost: Option<CancellationToken>) {
+        self.lost = loss(self.state.clone(), self.overtaken.clone(), messages_lost.clone());
+        self.messages_lost = messages_lost;
     }
 
     /// Sends a command. Waits while too many are waiting to be written. If the upstream is lost meanwhile, the command is
@@ -90,7 +84,7 @@ impl LinkedUpstream {
         tokio::select! {
             biased;
             () = relay.call(command, done) => {}
-            () = self.await_loss() => {}
+            () = poll_fn(|context| self.poll_lost(context)) => {}
         }
     }
 
@@ -107,6 +101,22 @@ impl LinkedUpstream {
     fn named(&self, life: Option<LifeId>) -> RoomRef {
         RoomRef { room: Some(self.room.clone()), life }
     }
+}
+
+/// Resolves at the first sign that the owner is lost.
+fn loss(
+    state: Arc<RelayedRoom>,
+    overtaken: CancellationToken,
+    messages_lost: Option<CancellationToken>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        tokio::select! {
+            // The owner says so, or its channel has ended.
+            () = state.lost() => {}
+            Some(()) = OptionFuture::from(messages_lost.as_ref().map(CancellationToken::cancelled)) => {}
+            () = overtaken.cancelled() => {}
+        }
+    })
 }
 
 impl Upstream for LinkedUpstream {
@@ -131,33 +141,24 @@ impl Upstream for LinkedUpstream {
             hint,
             owes_reply: Arc::strong_count(&self.asked) > 1,
             owes_view: Arc::strong_count(&self.asked_views) > 1,
+            pause: Pause::default(),
         }
     }
 
-    fn lost(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(self.await_loss())
+    fn poll_lost(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.is_over = self.is_over || self.lost.as_mut().poll(context).is_ready();
+        if self.is_over { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// The owner applies them when the publish arrives.
-    fn admit<'a>(
-        &'a mut self,
-        _: &'a Publish,
-        _: Instant,
-        _: Option<&'a Denial>,
-    ) -> BoxFuture<'a, Result<Admitted, Unadmitted>> {
-        Box::pin(async { Ok(Admitted::default()) })
-    }
-
-    fn publish(&mut self, publish: Publish, answer: InFlight) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            // The owner gets the time that is left, rounded up. Beyond the protocol's limit it uses its own `command_timeout`.
-            let left = answer.proposal.deadline.saturating_duration_since(Instant::now());
-            let timeout_ms = u64::try_from(left.as_nanos().div_ceil(1_000_000).max(1))
-                .ok()
-                .filter(|ms| *ms <= TIMEOUT_MS_MAX);
-            let publish = Publish { room: self.named(publish.room.life), timeout_ms, ..publish };
-            self.send(Command::Publish(publish), Box::new(move |reply| answer.give(reply))).await;
-        })
+    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()> {
+        // The owner gets the time that is left, rounded up. Beyond the protocol's limit it uses its own `command_timeout`.
+        let left = answer.proposal.deadline.saturating_duration_since(Instant::now());
+        let timeout_ms =
+            u64::try_from(left.as_nanos().div_ceil(1_000_000).max(1)).ok().filter(|ms| *ms <= TIMEOUT_MS_MAX);
+        let publish = Publish { room: self.named(publish.room.life), timeout_ms, ..publish };
+        let done: Done = Box::new(move |reply| answer.give(reply));
+        let relay = self.relay.clone();
+        Box::pin(async move { relay.call(Command::Publish(publish), done).await })
     }
 
     /// The reply is passed on where it arrives, because pushes follow it there.
@@ -190,7 +191,7 @@ impl Upstream for LinkedUpstream {
             self.relay.call(self.name(Command::Join(join.clone())), Box::new(done)).await;
             match outcome.await {
                 Ok(Ok(joined)) => {
-                    self.messages_lost = None;
+                    self.set_messages_lost(None);
                     Ok(Some(joined))
                 }
                 // The owner sent `moved` before its reply.
@@ -261,7 +262,7 @@ impl Upstream for LinkedUpstream {
                 }
             }
             Notice::Unsubscribed => {
-                self.messages_lost = None;
+                self.set_messages_lost(None);
                 // The client must not get what is already on its way.
                 self.relay.rooms.set(&self.room, RelayState::Idle);
                 self.relay.leave(self.named(None));
@@ -270,12 +271,12 @@ impl Upstream for LinkedUpstream {
                 if matches!(*self.state.get(), RelayState::Joined) {
                     self.tell(Notice::Unsubscribed);
                 }
-                self.messages_lost = messages_lost;
+                self.set_messages_lost(messages_lost);
             }
             Notice::Reopened => self.relay.leave(self.named(None)),
             Notice::Superseded => self.is_over = true,
             Notice::Abandoned => {
-                self.messages_lost = None;
+                self.set_messages_lost(None);
                 let was_joined = self.relay.rooms.remove(&self.room);
                 if was_joined && !self.relay.is_gone() {
                     self.relay.leave(self.named(None));

@@ -1,25 +1,18 @@
 //! The upstream of a room that this node owns.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
-use roomkeeper_owner::customers::Denial;
 use roomkeeper_owner::metrics::ServedBy;
 use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{
-    Admitted, Deadline, RoomHandle, SharedPush, Unadmitted, ViewId, Viewer, WatchGuard, errors,
-};
-use roomkeeper_protocol::{Command, Effect, Error, Join, Publish, Reply, Watch};
-use tokio::time::{Instant, timeout};
+use roomkeeper_owner::{Deadline, RoomHandle, SharedPush, ViewId, Viewer, WatchGuard};
+use roomkeeper_protocol::{Command, Error, Join, Publish, Watch};
 
 use super::{Joining, Notice, Status, Unanswered, Upstream};
 use crate::client::{Attempt, Client, NewValue, Responder};
 use crate::pipeline::first_value::first_value;
 use crate::pipeline::window::InFlight;
-
-/// How long a search may hold up the commands behind it. After that it no longer follows its room to the next owner.
-const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
 
 pub(crate) struct LocalUpstream {
     client: Arc<Client>,
@@ -42,20 +35,6 @@ impl LocalUpstream {
         responder.answer(Err(error));
         None
     }
-
-    /// Lets a slow search continue in its own task.
-    fn detach(&self, search: BoxFuture<'static, Result<Reply, Error>>, mut responder: Responder) {
-        // Searches have their own queue, and must not keep other reads out while they wait in it.
-        responder.slot = None;
-        let owned = self.room.owned().clone();
-        self.client.rooms.spawn_for_client(async move {
-            responder.answer(match search.await {
-                // This node may have been paused since it read.
-                Ok(_) if !owned.is_current() => Err(errors::no_owner()),
-                reply => reply,
-            });
-        });
-    }
 }
 
 impl Upstream for LocalUpstream {
@@ -68,32 +47,23 @@ impl Upstream for LocalUpstream {
     }
 
     fn status(&self) -> Status {
-        Status { tenure: self.room.owned().tenure(), hint: None, owes_reply: false, owes_view: false }
+        Status {
+            tenure: self.room.owned().tenure(),
+            hint: None,
+            owes_reply: false,
+            owes_view: false,
+            pause: self.room.pause(),
+        }
     }
 
-    fn lost(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            if !self.is_over {
-                (&mut self.lost).await;
-                self.is_over = true;
-            }
-        })
+    fn poll_lost(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.is_over = self.is_over || self.lost.as_mut().poll(context).is_ready();
+        if self.is_over { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    fn admit<'a>(
-        &'a mut self,
-        publish: &'a Publish,
-        arrived: Instant,
-        earlier: Option<&'a Denial>,
-    ) -> BoxFuture<'a, Result<Admitted, Unadmitted>> {
-        Box::pin(async move { self.room.admit(&self.client.identity(), publish, arrived, earlier).await })
-    }
-
-    fn publish(&mut self, publish: Publish, answer: InFlight) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let proposal = answer.proposal.clone();
-            self.room.publish(&self.client.identity(), publish, proposal, |reply| answer.give(reply)).await;
-        })
+    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()> {
+        let proposal = answer.proposal.clone();
+        self.room.publish(self.client.identity(), publish, proposal, |reply| answer.give(reply))
     }
 
     fn join<'a>(
@@ -168,41 +138,13 @@ impl Upstream for LocalUpstream {
         responder: Responder,
         deadline: Deadline,
     ) -> BoxFuture<'_, Unanswered> {
-        Box::pin(async move {
-            let identity = self.client.identity();
-            let properties = command.properties();
-            let is_search = matches!(command, Command::Search(_));
-            let mut running = match command {
-                Command::Commit(commit) if commit.lazy => {
-                    let answer = move |ok: Result<_, Error>| responder.answer(ok.map(Reply::Commit));
-                    self.room.commit_lazily(&identity, commit, answer).await;
-                    return None;
-                }
-                command => self.room.execute(identity, self.client.address(), command, deadline.reply),
-            };
-            let mut reply = if is_search {
-                let Ok(reply) = timeout(SEARCH_HOLD_UP_MAX, &mut running).await else {
-                    self.detach(running, responder);
-                    return None;
-                };
-                reply
-            } else {
-                running.await
-            };
-            if properties.effect == Effect::Read && reply.is_ok() && !self.is_current() {
-                // This node may have been paused since it read.
-                reply = Err(errors::no_owner());
-            }
-            let is_repeatable = properties.is_repeatable() && !self.client.is_relay;
-            if let Err(error) = &reply
-                && deadline.allows_retry()
-                && self.room.has_moved(error, is_repeatable).await
-            {
-                return Some(responder);
-            }
-            responder.answer(reply);
-            None
-        })
+        Box::pin(self.room.execute(
+            self.client.identity(),
+            self.client.address(),
+            command,
+            responder,
+            deadline,
+        ))
     }
 
     fn tell(&mut self, notice: Notice<'_>) {

@@ -7,16 +7,17 @@ mod linked;
 mod local;
 mod relays;
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
-use roomkeeper_owner::customers::Denial;
 use roomkeeper_owner::host::Tenure;
+use roomkeeper_owner::limits::Pause;
 use roomkeeper_owner::metrics::ServedBy;
 use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{Admitted, Deadline, Unadmitted, ViewId};
+use roomkeeper_owner::{Deadline, ViewId};
 use roomkeeper_protocol::{Command, Join, OwnerHint, Publish, Watch};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::window::InFlight;
@@ -46,19 +47,11 @@ pub(super) trait Upstream: Send {
 
     fn status(&self) -> Status;
 
-    /// Resolves when it is lost. Cancel-safe.
-    fn lost(&mut self) -> BoxFuture<'_, ()>;
+    /// Ready once it is lost.
+    fn poll_lost(&mut self, context: &mut Context<'_>) -> Poll<()>;
 
-    /// Applies the owner's limits to a new publish. `earlier` refused the publish before it.
-    fn admit<'a>(
-        &'a mut self,
-        publish: &'a Publish,
-        arrived: Instant,
-        earlier: Option<&'a Denial>,
-    ) -> BoxFuture<'a, Result<Admitted, Unadmitted>>;
-
-    /// Waits only while the owner's queue is full.
-    fn publish(&mut self, publish: Publish, answer: InFlight) -> BoxFuture<'_, ()>;
+    /// The owner admits or refuses the publish. Drop the future if the upstream is lost first.
+    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()>;
 
     /// Begins a subscription that ends with this upstream. `past` is where an earlier one of this connection began.
     fn join<'a>(
@@ -89,6 +82,13 @@ pub(super) trait Upstream: Send {
     fn tell(&mut self, notice: Notice<'_>);
 }
 
+impl dyn Upstream {
+    /// Resolves when it is lost. Cancel-safe.
+    pub(super) fn lost(&mut self) -> impl Future<Output = ()> + Send + '_ {
+        poll_fn(|context| self.poll_lost(context))
+    }
+}
+
 /// What an upstream knows of its owner.
 pub(super) struct Status {
     pub(super) tenure: Tenure,
@@ -98,6 +98,8 @@ pub(super) struct Status {
     pub(super) owes_reply: bool,
     /// The same for a `watch` of the client.
     pub(super) owes_view: bool,
+    /// The pause that this node's own rates impose. Another node keeps its own.
+    pub(super) pause: Pause,
 }
 
 /// A change at the client's node.
