@@ -21,7 +21,7 @@ pub struct Draining {
     within: OnceLock<Duration>,
     /// Ends one movable connection, the oldest first.
     shed: Notify,
-    /// The connections of each [`Mobility`] but `Relay`.
+    /// The connections of each [`Mobility`].
     movable: AtomicU32,
     fixed: AtomicU32,
 }
@@ -33,8 +33,6 @@ pub(crate) enum Mobility {
     Movable,
     /// A client that is bound to a room, or has no connection to make again.
     Fixed,
-    /// Another node, which has nothing to join again when it is dismissed.
-    Relay,
 }
 
 /// Counts a connection until it is dropped.
@@ -95,9 +93,8 @@ impl Draining {
     /// Resolves when the caller must go. It counts as a connection until then.
     pub(crate) async fn dismissed(&self, mobility: Mobility) -> Dismissal {
         let _counted = match mobility {
-            Mobility::Movable => Some(Counted::new(&self.movable)),
-            Mobility::Fixed => Some(Counted::new(&self.fixed)),
-            Mobility::Relay => None,
+            Mobility::Movable => Counted::new(&self.movable),
+            Mobility::Fixed => Counted::new(&self.fixed),
         };
         tokio::select! {
             () = self.dismissed.cancelled() => {}

@@ -1,7 +1,7 @@
 //! A node of the cluster: its shards, who owns what, placement and membership.
 //!
 //! [`Node::start`] opens the data directory, joins or founds a cluster and runs this node's share of it. The crate
-//! `rooms` asks [`Node::route`] where a room is served; where it is served here, an [`Ownership`] takes commands
+//! `owner` asks [`Node::route`] where a room is served; where it is served here, an [`Ownership`] takes commands
 //! and reads, and an [`Observer`] is told of everything applied.
 //!
 //! Absent here: what clients say and are told (gateway, rooms), what commands do to rooms (room), Raft (consensus).

@@ -1,6 +1,6 @@
 //! The upkeep of files: follows the cluster's place, sweeps the objects of removed ones from S3, and measures the embedded ones.
 //!
-//! Absent here: uploads and downloads (`gateway`, `rooms`), rows (`room`), and what a sweep does in the bucket (`objects`).
+//! Absent here: uploads and downloads (`gateway`, `client-node`, `owner`), rows (`room`), and what a sweep does in the bucket (`objects`).
 
 mod place;
 mod routes;

@@ -1,4 +1,4 @@
-//! The receiving end of another node's [link](roomkeeper_relay::link), and the transport of its channels.
+//! The receiving end of another node's [link](roomkeeper_relay::link).
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -9,9 +9,9 @@ use std::time::Duration;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt};
 use http::header::{CONNECTION, UPGRADE};
 use http::{HeaderValue, StatusCode, request};
 use hyper::body::Incoming;
@@ -20,17 +20,15 @@ use hyper::service::{Service, service_fn};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use roomkeeper_client_node::{Deliveries, Delivery, Ended, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_net::Progress;
 use roomkeeper_owner::Rooms;
 use roomkeeper_owner::host::{Owned, Route};
 use roomkeeper_owner::limits::Peer;
-use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
-use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_relay::link::frames;
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
 use roomkeeper_types::ShardId;
-use tokio_util::sync::CancellationToken;
 
 use crate::edge::Edge;
 use crate::http::credentials::{self, Caller, Credentials};
@@ -143,38 +141,12 @@ impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Client
 pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, body) = request.into_parts();
     let principal = vouched_for(&edge.rooms, &parts)?;
-    let setup = Setup { principal, peer: parts.extensions.get().cloned(), scope: Scope::Relay };
-    let (connection, deliveries) = edge.clients.connect(setup);
-    let client = connection.client().clone();
-    let received = edge.metrics.bytes_received.clone();
-    let frames = frames::decode(body.into_data_stream().map_err(io::Error::other))
-        .inspect_err(|error| tracing::debug!(%error, "a channel ended"));
-    let requests = frames.scan((), |(), frame| ready(frame.ok())).map(move |frame| {
-        let bytes = frame.len();
-        received.inc_by(bytes as u64);
-        Received {
-            request: Codec::Proto.decode_request(&Frame::Binary(frame), &client.limits()),
-            bytes,
-            is_metered: true,
-        }
-    });
-    let gone = CancellationToken::new();
-    let is_gone = gone.clone().drop_guard();
+    let chunks = edge.rooms.serve_channel(principal, edge.clients.clone(), received_frames(&edge, body));
     let open = edge.metrics.open(ConnectionKind::Channel);
-    edge.rooms.spawn_for_client(async move {
-        match connection.serve(requests.map(Ok)).await {
-            Ended::Gone => drop(is_gone),
-            // The deliveries end by themselves, after the last replies.
-            Ended::Closing => drop(is_gone.disarm()),
-        }
-        drop(open);
+    let counted = chunks.inspect(move |_| {
+        let _until_dropped = &open;
     });
-    let sent = edge.metrics.bytes_sent.clone();
-    let chunks = stream::unfold(Some(deliveries), next_chunk).take_until(gone.cancelled_owned());
-    Ok(Response::new(Body::from_stream(chunks.map(move |chunk| {
-        sent.inc_by(chunk.len() as u64);
-        Ok::<_, Infallible>(chunk)
-    }))))
+    Ok(respond_with(&edge, counted))
 }
 
 /// `POST /v1/mirrors/{shard}`: another node mirrors rooms of a shard.
@@ -214,33 +186,21 @@ fn exchange_frames(
         Route::Owned(owned) => owned,
         elsewhere @ (Route::Elsewhere(_) | Route::Electing(_)) => return Ok(misdirected(host, &elsewhere)),
     };
-    let received = edge.metrics.bytes_received.clone();
-    let requests =
-        frames::decode(body.into_data_stream().map_err(io::Error::other)).inspect_ok(move |frame| {
-            received.inc_by(frame.len() as u64);
-        });
-    let reports = serve(owned, requests.boxed());
-    let sent = edge.metrics.bytes_sent.clone();
-    Ok(Response::new(Body::from_stream(frames::chunks(reports).map(move |chunk| {
-        sent.inc_by(chunk.len() as u64);
-        Ok::<_, Infallible>(chunk)
-    }))))
+    Ok(respond_with(edge, frames::chunks(serve(owned, received_frames(edge, body)))))
 }
 
-/// Waits for deliveries, and encodes those that are ready. After the last chunk there are no deliveries.
-async fn next_chunk(deliveries: Option<Box<Deliveries>>) -> Option<(Bytes, Option<Box<Deliveries>>)> {
-    let mut deliveries = deliveries?;
-    let mut chunk = BytesMut::new();
-    while chunk.len() < BATCH_BYTES {
-        match deliveries.next().await {
-            Some(Delivery::Reply(id, result, _claim)) => {
-                frames::encode(Codec::Proto.encode_reply(id, &result).bytes(), &mut chunk);
-            }
-            Some(Delivery::Push(push)) => frames::encode(push.protobuf(), &mut chunk),
-            Some(Delivery::Close(..)) => return Some((chunk.freeze(), None)),
-            None if chunk.is_empty() => deliveries.ready().await,
-            None => break,
-        }
-    }
-    Some((chunk.freeze(), Some(deliveries)))
+fn received_frames(edge: &Edge, body: Body) -> BoxStream<'static, io::Result<Bytes>> {
+    let received = edge.metrics.bytes_received.clone();
+    let count = move |frame: &Bytes| {
+        received.inc_by(frame.len() as u64);
+    };
+    frames::decode(body.into_data_stream().map_err(io::Error::other)).inspect_ok(count).boxed()
+}
+
+fn respond_with(edge: &Edge, chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+    let sent = edge.metrics.bytes_sent.clone();
+    Response::new(Body::from_stream(chunks.map(move |chunk| {
+        sent.inc_by(chunk.len() as u64);
+        Ok::<_, Infallible>(chunk)
+    })))
 }

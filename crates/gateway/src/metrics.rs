@@ -24,7 +24,7 @@ label! {
         Fallback = "fallback",
         /// A socket of Centrifuge's protocol.
         Centrifuge = "centrifuge",
-        /// A link of another node, or a socket of a node in a mixed cluster.
+        /// A link of another node.
         Relay = "relay",
         /// A channel on such a link.
         Channel = "channel",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{Error, ErrorCode, Publish};
+use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
 use roomkeeper_types::{RoomName, ShardId, UserId};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -220,6 +220,13 @@ impl Rooms {
         // After a failed attempt, the room may be in another shard.
         found.by_hash_only &= call.shard != Some(found.shard) || call.stale.is_some();
         self.router.route(call.room, found, call.is_relayed, call.stale, call.deadline.owner).await
+    }
+
+    /// The room's owner as clients are told. Waits until `deadline` for one that is newer than `stale`.
+    pub async fn find_owner(&self, room: &RoomName, stale: Option<Tenure>, deadline: Instant) -> OwnerHint {
+        let shard = self.router.find(room).await.shard;
+        let stale = stale.filter(|stale| stale.shard == shard).map(|stale| stale.epoch);
+        self.owner_hint(room, &self.host.wait_route(shard, stale, deadline).await)
     }
 
     /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Command, Effect, Error, Join, JoinOk, Publish, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, From as Start, Isolation, Join, JoinOk, Publish, Reply};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::LifeId;
 use tokio::time::{Instant, timeout};
@@ -41,6 +41,13 @@ pub trait Respond: Send + 'static {
 
     /// The command goes on waiting in a queue of its own.
     fn detach(&mut self) {}
+}
+
+/// Whether no mirror can serve a join. A held message must arrive before its confirmation, and two streams keep no common order. The
+/// membership of a range's reader ends with the range.
+#[must_use]
+pub fn is_served_by_owner(join: &Join) -> bool {
+    join.isolation == Isolation::Uncommitted || matches!(join.from, Start::Range(..))
 }
 
 impl From<LocalRoom> for RoomHandle {

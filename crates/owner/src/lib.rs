@@ -1,7 +1,7 @@
 //! A room's owner, and the way to it.
 //!
 //! - [`Rooms::call`] runs one operation at the room's owner, on this node or another, under one [`Deadline`].
-//! - A [`RoomHandle`] takes one sender's commands in order.
+//! - A [`RoomHandle`] takes one sender's commands in order. [`Rooms::serve_channel`] brings it those of a sender at another node.
 //! - [`Rooms::feed_mirror`] and [`Rooms::report_summaries`] serve the nodes that follow a shard.
 //!
 //! Absent here: connected clients, which the crate `client-node` keeps; frames, HTTP, and the code of apps.
@@ -9,6 +9,7 @@
 // The operations.
 mod audit_writer;
 mod background;
+mod channel;
 mod feeder;
 mod file_steps;
 mod handle;
@@ -41,20 +42,24 @@ pub mod host;
 pub mod limits;
 pub mod metrics;
 pub mod mirror_wire;
+pub mod order;
 pub mod probes;
 pub mod router;
 mod search;
 pub mod summaries;
 mod tails;
+pub mod units;
 mod visibility;
+pub mod watches;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline};
+pub use channel::{SummaryLines, SummaryWatch};
 pub use checks::{Check, CheckAnswer, Checks};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use files::{FileInfo, FilePlace, FileSettings, UploadState, folder_prefix};
-pub use handle::{Respond, RoomHandle};
+pub use handle::{Respond, RoomHandle, is_served_by_owner};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{

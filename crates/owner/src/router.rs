@@ -24,6 +24,8 @@ use crate::host::{Host, Route, Tenure};
 /// A command that the log refused may be the first to learn that the ownership is over; the owner itself learns it within this
 /// time.
 pub const OWNERSHIP_ENDS: Duration = Duration::from_millis(250);
+/// How long to wait for the last outcomes of a lost ownership, and for the name of the new owner.
+pub const SETTLE_TIMEOUT: Duration = Duration::from_millis(50);
 /// Pause before an owner that did not answer is asked again, if there is no newer one.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How long one wait for a newer owner lasts before it is renewed.

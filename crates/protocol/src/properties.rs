@@ -1,8 +1,6 @@
 //! The table of commands: how a server treats each one, on every transport.
 
-use roomkeeper_types::Access;
-
-use crate::{Command, Conversation, SUMMARY_VIEW};
+use crate::{Command, Conversation};
 
 /// How a server treats a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,11 +11,7 @@ pub struct Properties {
     pub reply: ReplySize,
     /// How much it counts against the message rates.
     pub messages: usize,
-    /// Whether an owner of format 2 would ignore a part of it.
-    pub needs_format_3: bool,
-    /// The same for an owner of format 3.
-    pub needs_format_4: bool,
-    /// The same for an owner of format 4.
+    /// Whether a server of format 4 would ignore a part of it.
     pub needs_format_5: bool,
 }
 
@@ -45,14 +39,7 @@ pub enum ReplySize {
 
 impl Properties {
     const fn of(effect: Effect) -> Self {
-        Self {
-            effect,
-            reply: ReplySize::Short,
-            messages: 0,
-            needs_format_3: false,
-            needs_format_4: false,
-            needs_format_5: false,
-        }
+        Self { effect, reply: ReplySize::Short, messages: 0, needs_format_5: false }
     }
 
     /// Whether the next owner may run the command although a former one may have run it.
@@ -74,24 +61,17 @@ impl Command {
             Self::Join(_) | Self::Life(_) => read,
             Self::Watch(watch) => Properties {
                 reply: ReplySize::Varying,
-                needs_format_4: watch.view == SUMMARY_VIEW,
                 needs_format_5: watch.summary_args().is_some_and(|args| args.seen || args.user.is_some()),
                 ..read
             },
             // Each of its watches is admitted and charged by itself.
-            Self::Summaries(_) => Properties { needs_format_4: true, ..read },
-            Self::Page(query) => Properties { needs_format_4: true, needs_format_5: query.threads, ..page },
+            Self::Summaries(_) => read,
+            Self::Page(query) => Properties { needs_format_5: query.threads, ..page },
             Self::Unread(_) | Self::Search(_) => Properties { needs_format_5: true, ..page },
             Self::Links(_) => Properties { reply: ReplySize::Varying, needs_format_5: true, ..read },
-            Self::History(_) | Self::Presence(_) => page,
-            Self::Grants(_) => Properties { needs_format_3: true, ..page },
-            Self::Rooms(rooms) => {
-                Properties { needs_format_3: rooms.granted || rooms.last || rooms.consumer.is_some(), ..page }
-            }
+            Self::History(_) | Self::Presence(_) | Self::Grants(_) | Self::Rooms(_) => page,
             Self::Publish(publish) => Properties {
                 messages: publish.messages.len(),
-                needs_format_3: publish.messages.iter().any(|message| message.attributes.is_some()),
-                needs_format_4: publish.messages.iter().any(|message| message.stream().is_some()),
                 needs_format_5: publish.has_files()
                     || publish.messages.iter().any(|it| it.mentions().is_some() || it.in_thread()),
                 ..idempotent
@@ -101,14 +81,13 @@ impl Command {
             Self::Commit(_) | Self::Confirm(_) | Self::Rollback(_) => idempotent,
             Self::Hello(_) | Self::Heartbeat(_) | Self::Leave(_) | Self::Unwatch(_) => idempotent,
             Self::Signal(_) => Properties { messages: 1, ..once },
-            Self::Grant(_) | Self::Revoke(_) => Properties { messages: 1, needs_format_3: true, ..once },
+            Self::Grant(_) | Self::Revoke(_) => Properties { messages: 1, ..once },
             // A repetition might undo a change that came in between.
             Self::Describe(_) | Self::Notify(_) | Self::Restrict(_) => {
                 Properties { messages: 1, needs_format_5: true, ..once }
             }
             Self::Create(create) => Properties {
                 messages: create.conversation.members.as_ref().map_or(0, Vec::len),
-                needs_format_3: create.access() == Some(Access::Granted),
                 needs_format_5: create.if_missing || *create.conversation != Conversation::default(),
                 ..if create.if_missing { idempotent } else { once }
             },

@@ -279,8 +279,10 @@ fn neither_side_has_public_fields() {
 
 #[test]
 fn pipeline_decides_without_io() {
-    let impure = ["async", "::now()", ".elapsed()", ".lock()", "tokio::sync", "spawn", "crate::"];
-    let found = lines_with("client-node/src/pipeline/machine", &impure);
+    let impure = ["async", "::now()", ".elapsed()", ".lock()", "tokio::sync", "spawn"];
+    let mut found = lines_with("client-node/src/pipeline/machine", &impure);
+    found.extend(lines_with("client-node/src/pipeline/machine", &["crate::"]));
+    found.extend(lines_with("owner/src/order.rs", &impure));
     assert!(found.is_empty(), "{found:#?}");
 }
 

@@ -14,11 +14,11 @@ use roomkeeper_identity::Principal;
 use roomkeeper_owner::fanout::{SharedPush, SubscriptionId};
 use roomkeeper_owner::limits::{Charge, Peer};
 use roomkeeper_owner::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
+use roomkeeper_owner::watches::Unwritten;
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::sleep;
 
-use super::watches::Unwritten;
 use super::{Claim, Client, Outgoing, Scope};
 use crate::node::ClientNode;
 
@@ -106,7 +106,7 @@ impl Deliveries {
     /// The delivery for a client of the JSON protocol. Released clients keep unknown fields after a redaction, so they get no files.
     #[must_use]
     pub fn for_json(&self, mut delivery: Delivery) -> Delivery {
-        if self.client.is_relay || self.client.knows_files.load(Ordering::Relaxed) {
+        if self.client.knows_files.load(Ordering::Relaxed) {
             return delivery;
         }
         match &mut delivery {

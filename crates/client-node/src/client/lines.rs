@@ -5,11 +5,14 @@ use std::sync::Arc;
 use roomkeeper_owner::fanout::SharedPush;
 use roomkeeper_owner::host::Owned;
 use roomkeeper_owner::limits::Payer;
-use roomkeeper_owner::{CurrentReader, FirstValue, Reader, ViewId, Viewer};
+use roomkeeper_owner::{
+    CurrentReader, FirstValue, Reader, SummaryLines, SummaryWatch, ViewId, Viewer, WatchGuard,
+};
 use roomkeeper_protocol::{Push, decode_summary_args_json};
-use roomkeeper_types::{LifeId, RoomName, ShardId, UserId};
+use roomkeeper_types::{LifeId, RoomName, ShardId};
 
 use super::{Client, NewValue, Outgoing};
+use crate::node::ClientNode;
 use crate::summaries::{LineGuard, NewLine};
 
 impl Client {
@@ -23,13 +26,6 @@ impl Client {
         first: FirstValue,
         owned: Option<Owned>,
     ) -> Option<LineGuard> {
-        let args = match decode_summary_args_json(view.args.as_ref()) {
-            Ok(args) => args,
-            Err(error) => {
-                first(Err(error));
-                return None;
-            }
-        };
         let client = Arc::downgrade(self);
         let shown = view.clone();
         let show = move |event: Arc<SharedPush>| {
@@ -44,25 +40,15 @@ impl Client {
                 client.end_lines(&room, shard);
             }
         };
-        let reader = match args.user.clone() {
-            Some(user) => self.current_reader_as(view.room.clone(), user),
-            None => self.current_reader(view.room.clone()),
-        };
-        let line = NewLine {
+        let watch = SummaryWatch {
+            shard,
             view: view.clone(),
-            args,
             life,
-            payer: Payer::of(&self.identity()),
-            viewer: Viewer { reader, first, show: Arc::new(show) },
-            orphaned: Arc::new(orphaned),
+            who: self.who.clone(),
+            first,
+            show: Arc::new(show),
         };
-        Some(self.node.summaries.watch(shard, line, self.rooms.config().hold))
-    }
-
-    /// As [`Client::current_reader`], for a summary of this user. It shows nothing while the client's token lacks `manage`.
-    fn current_reader_as(&self, room: RoomName, user: UserId) -> CurrentReader {
-        let who = self.who.clone();
-        Box::new(move || Reader::of_user(who.lock().identity(), &room, &user))
+        self.node.begin_line(watch, Arc::new(orphaned))
     }
 
     /// Ends the client's lines in a room without an owner, and its subscription, because `moved` says both.
@@ -72,5 +58,34 @@ impl Client {
             self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host().route(shard))));
             self.unserved.notify_one();
         }
+    }
+}
+
+impl ClientNode {
+    fn begin_line(&self, watch: SummaryWatch, orphaned: Arc<dyn Fn() + Send + Sync>) -> Option<LineGuard> {
+        let SummaryWatch { shard, view, life, who, first, show } = watch;
+        let args = match decode_summary_args_json(view.args.as_ref()) {
+            Ok(args) => args,
+            Err(error) => {
+                first(Err(error));
+                return None;
+            }
+        };
+        let payer = Payer::of(who.lock().identity());
+        let room = view.room.clone();
+        let reader: CurrentReader = match args.user.clone() {
+            // It shows nothing while the watcher's token lacks `manage`.
+            Some(user) => Box::new(move || Reader::of_user(who.lock().identity(), &room, &user)),
+            None => Box::new(move || Reader::new(who.lock().identity(), &room)),
+        };
+        let line = NewLine { view, args, life, payer, viewer: Viewer { reader, first, show }, orphaned };
+        Some(self.summaries.watch(shard, line, self.rooms.config().hold))
+    }
+}
+
+impl SummaryLines for ClientNode {
+    fn watch(&self, watch: SummaryWatch) -> Option<WatchGuard> {
+        // The channel ends the watch as soon as this node loses the room.
+        Some(Box::new(self.begin_line(watch, Arc::new(|| {}))?))
     }
 }

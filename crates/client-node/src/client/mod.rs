@@ -3,13 +3,12 @@
 //! Nothing here depends on a pipeline, so a client that only listens needs none.
 //!
 //! - `responder`: the reply to one command.
-//! - `watches`, `lines`: the views that it watches.
+//! - `lines`: the summaries that it watches.
 //! - `deliveries`: all that it receives, in order.
 
 mod deliveries;
 mod lines;
 mod responder;
-mod watches;
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -25,13 +24,15 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
 use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
-use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
+use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_owner::metrics::{Asked, Limit};
 use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
+use roomkeeper_owner::units::{READ_UNITS, UNIT_BYTES, UNITS_MAX};
+use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
     CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
-    Reply, ReplySize, Seen,
+    Reply, Seen,
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
@@ -40,18 +41,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::limits::PublishAllowance;
 use crate::node::ClientNode;
-use watches::{Ticket, Watches};
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use responder::Responder;
-pub(crate) use watches::{Attempt, NewValue};
+pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};
 
-/// Units of work that one connection may have in flight; see [`Client::admit`].
-const UNITS_MAX: u32 = 1024;
-/// A command takes one unit, and one more for each of these bytes of its encoding.
-const UNIT_BYTES: usize = 4 << 10;
-/// Additional units of a command whose reply may be long, until the reply is made.
-const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
 /// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
 const QUEUED_JOINS_MAX: usize = 32;
 
@@ -109,8 +103,8 @@ impl Claim {
     }
 
     /// Adds the charge for a reply whose size is known by now.
-    fn add_charge(&mut self, charge: Option<Charge>) {
-        self.charge = charge.map(Box::new);
+    fn add_charge(&mut self, charge: Charge) {
+        self.charge = Some(Box::new(charge));
     }
 
     /// The reply is made. A reply that could have been long now claims its real size.
@@ -161,8 +155,6 @@ pub enum Scope {
         /// Set if this node owns it.
         here: Option<RoomHandle>,
     },
-    /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
-    Relay,
 }
 
 /// Why a client is disconnected.
@@ -184,8 +176,6 @@ pub struct Client {
     pub(crate) id: u128,
     /// See [`Scope::Bound`].
     pub(crate) is_bound: bool,
-    /// See [`Scope::Relay`].
-    pub(crate) is_relay: bool,
     /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
     pub(crate) stop: CancellationToken,
     /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
@@ -214,7 +204,7 @@ pub struct Client {
     publishes: PublishAllowance,
     /// Its share of the queues for admission.
     pub(crate) reads: ReadShare,
-    meter: Meter,
+    pub(crate) meter: Meter,
     peer: Option<Peer>,
     subscriptions: AtomicU64,
     opened: Instant,
@@ -240,7 +230,6 @@ impl Client {
             node,
             rooms,
             is_bound: matches!(scope, Scope::Bound { .. }),
-            is_relay: matches!(scope, Scope::Relay),
             ready: Arc::default(),
             watches: Watches::default(),
             who: Arc::new(Mutex::new(principal)),
@@ -262,8 +251,7 @@ impl Client {
     /// The limits for decoding the client's frames.
     #[must_use]
     pub fn limits(&self) -> Limits {
-        // A relay carries the commands of old and new clients.
-        if self.is_relay { self.rooms.limits(true) } else { self.limits }
+        self.limits
     }
 
     /// Whether the client sends heartbeats, so that a transport can ping it less often.
@@ -286,13 +274,11 @@ impl Client {
         self.check_rates(bytes, now).inspect_err(|exceeded| self.note_error(&(*exceeded).into()))
     }
 
-    /// Names the client to the operator if a limit has refused it. A relay's client is noted at its own node.
+    /// Names the client to the operator if a limit has refused it.
     pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
-        if !self.is_relay {
-            self.rooms.customers().note_error(&self.user(), error);
-            if error.code.is_unknown() {
-                self.unserved.notify_one();
-            }
+        self.rooms.customers().note_error(&self.user(), error);
+        if error.code.is_unknown() {
+            self.unserved.notify_one();
         }
     }
 
@@ -316,7 +302,7 @@ impl Client {
 
     /// As [`Client::count_command`], for a command whose reply notes the refusal.
     pub(crate) fn check_rates(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
-        self.meter().map_or(Ok(()), |meter| self.rooms.limiter().command(meter, bytes, now))
+        self.rooms.limiter().command(&self.meter, bytes, now)
     }
 
     /// See [`Principal::offer`].
@@ -326,11 +312,11 @@ impl Client {
 
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
     /// replies that it does not read, to 1,024 small commands or 4 MiB.
-    /// A publish also waits for a place in the node's backlog, unless a relaying node has given it one. Cancel-safe.
+    /// A publish also waits for a place in the node's backlog. Cancel-safe.
     pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
         // It is never closed.
         let own = self.units.clone().acquire_many_owned(units).await.ok();
-        let is_counted = kind == Some(CommandKind::Publish) && !self.is_relay;
+        let is_counted = kind == Some(CommandKind::Publish);
         let backlog = if is_counted { Some(self.publishes.acquire(units).await) } else { None };
         Claim { units: own, backlog, ..Claim::default() }
     }
@@ -372,8 +358,7 @@ impl Client {
         self.knows_files.fetch_or(hello.features.files, Ordering::Relaxed);
         self.renewed.notify_one();
         let Some(peer) = &self.peer else { return Ok(()) };
-        let party = if self.is_relay { Party::Relay } else { Party::Client };
-        peer.authenticated(party, &self.user()).inspect_err(|error| match error.code {
+        peer.authenticated(Party::Client, &self.user()).inspect_err(|error| match error.code {
             ErrorCode::RateLimited => {
                 self.end(CloseCode::TooManySockets, "too many connections of this user")
             }
@@ -386,30 +371,17 @@ impl Client {
         self.who.lock()
     }
 
-    /// Charges the client for bytes that wait to be read, if its limits are kept here.
+    /// Charges the client for bytes that wait to be read.
     ///
     /// # Errors
     /// Too much is unread.
-    pub(crate) fn charge(&self, bytes: usize) -> Result<Option<Charge>, Exceeded> {
-        if !self.is_measured_here() {
-            return Ok(None);
-        }
-        self.rooms.limiter().unread(&self.user(), bytes).map(Some)
+    pub(crate) fn charge(&self, bytes: usize) -> Result<Charge, Exceeded> {
+        self.rooms.limiter().unread(&self.user(), bytes)
     }
 
-    /// The client's address, unless another node relays for it.
+    /// The client's address, if it has a network connection.
     pub(crate) fn address(&self) -> Option<IpAddr> {
-        self.peer.as_ref().filter(|_| !self.is_relay).map(|peer| peer.address.ip())
-    }
-
-    /// The client's rate meter, if this node enforces its limits.
-    pub(crate) fn meter(&self) -> Option<&Meter> {
-        self.is_measured_here().then_some(&self.meter)
-    }
-
-    /// Whether this node enforces the client's limits. A relaying node does so for its own clients.
-    pub(crate) fn is_measured_here(&self) -> bool {
-        !self.is_relay
+        self.peer.as_ref().map(|peer| peer.address.ip())
     }
 
     /// The user in whose name commands are carried out.
@@ -570,7 +542,7 @@ impl Client {
 
     /// Queues a view's new value in place of an older one that is not delivered yet.
     pub(crate) fn show(&self, view: &Arc<ViewId>, value: NewValue) {
-        if let Some(ticket) = self.watches.put(view, value, |bytes| self.charge(bytes)) {
+        if let Some(ticket) = self.watches.put(view, value, |bytes| self.charge(bytes).map(Some)) {
             self.send(Outgoing::View(view.clone(), ticket));
         }
     }
@@ -607,8 +579,7 @@ impl Client {
     /// # Errors
     /// `not_found`: a room of it was deleted since the client joined it.
     pub(crate) fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
-        // Relayed heartbeats say nothing about the relaying node.
-        self.sends_heartbeats.store(!self.is_relay, Ordering::Relaxed);
+        self.sends_heartbeats.store(true, Ordering::Relaxed);
         let deleted = self.deleted.lock();
         let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
         match named.filter(|_| !deleted.is_empty()).find(|room| deleted.contains(*room)) {
@@ -616,12 +587,4 @@ impl Client {
             None => Ok(Reply::Heartbeat),
         }
     }
-}
-
-/// The units that a command takes; see [`Client::admit`]. A watch takes those for its value later, from its [`ReadShare`].
-/// `parts` are the units of the commands that it stands for.
-pub(crate) fn units(command_bytes: usize, reply: ReplySize, parts: u32) -> u32 {
-    let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
-    let units = 1 + parts + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
-    units.min(UNITS_MAX)
 }

@@ -156,7 +156,7 @@ impl Responder {
         metrics.answered(asked, result.as_ref().err());
         if let Err(error) = &result {
             self.client.note_error(error);
-            if !self.client.is_relay && !self.client.is_gone() {
+            if !self.client.is_gone() {
                 metrics.failures.note(asked, error, self.taken.elapsed());
             }
         }

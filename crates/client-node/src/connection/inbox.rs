@@ -5,11 +5,12 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_owner::limits::REPLY_BYTES;
+use roomkeeper_owner::units::units;
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
-use crate::client::{Claim, Client, Responder, units};
+use crate::client::{Claim, Client, Responder};
 use crate::limits::Step;
 
 /// The requests that a transport has decoded.
@@ -68,7 +69,7 @@ impl<'c> Inbox<'c> {
         };
         let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
         let charged = within_rates
-            .and_then(|()| if reply == ReplySize::Page { client.charge(REPLY_BYTES) } else { Ok(None) });
+            .and_then(|()| (reply == ReplySize::Page).then(|| client.charge(REPLY_BYTES)).transpose());
         match (received.request, charged) {
             (Ok(Request { id, command }), Ok(charge)) => {
                 let responder = responder(id, Some(command.kind()), charge);

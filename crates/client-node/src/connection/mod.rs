@@ -104,7 +104,6 @@ impl Connection {
         let mobility = match *scope {
             Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
             Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
-            Scope::Relay => Mobility::Relay,
         };
         let mut inbox = Inbox::new(requests, &client);
         let commands = async {
@@ -112,7 +111,7 @@ impl Connection {
                 Scope::Bound { room, here } => {
                     serve_bound(&client, &mut inbox, &mut Pipeline::bound(client.clone(), room, here)).await
                 }
-                Scope::Multiplexed | Scope::Relay => serve_multiplexed(&client, &mut inbox).await,
+                Scope::Multiplexed => serve_multiplexed(&client, &mut inbox).await,
             }
         };
         let dismissal = pin!(async {

@@ -38,10 +38,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         session: format!("{:032x}", client.id),
         time: rooms.access().now(),
         heartbeat_ms: if hello.background { BACKGROUND_HEARTBEAT_MS } else { HEARTBEAT_MS },
-        limits: HelloLimits {
-            requests: if client.is_relay { rooms.config().limits } else { client.limits() },
-            max_file_bytes: Some(rooms.max_file_bytes()),
-        },
+        limits: HelloLimits { requests: client.limits(), max_file_bytes: Some(rooms.max_file_bytes()) },
         features: FEATURES.map(str::to_owned).into(),
         expires: principal.identity().expires(),
     }

@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Publishes that a socket may have in flight even if other sockets have used up the shared budget.
 const RESERVED_PER_SOCKET: usize = 8;
 
-/// The budget that a node's sockets share, in the [units](crate::client::units) of their commands.
+/// The budget that a node's sockets share, in the [units](roomkeeper_owner::units) of their commands.
 #[derive(Clone)]
 pub(crate) struct PublishBudget {
     units: Arc<Semaphore>,

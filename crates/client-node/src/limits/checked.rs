@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_fair::KeyedSemaphore;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::RoomName;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -16,20 +17,15 @@ const SOCKET_UNITS_MAX: u32 = 512;
 const ROOM_UNITS_MAX: u32 = 256;
 /// After a refusal, the room's later publishes are refused for this long, so that none overtakes the refused one.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Most rooms that have publishes in flight or are paused.
-const ROOMS_MAX: usize = 4_096;
+const PAUSED_ROOMS_MAX: usize = 256;
 
 /// One socket's publishes to checked rooms.
 pub(crate) struct CheckedPublishes {
     units: Arc<Semaphore>,
-    rooms: HashMap<RoomName, RoomState>,
-    /// The size of `rooms` at which the unused entries are removed.
-    prune_at: usize,
-}
-
-struct RoomState {
-    units: Arc<Semaphore>,
-    paused_until: Instant,
+    rooms: KeyedSemaphore<RoomName>,
+    paused_until: HashMap<RoomName, Instant>,
+    /// When a pause of all rooms ends. It replaces their own when there are too many.
+    all_paused_until: Option<Instant>,
 }
 
 /// The units of one publish, which it holds until its reply.
@@ -42,8 +38,9 @@ impl Default for CheckedPublishes {
     fn default() -> Self {
         Self {
             units: Arc::new(Semaphore::new(SOCKET_UNITS_MAX as usize)),
-            rooms: HashMap::new(),
-            prune_at: 0,
+            rooms: KeyedSemaphore::new(ROOM_UNITS_MAX),
+            paused_until: HashMap::new(),
+            all_paused_until: None,
         }
     }
 }
@@ -51,7 +48,7 @@ impl Default for CheckedPublishes {
 impl CheckedPublishes {
     /// Whether the room's publishes are still refused, even if its check was removed meanwhile.
     pub(crate) fn is_paused(&self, room: &RoomName, now: Instant) -> bool {
-        self.rooms.get(room).is_some_and(|state| now < state.paused_until)
+        self.paused_until.get(room).is_some_and(|until| now < *until)
     }
 
     /// Takes the units of a publish. A publish that is larger than a bound takes all of it.
@@ -59,34 +56,22 @@ impl CheckedPublishes {
     /// # Errors
     /// `rate_limited` with a delay.
     pub(crate) fn admit(&mut self, room: &RoomName, units: u32, now: Instant) -> Result<CheckedUnits, Error> {
-        if !self.rooms.contains_key(room) && !self.make_space(now) {
-            return Err(refusal(PAUSE));
+        let until = self.paused_until.get(room).copied().max(self.all_paused_until);
+        if let Some(until) = until.filter(|until| now < *until) {
+            return Err(refusal(until - now));
         }
-        let state = self.rooms.entry(room.clone()).or_insert_with(|| RoomState {
-            units: Arc::new(Semaphore::new(ROOM_UNITS_MAX as usize)),
-            paused_until: now,
-        });
-        if now < state.paused_until {
-            return Err(refusal(state.paused_until - now));
+        if let Ok(of_socket) = self.units.clone().try_acquire_many_owned(units.min(SOCKET_UNITS_MAX))
+            && let Some(of_room) = self.rooms.try_acquire(room.clone(), units)
+        {
+            return Ok(CheckedUnits { _of_socket: of_socket, _of_room: of_room });
         }
-        let of_socket = self.units.clone().try_acquire_many_owned(units.min(SOCKET_UNITS_MAX));
-        let of_room = state.units.clone().try_acquire_many_owned(units.min(ROOM_UNITS_MAX));
-        let (Ok(of_socket), Ok(of_room)) = (of_socket, of_room) else {
-            state.paused_until = now + PAUSE;
-            return Err(refusal(PAUSE));
-        };
-        Ok(CheckedUnits { _of_socket: of_socket, _of_room: of_room })
-    }
-
-    /// Returns whether another room fits.
-    fn make_space(&mut self, now: Instant) -> bool {
-        if self.rooms.len() >= self.prune_at {
-            self.rooms.retain(|_, state| {
-                now < state.paused_until || state.units.available_permits() < ROOM_UNITS_MAX as usize
-            });
-            self.prune_at = ROOMS_MAX.min(2 * self.rooms.len());
+        self.paused_until.retain(|_, until| now < *until);
+        if self.paused_until.len() < PAUSED_ROOMS_MAX {
+            self.paused_until.insert(room.clone(), now + PAUSE);
+        } else {
+            self.all_paused_until = Some(now + PAUSE);
         }
-        self.rooms.len() < ROOMS_MAX
+        Err(refusal(PAUSE))
     }
 }
 
@@ -123,14 +108,17 @@ mod tests {
     }
 
     #[test]
-    fn many_rooms_share_one_bound_and_are_forgotten() {
+    fn many_rooms_share_one_bound_and_one_pause() {
         let now = Instant::now();
         let mut publishes = CheckedPublishes::default();
         let waiting: Vec<CheckedUnits> =
-            (0..ROOMS_MAX + 10).filter_map(|number| publishes.admit(&room(number), 1, now).ok()).collect();
-        assert_eq!((waiting.len(), publishes.rooms.len()), (SOCKET_UNITS_MAX as usize, ROOMS_MAX));
+            (0..1_000).filter_map(|number| publishes.admit(&room(number), 1, now).ok()).collect();
+        assert_eq!(
+            (waiting.len(), publishes.paused_until.len()),
+            (SOCKET_UNITS_MAX as usize, PAUSED_ROOMS_MAX)
+        );
         drop(waiting);
-        assert!(publishes.admit(&room(ROOMS_MAX), 1, now + PAUSE).is_ok());
-        assert_eq!(publishes.rooms.len(), 1);
+        assert_eq!(delay_ms(publishes.admit(&room(999), 1, now)), Some(1_000));
+        assert!(publishes.admit(&room(999), 1, now + PAUSE).is_ok());
     }
 }

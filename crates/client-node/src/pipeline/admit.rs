@@ -60,8 +60,8 @@ impl Pipeline {
         deadline: &mut Deadline,
     ) -> Result<(), Error> {
         let (client, urgent) = (&*self.client, &*self.urgent);
-        // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
-        let queue = match client.is_relay || self.machine.leaving().is_some() {
+        // A client that is leaving must not wait for the next owner.
+        let queue = match self.machine.leaving().is_some() {
             true => None,
             false => client.rooms.read_queue(&self.room, *deadline).await,
         };

@@ -22,8 +22,7 @@ impl Exemption {
     /// Called for each new token, which a join under way may see, and before each join and watch. Returns whether a check has just
     /// become due.
     pub(super) fn note_token(&self, client: &Client, room: &RoomName) -> bool {
-        // A relaying node watches its clients' tokens itself.
-        let is_exempt = !client.is_relay && client.identity().is_exempt(room);
+        let is_exempt = client.identity().is_exempt(room);
         let is_lost = self.was_exempt.fetch_or(is_exempt, Ordering::AcqRel) && !is_exempt;
         is_lost && !self.is_due.swap(true, Ordering::AcqRel)
     }

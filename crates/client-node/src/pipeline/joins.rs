@@ -73,10 +73,6 @@ impl Pipeline {
         let past = self.past();
         let route = self.machine.route(join);
         let joining = match &mut self.upstream {
-            Some(_) if route == JoinRoute::Refused => {
-                responder.answer(Err(errors::no_owner()));
-                Ok(None)
-            }
             Some(upstream) if route == JoinRoute::MirrorIfLinked && upstream.owner() != ServedBy::Here => {
                 let shard = upstream.status().tenure.shard;
                 self.await_earlier_commands().await;

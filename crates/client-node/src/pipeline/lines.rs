@@ -16,12 +16,9 @@ use crate::client::Responder;
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Pipeline {
-    /// Whether this view follows its room by itself. A bound client and a relaying node must hear of each move instead.
+    /// Whether this view follows its room by itself. A bound client must hear of each move instead.
     pub(super) fn is_line(&self, view: &ViewId) -> bool {
-        view.is_summary()
-            && !self.client.is_bound
-            && !self.client.is_relay
-            && !self.client.watches.is_upstream(view)
+        view.is_summary() && !self.client.is_bound && !self.client.watches.is_upstream(view)
     }
 
     /// Answers with a summary's value.
@@ -39,7 +36,7 @@ impl Pipeline {
             }
             let (first, outcome) = first_value(&client, &view, responder);
             let Some(line) = client.watch_summary(shard, &view, watch.room.life, first, None) else { return };
-            client.watches.hold_line(&view, line);
+            client.watches.hold_line(&view, Box::new(line));
             let (error, unanswered) = match timeout_at(deadline.reply, outcome).await {
                 Ok(Ok(Some(failed))) => failed,
                 Ok(Ok(None) | Err(_)) => return,

@@ -111,13 +111,7 @@ impl Pipeline {
     }
 
     fn with_relays(client: Arc<Client>, room: RoomName, relays: Arc<RelayPool>) -> Self {
-        let role = if client.is_relay {
-            Role::Relay
-        } else if client.is_bound {
-            Role::Bound
-        } else {
-            Role::Multiplexed
-        };
+        let role = if client.is_bound { Role::Bound } else { Role::Multiplexed };
         Self {
             room,
             client,
@@ -238,10 +232,7 @@ impl Pipeline {
         }
         self.end_subscriptions();
         self.joined = None;
-        if !self.client.is_relay {
-            // The relaying node has checked the token itself.
-            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
-        }
+        self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
     }
 
     /// Ends the subscription and the views, here and at the owner. The upstream stays.

@@ -9,11 +9,10 @@ use std::time::Duration;
 use futures::future::Either;
 use roomkeeper_owner::host::{Owner, Tenure};
 use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::router::{OWNERSHIP_ENDS, route_after};
-use roomkeeper_owner::{Call, CallError, Deadline, RoomHandle, errors};
-use roomkeeper_protocol::{Command, Create, Error, OwnerHint, Placement, Push};
+use roomkeeper_owner::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT, route_after};
+use roomkeeper_owner::{Call, Deadline, Failure, RoomHandle, errors};
+use roomkeeper_protocol::{Command, Create, Error, Placement, Push};
 use roomkeeper_relay::RelayError;
-use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -21,7 +20,7 @@ use super::machine::{Machine, OwnerState, Step, Wait};
 use super::requests::ask;
 use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Status, Upstream};
 use super::{Flow, Pipeline};
-use crate::client::{Client, Responder};
+use crate::client::Responder;
 
 impl Pipeline {
     /// Connects to the room's owner, unless the pipeline has an upstream.
@@ -60,21 +59,8 @@ impl Pipeline {
                     }
                 }
             };
-            let call = Call {
-                is_relayed: client.is_relay,
-                is_repeatable: true,
-                stale,
-                shard,
-                ..Call::new(room, deadline)
-            };
-            let found = rooms.call(call, local, remote).await.map_err(|error| match error {
-                CallError::Failed(failure) => failure.error,
-                CallError::Misdirected(route) => {
-                    // The relaying node learns whom to ask.
-                    client.push(Push::Moved(rooms.owner_hint(room, &route)));
-                    errors::not_owner(rooms.host().identity().node)
-                }
-            })?;
+            let call = Call { is_repeatable: true, stale, shard, ..Call::new(room, deadline) };
+            let found = rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error)?;
             Ok(match found {
                 Either::Left(here) => LocalUpstream::boxed(client.clone(), here),
                 Either::Right((relay, owner)) => {
@@ -92,10 +78,6 @@ impl Pipeline {
         responder: Responder,
         deadline: Deadline,
     ) -> Option<(Create, Responder)> {
-        // The relaying node has done so.
-        if self.client.is_relay {
-            return Some((create, responder));
-        }
         let rooms = self.client.rooms.clone();
         let placed = match create.placement {
             Some(Placement::LeastLoaded) => rooms.router().place(&self.room, deadline.owner).await.map(Some),
@@ -135,8 +117,6 @@ impl Pipeline {
     }
 }
 
-/// How long to wait for the last outcomes of a lost ownership, and for the name of the new owner.
-const SETTLE_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long to wait for the next owner once the node stops.
 const STOPPING: Duration = Duration::from_secs(1);
 /// Pause between two attempts to reach the next owner.
@@ -177,7 +157,7 @@ impl Pipeline {
                     let stale = (step == Step::NameNextOwner).then_some(tenure);
                     let hint = match upstream.status().hint {
                         Some(hint) => hint,
-                        None => find_owner(&self.client, &self.room, stale, deadline).await,
+                        None => self.client.rooms.find_owner(&self.room, stale, deadline).await,
                     };
                     self.client.push(Push::Moved(hint));
                 }
@@ -215,7 +195,7 @@ impl Pipeline {
                 self.window.give_up();
                 if self.machine.on_no_owner(Instant::now()) {
                     self.end_subscriptions();
-                    let hint = find_owner(&self.client, &self.room, Some(former), Instant::now()).await;
+                    let hint = self.client.rooms.find_owner(&self.room, Some(former), Instant::now()).await;
                     self.client.push(Push::Moved(hint));
                 }
                 return;
@@ -253,12 +233,4 @@ fn owner_state(upstream: &dyn Upstream) -> OwnerState {
 async fn stopped_for(stop: &CancellationToken, time: Duration) {
     stop.cancelled().await;
     sleep(time).await;
-}
-
-/// The room's owner as clients are told, waited for until `deadline`.
-async fn find_owner(client: &Client, room: &RoomName, stale: Option<Tenure>, deadline: Instant) -> OwnerHint {
-    let shard = client.rooms.router().find(room).await.shard;
-    let stale = stale.filter(|stale| stale.shard == shard).map(|stale| stale.epoch);
-    let route = client.rooms.host().wait_route(shard, stale, deadline).await;
-    client.rooms.owner_hint(room, &route)
 }

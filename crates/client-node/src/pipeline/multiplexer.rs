@@ -120,7 +120,7 @@ impl Multiplexer {
     fn admit_checked(&mut self, room: &RoomName, responder: &mut Responder) -> Result<(), Error> {
         let now = responder.taken();
         let is_paused = self.checked.as_ref().is_some_and(|checked| checked.is_paused(room, now));
-        if is_paused || (self.client.is_measured_here() && self.client.rooms.checks().covers(room)) {
+        if is_paused || self.client.rooms.checks().covers(room) {
             let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
             responder.leave_backlog();
             responder.checked = Some(Box::new(units));
@@ -137,10 +137,8 @@ impl Multiplexer {
             },
         };
         let joined = self.rooms.remove(&room).and_then(|ended| ended.shared.gate.lock().take());
-        // A relaying node limits its clients itself; its mirror has the rooms of all of them.
         let is_full = matches!(work, Work::Command(_))
             && joined.is_none()
-            && self.client.is_measured_here()
             && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
         if is_full || self.rooms.len() >= self.prune_at {
             self.rooms.retain(|_, pipeline| pipeline.is_in_use());

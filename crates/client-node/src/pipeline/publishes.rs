@@ -67,7 +67,7 @@ impl Pipeline {
         let limiter = self.client.rooms.limiter();
         let now = Instant::now();
         self.pause.check(limiter, now)?;
-        let charged = limiter.charge_sender(self.client.meter(), &self.client.user(), messages, now);
+        let charged = limiter.charge_sender(Some(&self.client.meter), &self.client.user(), messages, now);
         charged.inspect_err(|exceeded| self.pause = Pause::after(*exceeded, now))
     }
 

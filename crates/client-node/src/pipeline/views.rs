@@ -39,15 +39,12 @@ impl Pipeline {
     /// # Errors
     /// `rate_limited`.
     pub(super) fn add_view(&self, view: &Arc<ViewId>) -> Result<Attempt, Error> {
-        let most = match self.client.is_measured_here() {
-            true if view.is_summary() => self.client.rooms.config().max_rooms_per_socket,
-            true => self.client.rooms.config().max_watches_per_socket,
-            // The relaying node limits its clients itself.
-            false => usize::MAX,
-        };
+        let config = self.client.rooms.config();
+        let most =
+            if view.is_summary() { config.max_rooms_per_socket } else { config.max_watches_per_socket };
         let padding =
             view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
-        let charge = padding.map_or(Ok(None), |bytes| self.client.charge(bytes))?;
+        let charge = padding.map(|bytes| self.client.charge(bytes)).transpose()?;
         self.client.watches.begin(view, most, charge).ok_or_else(|| {
             self.client.rooms.metrics().limited(Limit::SocketWatches);
             let text = format!("too many views on one socket, which has at most {most}: end some first");

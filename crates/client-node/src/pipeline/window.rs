@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_owner::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
 use roomkeeper_owner::{Proposal, errors};
 use roomkeeper_protocol::{Error, Publish, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::machine::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
 use crate::client::Responder;
 
 /// The publishes of one client to one room that are in flight. Bounded by the client's units.

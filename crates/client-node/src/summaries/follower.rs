@@ -12,6 +12,7 @@ use roomkeeper_owner::Rooms;
 use roomkeeper_owner::host::{Owned, Owner};
 use roomkeeper_owner::summaries::schedule::{Due, Schedule};
 use roomkeeper_owner::summaries::wire::{self, Interest, Report, Request};
+use roomkeeper_owner::watches::Line;
 use roomkeeper_relay::link::SUMMARIES_PATH;
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
@@ -54,9 +55,8 @@ pub(crate) struct LineGuard {
     id: LineId,
 }
 
-impl LineGuard {
-    /// The client has a new token, which may show it more or less.
-    pub(crate) fn recheck(&self) {
+impl Line for LineGuard {
+    fn recheck(&self) {
         self.follower.change(&self.room, |lines| lines.hurry(&self.id));
     }
 }

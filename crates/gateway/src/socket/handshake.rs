@@ -57,8 +57,11 @@ pub(crate) async fn multiplexed(
     let ask = ask(&parts, &caller)?;
     let accepting = Accepting { edge, handshake, parts, ask };
     let who = accepting.who(&caller, None)?;
-    let scope = if ask.relayed { Scope::Relay } else { Scope::Multiplexed };
-    Ok(accepting.serve(who, scope, Purpose::Serve))
+    if ask.relayed {
+        // A node of ef52f7c asks for this while it still replays the cluster's older formats.
+        return Err(Error::new(ErrorCode::Unavailable, "nodes relay over links, not over sockets").into());
+    }
+    Ok(accepting.serve(who, Scope::Multiplexed, Purpose::Serve))
 }
 
 /// `GET /v1/rooms/{room}/ws`: a room socket.
@@ -156,7 +159,7 @@ impl Accepting {
             (Purpose::Serve, Scope::Bound { here: None, .. }) => ConnectionKind::Proxied,
             _ => ConnectionKind::Room,
         };
-        let limits = edge.rooms.limits(matches!(scope, Scope::Relay));
+        let limits = edge.rooms.config().limits;
         let setup = Setup { principal, scope, peer: parts.extensions.get().cloned() };
         let response = handshake.response();
         let codec = handshake.codec;

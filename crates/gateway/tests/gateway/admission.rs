@@ -169,3 +169,23 @@ async fn presence_and_signals_of_a_large_room_give_way_while_joins_wait() {
     ann.ok("signal", json!({ "room": large, "data": "typing" })).await;
     assert_eq!(ann.push().await.unwrap()["signal"]["room"], *large);
 }
+
+#[tokio::test(start_paused = true)]
+async fn socket_that_the_node_does_not_read_is_not_taken_for_silent() {
+    let (cluster, node) = one_node_with(|config| {
+        config.max_pipelined_publishes = 1;
+        config.ping_interval = Duration::from_millis(100);
+    })
+    .await;
+    let shard = cluster.shard_of("a");
+    let mut socket = node.room("a").await;
+    cluster.set_log(shard, Log::Stalls);
+    for _ in 0..10 {
+        socket.send("publish", json!({ "messages": [{ "id": uuid(), "data": 1 }] })).await;
+    }
+    let recovery = async {
+        sleep(Duration::from_secs(1)).await;
+        cluster.set_log(shard, Log::Works);
+    };
+    assert_eq!(tokio::join!(socket.reply(), recovery).0["ok"]["offsets"], json!([1]));
+}

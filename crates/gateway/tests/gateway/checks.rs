@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::common::{
-    Centrifuge, Client, Fallback, Log, Moderator, Posted, Served, Way, now, one_node, two_nodes, uuid,
+    Centrifuge, Client, Fallback, Log, Moderator, Posted, Served, Way, now, one_node, one_node_with,
+    two_nodes, uuid,
 };
 use crate::grants::{assert_no_grant, create, grant, rest};
 
@@ -394,4 +395,25 @@ async fn every_matching_check_must_accept_and_their_removal_lets_nothing_overtak
     }
     assert_eq!(results(&mut socket, 2).await, json!([1, 2]));
     assert_eq!(node.rest().get("/v1/rooms/a/messages").await.body["items"][0]["data"], "one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_publishes_leave_the_nodes_backlog_to_others() {
+    let (cluster, node) = one_node_with(|config| config.max_pipelined_publishes = 10).await;
+    let mut moderator = Moderator::of(&[&node], "a");
+    let mut sockets = [node.client("/v1/ws").await, node.room("a").await];
+    for socket in &mut sockets {
+        for number in 0..20 {
+            socket.send("publish", publish("a", number)).await;
+        }
+    }
+    let _hanging = moderator.request().await;
+    let shard = cluster.shard_of("free");
+    cluster.set_log(shard, Log::Stalls);
+    sleep(PAUSE).await;
+    for number in 0..18 {
+        sockets[0].send("publish", publish("free", number)).await;
+    }
+    sleep(PAUSE).await;
+    assert_eq!(cluster.submissions(shard), 18);
 }

@@ -11,7 +11,9 @@ use roomkeeper_types::NodeId;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::common::{API_KEY, Centrifuge, Client, Cluster, Fallback, Log, Served, Way, two_nodes, uuid};
+use crate::common::{
+    API_KEY, Centrifuge, Client, Cluster, Fallback, Log, Moderator, Served, Way, two_nodes, uuid,
+};
 
 /// What a message of [`publish`] counts: its data, and the overhead.
 const SIZE: u64 = 1_000;
@@ -391,4 +393,54 @@ async fn unsent_uploads_count_as_stored_with_the_bytes_that_have_arrived() {
     assert_eq!(ann.patch(&second, 0, &bytes).await.code(), "too_large");
     assert_eq!(ann.create(&uuid(), 1_000).await.code(), "too_large");
     assert_eq!(ann.create(&id, 1_000).await.status, 201, "a retry passes");
+}
+
+fn batch(room: &str, count: usize) -> Value {
+    let messages: Vec<_> = (0..count).map(|n| json!({ "id": uuid(), "data": n })).collect();
+    json!({ "room": room, "messages": messages })
+}
+
+#[tokio::test(start_paused = true)]
+async fn forbidden_batch_costs_its_sender_and_a_stored_one_the_customer() {
+    let nodes = Limited::start("prefix:a", json!({ "messages_per_second": 10 })).await;
+    let mut ann = nodes.client("ann").await;
+    crate::grants::create(&mut ann, "a").await;
+    sleep(SECOND).await;
+    for (number, way) in Way::ALL.into_iter().enumerate() {
+        let mut eve = way.open(&nodes.owner, &nodes.other, "a", &format!("eve{number}")).await;
+        assert_eq!(eve.code("grant", json!({ "room": "a", "user": "kim" })).await, "forbidden", "{way:?}");
+        assert_eq!(eve.code("publish", batch("a", 100)).await, "forbidden", "{way:?}");
+        let error = eve.call("publish", batch("a", 1)).await.unwrap_err();
+        assert!(error["message"].as_str().unwrap().starts_with("a limit is reached;"), "{error}");
+    }
+    let eve = crate::grants::rest(&nodes.other, "eve");
+    for code in ["forbidden", "rate_limited"] {
+        assert_eq!(eve.post("/v1/rooms/a/messages", batch("a", 100)).await.code(), code);
+    }
+    ann.ok("publish", batch("a", 100)).await;
+    sleep(5 * SECOND).await;
+    assert_eq!(nodes.client("bob").await.code("publish", publish("ab")).await, "rate_limited");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stranger_does_not_learn_that_a_customer_is_full() {
+    let nodes = Limited::start("prefix:a", json!({ "bytes": 2 * SIZE })).await;
+    let mut ann = nodes.client("ann").await;
+    crate::grants::create(&mut ann, "a").await;
+    fill(&mut ann, "a").await;
+    assert_eq!(nodes.client("eve").await.code("publish", publish("a")).await, "forbidden");
+}
+
+#[tokio::test(start_paused = true)]
+async fn publish_in_a_check_holds_no_space_and_causes_no_debt() {
+    let nodes = Limited::start("prefix:a", json!({ "bytes": 2 * SIZE, "messages_per_second": 2 })).await;
+    let mut moderator = Moderator::of(&[&nodes.owner], "a");
+    let mut ann = nodes.client("ann").await;
+    ann.send("publish", batch("a", 30)).await;
+    let waiting = moderator.request().await;
+    sleep(SECOND * 6 / 10).await;
+    nodes.client("bob").await.ok("publish", publish("ab")).await;
+    waiting.answer(200, &json!({ "results": vec![json!({ "ok": true }); 30] }).to_string());
+    assert_eq!(ann.reply().await["error"]["code"], "too_large");
+    nodes.client("bob").await.ok("publish", publish("ab")).await;
 }

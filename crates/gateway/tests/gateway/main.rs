@@ -17,6 +17,7 @@ mod auth;
 mod bad_input;
 mod bulk;
 mod centrifuge;
+mod channels;
 mod checks;
 mod closing;
 mod common;

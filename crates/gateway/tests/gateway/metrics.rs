@@ -71,21 +71,18 @@ async fn connections_and_subscriptions_are_counted_while_they_last() {
     for name in ["a", "b"] {
         session.ok("join", json!({ "room": name })).await;
     }
-    let (header, mark) = node.relay_mark("GET /v1/ws");
-    let mut relay = Client::open(&node.url, "/v1/ws", &[(header, &mark)]).await;
-    relay.ok("hello", json!({})).await;
     let scrape = node.scrape();
-    for kind in ["room", "session", "relay"] {
+    for kind in ["room", "session"] {
         assert_eq!(scrape.value(&format!("connections{{kind=\"{kind}\"}}")), 1.0, "{kind}");
     }
     assert_eq!((scrape.value("feeds"), scrape.value("subscriptions")), (2.0, 3.0));
-    drop((room, session, relay));
-    for kind in ["http", "room", "session", "relay"] {
+    drop((room, session));
+    for kind in ["http", "room", "session"] {
         until(&node, &format!("connections{{kind=\"{kind}\"}}"), 0.0).await;
     }
     until(&node, "subscriptions", 0.0).await;
     assert_eq!(node.scrape().value("feeds"), 0.0);
-    until(&node, "sockets_closed_total{code=\"gone\"}", 3.0).await;
+    until(&node, "sockets_closed_total{code=\"gone\"}", 2.0).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -224,6 +224,21 @@ async fn client_of_a_relay_is_measured_once_and_its_room_at_the_owner() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn users_rate_counts_at_the_clients_node_for_sockets_and_requests_alike() {
+    let cluster = Cluster::new(4);
+    let mut settings = config();
+    settings.rates.messages_per_user = 10;
+    let owner = Served::start(&cluster, settings.clone()).await;
+    let other = Served::start(&cluster, settings).await;
+    cluster.set_owner_of_all(owner.id());
+    let rest = other.rest().with("roomkeeper-user", "ann");
+    assert_eq!(rest.post("/v1/rooms/a/messages?route=proxy", batch(None, 10)).await.code(), "");
+    let mut socket = other.client("/v1/ws?user=ann").await;
+    assert_eq!(socket.code("publish", batch(Some("a"), 10)).await, "rate_limited");
+    owner.client("/v1/ws?user=ann").await.ok("publish", batch(Some("a"), 10)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn signals_count_as_messages_of_their_connection_user_and_room() {
     type Change = fn(&mut GatewayConfig);
     let limits: [(&str, Change); 3] = [

@@ -1,20 +1,19 @@
 //! A pipeline's decisions. Nothing here waits, locks, sends or reads a clock.
 //!
 //! - [`Machine`]: where a join goes, what follows the loss of an owner, and when publishes are taken again.
-//! - `order`: what each outcome of a publish means for the others.
+//! - [`roomkeeper_owner::order`]: what each outcome of a publish means for the others.
 //! - `resumption`: how views continue under the next owner.
 
-pub(super) mod order;
 pub(super) mod resumption;
 #[cfg(test)]
 mod traces_test;
 
 use std::time::Duration;
 
-use roomkeeper_protocol::{From, Isolation, Join};
+use roomkeeper_owner::is_served_by_owner;
+use roomkeeper_owner::order::WindowStatus;
+use roomkeeper_protocol::Join;
 use tokio::time::Instant;
-
-use order::WindowStatus;
 
 /// How long a bound client stays connected after `moved`.
 const LINGER: Duration = Duration::from_millis(250);
@@ -26,8 +25,6 @@ pub(super) enum Role {
     Multiplexed,
     /// A client that is sent to the room's next owner.
     Bound,
-    /// Another node, which keeps its client's order and finds the next owner itself.
-    Relay,
 }
 
 /// What serves a join.
@@ -38,7 +35,6 @@ pub(super) enum JoinRoute {
     /// The same for as long as the upstream lasts, unless this node owns the room.
     MirrorIfLinked,
     Upstream,
-    Refused,
 }
 
 /// What has become of an upstream's owner.
@@ -116,22 +112,18 @@ impl Machine {
     }
 
     pub(super) fn route(&self, join: &Join) -> JoinRoute {
-        // A held message must arrive before its confirmation, and two streams keep no common order. The membership of a range's reader
-        // ends with the range.
-        if join.isolation == Isolation::Uncommitted || matches!(join.from, From::Range(..)) {
+        if is_served_by_owner(join) {
             return JoinRoute::Upstream;
         }
         match self.role {
             Role::Multiplexed => JoinRoute::Mirror,
             Role::Bound => JoinRoute::MirrorIfLinked,
-            // A node of ef52f7c sends such a join while it still replays the cluster's older formats.
-            Role::Relay => JoinRoute::Refused,
         }
     }
 
     /// Whether the client sent a command before it could know that a publish is unknown. It may have sent more publishes behind it.
     pub(super) fn predates_fence(&self, window: WindowStatus, arrived: Instant) -> bool {
-        self.role != Role::Relay && window.fenced.is_some_and(|fenced| fenced > arrived)
+        window.fenced.is_some_and(|fenced| fenced > arrived)
     }
 
     /// A join has succeeded. Returns whether the window reopens.
@@ -147,7 +139,6 @@ impl Machine {
             // A client that had not joined has no other reason to leave.
             Role::Multiplexed => !had_joined,
             Role::Bound => false,
-            Role::Relay => true,
         };
         starts_afresh && self.on_join(window, arrived)
     }
@@ -155,15 +146,10 @@ impl Machine {
     /// Publishes have found no owner in time, and have fenced the window. Returns whether the client has yet to get `moved`.
     pub(super) fn on_no_owner(&mut self, now: Instant) -> bool {
         let was_told = std::mem::replace(&mut self.is_fence_told, true) || self.leaving.is_some();
-        match self.role {
-            Role::Multiplexed => !was_told,
-            Role::Bound => {
-                self.leaving.get_or_insert(now);
-                !was_told
-            }
-            // The search for the owner has told it.
-            Role::Relay => false,
+        if self.role == Role::Bound {
+            self.leaving.get_or_insert(now);
         }
+        !was_told
     }
 
     pub(super) fn before_loss(window: WindowStatus, owner: OwnerState) -> Wait {
@@ -188,17 +174,17 @@ impl Machine {
         assert!(is_bound || self.leaving.is_none(), "only a bound client leaves with its room");
         let is_refused = window.outage.is_some() && owner != OwnerState::Gone;
         let has_moved = owner != OwnerState::Current && !is_refused;
-        let follows = has_moved && self.role != Role::Relay;
-        let is_fence_new = !self.is_fence_told && (window.is_fenced() || (window.has_publishes && !follows));
+        let is_fence_new =
+            !self.is_fence_told && (window.is_fenced() || (window.has_publishes && !has_moved));
         self.is_fence_told |= is_fence_new;
 
         let mut steps = Vec::new();
-        if follows && !is_fence_new && !is_bound && receiving == Receiving::Resumable {
+        if has_moved && !is_fence_new && !is_bound && receiving == Receiving::Resumable {
             steps.push(Step::Resume);
         } else {
             steps.push(Step::Unsubscribe);
             if is_refused {
-                // Before `moved`, so that a relaying node learns the cause and does not resend.
+                // Before `moved`, so that the client learns the cause.
                 steps.push(Step::Fail);
             }
             // A bound client would report `moved` instead of the outage. Closing its socket is enough.
@@ -208,18 +194,17 @@ impl Machine {
                 steps.push(if has_moved { Step::NameNextOwner } else { Step::NameOwner });
             }
         }
-        if !follows && !is_refused {
-            // After `moved`, so that a relaying node brings them to the next owner.
+        if !has_moved && !is_refused {
             steps.push(Step::Fail);
         }
         steps.push(Step::Abandon);
         if !window.is_clear() {
             steps.push(Step::ReopenAtOwner);
         }
-        if follows && window.has_publishes {
+        if has_moved && window.has_publishes {
             steps.push(Step::Resend);
         }
-        if is_bound && follows {
+        if is_bound && has_moved {
             self.leaving.get_or_insert(now + LINGER);
         } else if is_bound {
             steps.push(Step::Close);

@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 
 use roomkeeper_owner::errors::Outage;
+use roomkeeper_owner::order::{Completed, Entered, Failed, Order, Ticket};
 use roomkeeper_protocol::{Error, ErrorCode};
 
-use super::order::{Completed, Entered, Failed, Order, Ticket};
 use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -225,19 +225,5 @@ fn outage_closes_a_bound_client_without_moved() {
         "publish a        -> send a@1
          a@1 disk full    ->
          owner fences     -> Unsubscribe, a unavailable, Abandon, ReopenAtOwner, Close",
-    );
-}
-
-#[test]
-fn relay_hears_of_an_outage_before_moved_and_of_a_move_before_its_errors() {
-    check(
-        Role::Relay,
-        Receiving::Nothing,
-        "publish a        -> send a@1
-         a@1 disk full    ->
-         owner stays      -> Unsubscribe, a unavailable, NameOwner, Abandon, ReopenAtOwner
-         new leave        -> reopen
-         publish b        -> send b@1
-         owner gone       -> Unsubscribe, NameNextOwner, b unavailable, Abandon, ReopenAtOwner",
     );
 }

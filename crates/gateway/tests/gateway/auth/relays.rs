@@ -89,12 +89,8 @@ async fn node_of_the_cluster_is_believed_whom_it_relays_for() {
     let rooms = listed.body["rooms"].as_array().unwrap().iter().map(|room| room["room"].as_str().unwrap());
     assert_eq!(rooms.collect::<Vec<_>>(), ["chat", "~bob:notes"]);
     let session = mark(SECRET, "GET /v1/ws", &bob());
-    let mut socket = Client::open(&owner.url, "/v1/ws", &[(MARK, &session)]).await;
-    assert_eq!(socket.ok("hello", json!({ "user": "ann" })).await["user"], "bob");
-    socket.publish(Some("~bob:notes"), json!(2)).await;
-    assert_eq!(socket.code("join", json!({ "room": "~ann:notes" })).await, "forbidden");
-    // Nor does it become somebody else by a client's token.
-    assert_eq!(socket.code("hello", json!({ "token": master("ann") })).await, "unauthorized");
+    let refused = Client::try_open(&owner.url, "/v1/ws", &[(MARK, &session)]).await.err().unwrap();
+    assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE, "nodes use channels");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The publishes of one client to one room that are in flight, and the rule that keeps their order.
+//! The publishes of one sender to one room that are in flight, and the rule that keeps their order. Both ends of a channel follow it.
 //!
 //! Where the log refuses one of them or leaves its outcome open, the window is broken: nothing more is handed to
 //! that owner, and what is still to come of it does not count. If the room has moved, all that is in flight goes
@@ -9,13 +9,14 @@
 
 use std::collections::BTreeMap;
 
-use roomkeeper_owner::errors::{self, Outage};
-use roomkeeper_owner::host::Sequence;
 use roomkeeper_protocol::{Error, ErrorCode};
 use tokio::time::Instant;
 
+use crate::errors::{self, Outage};
+use crate::host::Sequence;
+
 /// The state of a window. `T` is a publish with whoever gets its answer, and leaves exactly once.
-pub(crate) struct Order<T> {
+pub struct Order<T> {
     pending: BTreeMap<u64, Pending<T>>,
     next: u64,
     fenced: Option<Instant>,
@@ -38,41 +39,44 @@ struct Pending<T> {
 
 /// A window at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct WindowStatus {
-    pub(crate) has_publishes: bool,
+pub struct WindowStatus {
+    /// Whether any is in flight.
+    pub has_publishes: bool,
     /// Since when no publish is taken.
-    pub(crate) fenced: Option<Instant>,
+    pub fenced: Option<Instant>,
     /// Whether the owner has left the outcome of a publish open.
-    pub(crate) is_broken: bool,
+    pub is_broken: bool,
     /// The owner's outage that broke the window. It stays set while the window is fenced for that reason.
-    pub(crate) outage: Option<Outage>,
+    pub outage: Option<Outage>,
 }
 
 impl WindowStatus {
-    pub(crate) fn is_fenced(self) -> bool {
+    /// Whether publishes are refused.
+    pub fn is_fenced(self) -> bool {
         self.fenced.is_some()
     }
 
     /// Whether nothing is in flight, and publishes are taken.
-    pub(crate) fn is_clear(self) -> bool {
+    pub fn is_clear(self) -> bool {
         !self.is_fenced() && !self.has_publishes
     }
 
     /// The error for publishes behind the one that failed.
-    pub(crate) fn fence_error(self) -> Error {
+    pub fn fence_error(self) -> Error {
         self.outage.map_or_else(errors::fenced, |outage| errors::fenced_by(outage.error().message))
     }
 }
 
 /// Names one publish at one owner.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ticket {
+pub struct Ticket {
     round: u64,
     number: u64,
 }
 
 /// What becomes of a new publish.
-pub(crate) enum Entered<T> {
+pub enum Entered<T> {
+    /// It goes to the owner.
     Send(Ticket),
     /// The window is broken, so it waits with the others.
     Kept,
@@ -81,9 +85,10 @@ pub(crate) enum Entered<T> {
 }
 
 /// What an owner's outcome means.
-pub(crate) enum Completed<T> {
+pub enum Completed<T> {
     /// The publish is answered already, or was handed to another owner.
     Ignored,
+    /// The outcome is open, and the publish stays in flight.
     Broken,
     /// The client gets the outcome.
     Answered(T),
@@ -92,7 +97,7 @@ pub(crate) enum Completed<T> {
 }
 
 /// Publishes with their errors, in the order in which they are answered.
-pub(crate) type Failed<T> = Vec<(T, Error)>;
+pub type Failed<T> = Vec<(T, Error)>;
 
 impl<T> Default for Order<T> {
     fn default() -> Self {
@@ -109,21 +114,25 @@ impl<T> Default for Order<T> {
 }
 
 impl<T> Order<T> {
-    pub(crate) fn status(&self) -> WindowStatus {
+    /// The window now.
+    pub fn status(&self) -> WindowStatus {
         let has_publishes = !self.pending.is_empty();
         assert!(self.fenced.is_none() || !has_publishes, "a fenced window has answered all its publishes");
         WindowStatus { has_publishes, fenced: self.fenced, is_broken: self.is_broken, outage: self.outage }
     }
 
-    pub(crate) fn sequence(&self) -> &Sequence {
+    /// The sequence of the next publish.
+    pub fn sequence(&self) -> &Sequence {
         &self.sequence
     }
 
-    pub(crate) fn first_deadline(&self) -> Option<Instant> {
+    /// The earliest deadline of the publishes in flight.
+    pub fn first_deadline(&self) -> Option<Instant> {
         self.pending.values().map(|pending| pending.deadline).min()
     }
 
-    pub(crate) fn enter(&mut self, publish: T, deadline: Instant) -> Entered<T> {
+    /// Takes a new publish.
+    pub fn enter(&mut self, publish: T, deadline: Instant) -> Entered<T> {
         if self.fenced.is_some() {
             return Entered::Refused(publish);
         }
@@ -135,7 +144,7 @@ impl<T> Order<T> {
     }
 
     /// Begins the next owner's round, in which all of [`Order::in_flight`] must be sent.
-    pub(crate) fn begin_round(&mut self) {
+    pub fn begin_round(&mut self) {
         self.is_broken = false;
         self.outage = None;
         self.round += 1;
@@ -147,13 +156,13 @@ impl<T> Order<T> {
     }
 
     /// The publishes in their order, with their deadlines.
-    pub(crate) fn in_flight(&self) -> impl Iterator<Item = (Ticket, &T, Instant)> {
+    pub fn in_flight(&self) -> impl Iterator<Item = (Ticket, &T, Instant)> {
         let round = self.round;
         self.pending.iter().map(move |(&number, it)| (Ticket { round, number }, &it.publish, it.deadline))
     }
 
     /// An owner has answered, with this error or an ack.
-    pub(crate) fn complete(&mut self, ticket: Ticket, error: Option<&Error>, now: Instant) -> Completed<T> {
+    pub fn complete(&mut self, ticket: Ticket, error: Option<&Error>, now: Instant) -> Completed<T> {
         let Some(pending) = self.pending.get_mut(&ticket.number).filter(|_| ticket.round == self.round)
         else {
             return Completed::Ignored;
@@ -180,7 +189,7 @@ impl<T> Order<T> {
     }
 
     /// Takes no more publishes. Those in flight end unknown.
-    pub(crate) fn fence(&mut self, now: Instant) -> Failed<T> {
+    pub fn fence(&mut self, now: Instant) -> Failed<T> {
         let pending = std::mem::take(&mut self.pending);
         self.fenced.get_or_insert(now);
         self.sequence = Sequence::default();
@@ -191,14 +200,14 @@ impl<T> Order<T> {
     }
 
     /// No owner takes over. Fences the window if anything is in flight.
-    pub(crate) fn give_up(&mut self, now: Instant) -> Failed<T> {
+    pub fn give_up(&mut self, now: Instant) -> Failed<T> {
         self.is_broken = false;
         self.round += 1;
         if self.pending.is_empty() { Failed::new() } else { self.fence(now) }
     }
 
     /// Overdue publishes get `timeout`. If there are any, the window is fenced.
-    pub(crate) fn expire(&mut self, now: Instant) -> Failed<T> {
+    pub fn expire(&mut self, now: Instant) -> Failed<T> {
         if self.first_deadline().is_none_or(|first| first > now) {
             return Failed::new();
         }
@@ -209,7 +218,7 @@ impl<T> Order<T> {
     }
 
     /// Takes publishes again.
-    pub(crate) fn reopen(&mut self) {
+    pub fn reopen(&mut self) {
         if self.fenced.take().is_some() {
             self.outage = None;
         }

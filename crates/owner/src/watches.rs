@@ -1,26 +1,31 @@
-//! The views that a client watches, in all rooms, and what is still to be written of them: of each view the newest value alone.
+//! The views that a connection or a channel watches, in all rooms, and what is still to be written of them: of each view the newest value alone.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_owner::fanout::SharedPush;
-use roomkeeper_owner::host::Owned;
-use roomkeeper_owner::limits::{Charge, Exceeded};
-use roomkeeper_owner::{ViewId, WatchGuard};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::RoomName;
 
-use crate::summaries::LineGuard;
+use crate::app_runtime::{ViewId, WatchGuard};
+use crate::fanout::SharedPush;
+use crate::host::Owned;
+use crate::limits::{Charge, Exceeded};
 
 /// Most bytes of values that wait for a client that does not read. Of further ones it is told that they are missing.
 const UNWRITTEN_MAX: usize = 4 << 20;
 /// Values beyond these bytes also count against the node's budget. So a client that reads gets short values whatever others hold.
 const UNCHARGED_MAX: usize = 16 << 10;
 
+/// A summary that follows its room by itself, until it is dropped.
+pub trait Line: Send {
+    /// The client has a new token, which may show it more or less.
+    fn recheck(&self);
+}
+
 /// The views that a client watches.
 #[derive(Default)]
-pub(crate) struct Watches(Mutex<State>);
+pub struct Watches(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -36,11 +41,11 @@ struct State {
 
 /// An unwritten value's place in the client's queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Ticket(u64);
+pub struct Ticket(u64);
 
 /// One `watch` command among all of a client.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Attempt(u64);
+pub struct Attempt(u64);
 
 #[derive(Default)]
 struct Watch {
@@ -54,20 +59,21 @@ struct Watch {
     /// `None`: at another node, or not yet.
     here: Option<WatchGuard>,
     /// Set for a summary that needs no upstream.
-    line: Option<LineGuard>,
+    line: Option<Box<dyn Line>>,
     /// For its arguments.
     charge: Option<Charge>,
 }
 
 /// A view's new value, as a push.
-pub(crate) struct NewValue {
-    pub(crate) event: Arc<SharedPush>,
+pub struct NewValue {
+    /// The push.
+    pub event: Arc<SharedPush>,
     /// The ownership that has to stand when it is written. `None`: the room's owner has checked that.
-    pub(crate) owned: Option<Owned>,
+    pub owned: Option<Owned>,
 }
 
 /// What the deliveries find when it is a view's turn.
-pub(crate) enum Unwritten {
+pub enum Unwritten {
     /// This is to be written.
     Value(Arc<SharedPush>),
     /// Perhaps soon: the ownership is in doubt.
@@ -78,7 +84,7 @@ pub(crate) enum Unwritten {
 
 impl Watches {
     /// Adds a view, unless it is there. `None`: there are `most` others. Summaries are counted apart from the views of apps.
-    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
+    pub fn begin(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
         let State { views, summaries, attempts, .. } = &mut *self.0.lock();
         if !views.contains_key(view) {
             let others = if view.is_summary() { *summaries } else { views.len() - *summaries };
@@ -95,7 +101,7 @@ impl Watches {
     }
 
     /// Ends a view after this attempt has failed, unless the client has made another one since. Returns whether it has ended.
-    pub(crate) fn fail(&self, view: &ViewId, attempt: Attempt) -> bool {
+    pub fn fail(&self, view: &ViewId, attempt: Attempt) -> bool {
         let mut state = self.0.lock();
         let is_last = state.views.get(view).is_some_and(|watch| watch.attempt == attempt);
         let ended = is_last.then(|| state.remove(view));
@@ -105,7 +111,7 @@ impl Watches {
     }
 
     /// Keeps what lets the client watch a view of this node's, as long as it does.
-    pub(crate) fn hold(&self, view: &ViewId, watching: WatchGuard) {
+    pub fn hold(&self, view: &ViewId, watching: WatchGuard) {
         let former = match self.0.lock().views.get_mut(view) {
             Some(watch) => watch.here.replace(watching),
             None => Some(watching),
@@ -114,7 +120,7 @@ impl Watches {
     }
 
     /// The same for a summary that needs no upstream.
-    pub(crate) fn hold_line(&self, view: &ViewId, line: LineGuard) {
+    pub fn hold_line(&self, view: &ViewId, line: Box<dyn Line>) {
         let former = match self.0.lock().views.get_mut(view) {
             Some(watch) => watch.line.replace(line),
             None => Some(line),
@@ -123,12 +129,12 @@ impl Watches {
     }
 
     /// Ends the summaries of a room that need no upstream. Returns whether there were any.
-    pub(crate) fn end_lines(&self, room: &RoomName) -> bool {
+    pub fn end_lines(&self, room: &RoomName) -> bool {
         !self.end_where(|view, watch| view.room == *room && watch.line.is_some()).is_empty()
     }
 
     /// Has those summaries of all rooms checked against the client's new token, and returns their rooms.
-    pub(crate) fn recheck_lines(&self) -> HashSet<RoomName> {
+    pub fn recheck_lines(&self) -> HashSet<RoomName> {
         let mut rooms = HashSet::new();
         for (view, watch) in &self.0.lock().views {
             if let Some(line) = &watch.line {
@@ -140,7 +146,7 @@ impl Watches {
     }
 
     /// Ends a view. Nothing more of it is written.
-    pub(crate) fn end(&self, view: &ViewId) {
+    pub fn end(&self, view: &ViewId) {
         let mut state = self.0.lock();
         let ended = state.remove(view);
         drop(state);
@@ -148,7 +154,7 @@ impl Watches {
     }
 
     /// Ends all views of a room, and returns them.
-    pub(crate) fn end_all(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
+    pub fn end_all(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
         self.end_where(|view, _| view.room == *room)
     }
 
@@ -163,7 +169,7 @@ impl Watches {
     }
 
     /// Returns the views of a room that need an upstream, and lets go of those that this node served. The client still watches them.
-    pub(crate) fn release(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
+    pub fn release(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
         let mut state = self.0.lock();
         let of_room =
             state.views.iter_mut().filter(|(view, watch)| view.room == *room && watch.line.is_none());
@@ -175,34 +181,34 @@ impl Watches {
     }
 
     /// Whether the client watches any view of a room.
-    pub(crate) fn has(&self, room: &RoomName) -> bool {
+    pub fn has(&self, room: &RoomName) -> bool {
         self.0.lock().views.keys().any(|view| view.room == *room)
     }
 
     /// Whether the client watches a view of a room that needs an upstream.
-    pub(crate) fn has_upstream(&self, room: &RoomName) -> bool {
+    pub fn has_upstream(&self, room: &RoomName) -> bool {
         self.0.lock().views.iter().any(|(view, watch)| view.room == *room && watch.line.is_none())
     }
 
     /// Whether the client watches this view, and it needs an upstream.
-    pub(crate) fn is_upstream(&self, view: &ViewId) -> bool {
+    pub fn is_upstream(&self, view: &ViewId) -> bool {
         self.0.lock().views.get(view).is_some_and(|watch| watch.line.is_none())
     }
 
     /// Whether the client watches this view, and a push was queued for it.
-    pub(crate) fn has_pushed(&self, view: &ViewId) -> bool {
+    pub fn has_pushed(&self, view: &ViewId) -> bool {
         self.0.lock().views.get(view).is_some_and(|watch| watch.has_pushed)
     }
 
     /// Drops the view's unwritten value before the reply to a `watch` is queued. A later value would take its place, ahead of that reply.
-    pub(super) fn supersede(&self, view: &ViewId) {
+    pub fn supersede(&self, view: &ViewId) {
         let mut state = self.0.lock();
         let dropped = state.views.get_mut(view).and_then(|watch| watch.unwritten.take());
         state.bytes -= dropped.map_or(0, |value| value.event.bytes());
     }
 
     /// Replaces the view's unwritten value. If there was none, returns a ticket for the client's queue.
-    pub(super) fn put(
+    pub fn put(
         &self,
         view: &ViewId,
         mut value: NewValue,
@@ -231,7 +237,7 @@ impl Watches {
     }
 
     /// Takes what is to be written of a view.
-    pub(crate) fn take(&self, view: &ViewId, ticket: Ticket) -> Unwritten {
+    pub fn take(&self, view: &ViewId, ticket: Ticket) -> Unwritten {
         let State { views, bytes, .. } = &mut *self.0.lock();
         let unwritten =
             views.get_mut(view).filter(|watch| watch.ticket == ticket).map(|watch| &mut watch.unwritten);
