@@ -1,4 +1,4 @@
-//! The forwarding path: brings one operation to its room's owner, and follows the room when it moves.
+//! Brings one operation to its room's owner, and follows the room when it moves.
 
 use std::sync::Arc;
 use std::time::Duration;
