@@ -77,6 +77,8 @@ pub(crate) enum Figure {
     /// The time to the first page for a common and an absent word, before any filter exists.
     ColdCommonMillis,
     ColdAbsentMillis,
+    /// The same for the absent word, after all nodes were killed and started again.
+    RestartedAbsentMillis,
     /// The same with all filters, and also for a rare word.
     CommonMillis,
     RareMillis,

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::figures::{Figure, Figures, Summary};
 use crate::machine::{CpuTimes, resident_kib};
+use crate::recovery::wait_until_idle;
 use crate::run::{Run, Settings};
 use crate::servers::{Servers, output_of};
 use crate::stored::PREFIX;
@@ -77,6 +78,11 @@ pub(crate) async fn measure(
     let filter_bytes = cluster.sum_metric("roomkeeper_search_filter_bytes").await?;
     figures.extend(filter_bytes.map(|bytes| (Figure::FilterBytes, bytes / count)));
 
+    // Followers are still building their filters. A shrunk run may have a debug build, which never counts as idle.
+    if settings.shrink == 1 {
+        wait_until_idle(&run.pids).await?;
+    }
+
     let warm = [
         (Figure::CommonMillis, Figure::SqliteCommonMillis),
         (Figure::RareMillis, Figure::SqliteRareMillis),
@@ -108,6 +114,18 @@ pub(crate) async fn measure(
     };
     figures.extend(run.chat_during(searching).await?);
     figures.insert(Figure::PerSecond, searches.get() as f64 / settings.duration.as_secs_f64());
+
+    for index in 0..run.pids.len() {
+        servers.restart(index)?;
+    }
+    cluster.settle(servers).await?;
+    // This prefix has no rooms, so the search waits for every owner, and loads no filter.
+    let is_served = async || {
+        let request = Request::new(cluster.address(), "POST", "/v1/search?user=reader");
+        request.body("application/json", br#"{"q": "any", "prefix": "unused"}"#).json().await
+    };
+    servers.wait_until(is_served).await?;
+    figures.insert(Figure::RestartedAbsentMillis, first_page(cluster, ABSENT).await?.millis);
     Ok(figures)
 }
 
