@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn every_other_node_is_tried_before_a_failed_one() {
         let mut redial = Redial::new(0, 20);
-        assert!(redial.lost(2 * STABLE, None) <= DIAL_BACKOFF.first);
+        assert!(redial.lost(2 * STABLE, None) <= Duration::from_millis(300));
         let mut tried = BTreeSet::new();
         for _ in 1..20 {
             tried.insert(redial.node());
