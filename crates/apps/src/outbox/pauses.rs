@@ -105,11 +105,11 @@ mod tests {
     #[test]
     fn pauses_for_an_unavailable_room_double_until_it_takes_events() {
         let (mut pauses, now) = (Pauses::new(Instant::now()), Instant::now());
-        let pauses = [false, false, false, false, false, false, true].map(|has_progressed| {
+        let lengths = [false, false, false, false, false, false, true].map(|has_progressed| {
             pauses.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
             (pauses.forget_before(now).unwrap() - now).as_millis()
         });
-        assert_eq!(pauses, [250, 500, 1_000, 2_000, 4_000, 4_000, 250]);
+        assert_eq!(lengths, [250, 500, 1_000, 2_000, 4_000, 4_000, 250]);
         assert!(pauses.is_paused(&room("to"), None, now) && !pauses.is_paused(&room("other"), None, now));
         assert_eq!(pauses.forget_before(now + RETRY_MAX), None);
     }
