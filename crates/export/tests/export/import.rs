@@ -101,7 +101,7 @@ fn grants_and_edits_of_a_copy_work_as_those_of_its_original() {
 
     // Message 1 was redacted.
     assert!(
-        matches!(shard.apply(publish("team", 1)), Outcome::Published { duplicates, .. } if duplicates == [true])
+        matches!(shard.apply(publish("team", 1)), Outcome::Published { duplicates, .. } if duplicates[..] == [true])
     );
     let Command::Publish(mut redact) = publish("team", 9) else { unreachable!() };
     let attributes = Attributes::of_target(ItemKind::Redaction, MessageId([2; 16]));
