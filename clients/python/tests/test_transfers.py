@@ -207,7 +207,7 @@ def test_path_is_replaced_only_by_a_whole_file(fake: FakeNodes, client: Client, 
 
 
 def test_download_outlasts_its_tokens(fake: FakeNodes, client: Client) -> None:
-    fake.answers = [FORMAT_5, whole("0123"), Answer(401), rest(4, "456"), Answer(401), rest(7, "789")]
+    fake.answers = [FORMAT_5, whole("0123"), error("unauthorized"), rest(4, "456"), error("unauthorized"), rest(7, "789")]
     file = io.BytesIO()
     assert (client.download("room", "id", file), file.getvalue()) == (10, b"0123456789")
     assert (fake.received[-1].headers["range"], fake.received[-1].authorization) == ("bytes=7-", "Bearer token2")
