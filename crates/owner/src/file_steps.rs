@@ -93,9 +93,9 @@ impl Rooms {
             note(attempt);
             let admitted = room.admit_messages(identity, messages);
             let admitted = admitted.inspect_err(|error| self.customers.note_error(identity.user(), error))?;
-            let answer = room.run_file_step(identity, request.clone(), deadline.reply).await;
-            admitted.settle_reply(answer.as_ref().err());
-            answer.map(Ok::<_, Error>)
+            let answer = room.run_file_step(identity, request.clone(), deadline.reply).await?;
+            admitted.commit();
+            Ok::<_, Error>(Ok::<_, Error>(answer))
         };
         let remote = |owner: Owner, attempt: Attempt| async move {
             note(attempt);

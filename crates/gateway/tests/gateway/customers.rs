@@ -444,3 +444,15 @@ async fn publish_in_a_check_holds_no_space_and_causes_no_debt() {
     assert_eq!(ann.reply().await["error"]["code"], "too_large");
     nodes.client("bob").await.ok("publish", publish("ab")).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn batch_with_an_unknown_outcome_costs_only_its_sender() {
+    let nodes = Limited::start("prefix:a", json!({ "messages_per_second": 10 })).await;
+    let shard = nodes.cluster.shard_of("a");
+    let eve = crate::grants::rest(&nodes.owner, "eve");
+    nodes.cluster.set_log(shard, Log::LosesAnswers);
+    assert_eq!(eve.post("/v1/rooms/a/messages", batch("a", 100)).await.code(), "unavailable");
+    nodes.cluster.set_log(shard, Log::Works);
+    assert_eq!(eve.post("/v1/rooms/a/messages", batch("a", 1)).await.code(), "rate_limited");
+    nodes.client("ann").await.ok("publish", publish("a")).await;
+}

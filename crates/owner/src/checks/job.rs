@@ -84,13 +84,13 @@ impl Job {
     /// Ends it with an unknown result, which also stops the later publishes of its pipeline.
     pub(super) fn fail(self, error: Error) {
         self.in_sequence().complete(Err(SubmitError::NotProposed));
-        self.admitted.refund();
+        drop(self.admitted);
         (self.reply)(Err(error));
     }
 
     /// Ends it with a definite refusal.
     pub(super) fn refuse(self, error: Error) {
-        self.admitted.refund();
+        drop(self.admitted);
         (self.reply)(Err(error));
     }
 

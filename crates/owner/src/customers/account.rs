@@ -227,14 +227,19 @@ impl Account {
         Advance { load, tokens }
     }
 
-    /// Charges all of an admitted load. Its bytes count until the next measurement.
+    /// Charges all of an admitted load.
     pub(super) fn settle(&mut self, Advance { load, tokens }: Advance, now: Instant) {
         self.messages += load.messages;
         self.tokens -= load.messages as f64 - tokens;
         self.recent = self.recent.at(now);
         self.recent.current += load.messages as f64;
         self.in_flight -= load.bytes;
-        self.unmeasured += load.bytes;
+        self.add_bytes(load.bytes);
+    }
+
+    /// Counts bytes until the next measurement.
+    pub(super) fn add_bytes(&mut self, bytes: u64) {
+        self.unmeasured += bytes;
     }
 
     /// Charges the sender of an admitted load instead.

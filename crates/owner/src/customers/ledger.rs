@@ -81,7 +81,7 @@ enum Reason {
     NearlyFull { limit: u64 },
 }
 
-/// What an admitted command holds of its accounts until its outcome. Dropping it makes the charge final.
+/// What an admitted command holds of its accounts until its outcome. Dropping it charges its sender instead.
 #[derive(Default)]
 pub(crate) struct Reservation(Option<Box<Reserved>>);
 
@@ -92,19 +92,21 @@ struct Reserved {
 }
 
 impl Reservation {
-    /// The command has had no effect, so its sender pays instead.
-    pub(crate) fn refund(mut self) {
-        let Some(reserved) = self.0.take() else { return };
-        let mut state = reserved.ledger.state.lock();
-        let now = Instant::now();
+    /// The command may have taken effect. Its sender pays the rates, and its bytes count until they are measured.
+    pub(crate) fn commit_bytes(self) {
+        let Some(reserved) = &self.0 else { return };
         for (bound, advance) in &reserved.advances {
-            state.account(&bound.account, now).refund(*advance, &reserved.sender, bound.limit, now);
+            reserved
+                .ledger
+                .state
+                .lock()
+                .account(&bound.account, Instant::now())
+                .add_bytes(advance.load.bytes);
         }
     }
-}
 
-impl Drop for Reservation {
-    fn drop(&mut self) {
+    /// The command has taken effect.
+    pub(crate) fn commit(mut self) {
         let Some(reserved) = self.0.take() else { return };
         let mut state = reserved.ledger.state.lock();
         let now = Instant::now();
@@ -116,6 +118,17 @@ impl Drop for Reservation {
             if matches!(bound.account, AccountId::OwnRooms(_)) {
                 state.own_rooms.messages += advance.load.messages;
             }
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let Some(reserved) = self.0.take() else { return };
+        let mut state = reserved.ledger.state.lock();
+        let now = Instant::now();
+        for (bound, advance) in &reserved.advances {
+            state.account(&bound.account, now).refund(*advance, &reserved.sender, bound.limit, now);
         }
     }
 }

@@ -35,7 +35,7 @@ impl RoomRates {
     }
 }
 
-/// A write's part of its room's rate. Dropping it makes the charge final.
+/// A write's part of its room's rate. Dropping it charges the sender instead.
 pub(crate) struct RoomCharge {
     rates: Arc<RoomRates>,
     rate: Rate,
@@ -43,21 +43,24 @@ pub(crate) struct RoomCharge {
     /// Messages that the room has paid for, at most a second's worth.
     paid: u64,
     unpaid: u64,
+    is_committed: bool,
 }
 
 impl RoomCharge {
-    /// Charges the sender instead of the room.
-    pub(crate) fn refund(mut self) {
-        let messages = self.paid + std::mem::take(&mut self.unpaid);
-        self.rates.rooms.put_back(&self.sender.0, self.rate, self.paid);
-        self.rates.refunded.owe(&self.sender, self.rate, messages, Instant::now());
+    /// Charges the room for all messages.
+    pub(crate) fn commit(mut self) {
+        self.is_committed = true;
+        if self.unpaid > 0 {
+            self.rates.rooms.owe(&self.sender.0, self.rate, self.unpaid, Instant::now());
+        }
     }
 }
 
 impl Drop for RoomCharge {
     fn drop(&mut self) {
-        if self.unpaid > 0 {
-            self.rates.rooms.owe(&self.sender.0, self.rate, self.unpaid, Instant::now());
+        if !self.is_committed {
+            self.rates.refunded.owe(&self.sender, self.rate, self.paid + self.unpaid, Instant::now());
+            self.rates.rooms.put_back(&self.sender.0, self.rate, self.paid);
         }
     }
 }
@@ -136,7 +139,14 @@ impl Limiter {
         }
         let paid = (messages as u64).min(rate.per_second().into());
         rates.rooms.take(room, rate, paid, now).map_err(|wait| self.exceeded(ROOM, rate, wait))?;
-        Ok(Some(RoomCharge { rates: rates.clone(), rate, sender, paid, unpaid: messages as u64 - paid }))
+        Ok(Some(RoomCharge {
+            rates: rates.clone(),
+            rate,
+            sender,
+            paid,
+            unpaid: messages as u64 - paid,
+            is_committed: false,
+        }))
     }
 }
 
@@ -176,9 +186,9 @@ mod tests {
         let wait_ms = |user| send(user, 1).err().and_then(|exceeded| Error::from(exceeded).retry_after_ms);
         let undecided = send("eve", 1_000).unwrap().unwrap();
         assert_eq!(wait_ms("bob"), Some(100));
-        undecided.refund();
+        drop(undecided);
         assert_eq!(wait_ms("eve"), Some(99_000));
-        drop(send("ann", 1_000).unwrap());
+        send("ann", 1_000).unwrap().unwrap().commit();
         assert_eq!(wait_ms("bob"), Some(99_100));
     }
 }

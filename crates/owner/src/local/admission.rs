@@ -8,7 +8,6 @@ use tokio::time::Instant;
 use super::LocalRoom;
 use super::limits::Charging;
 use crate::admitted::Admitted;
-use crate::customers::Reservation;
 use crate::limits::{Exceeded, Pause, needs_turn};
 
 impl LocalRoom {
@@ -25,18 +24,13 @@ impl LocalRoom {
     ) -> Result<Admitted, Error> {
         let mut admitted = self.admit_messages(identity, publish.messages.len())?;
         if needs_turn(publish) && self.has_rates(identity) {
-            match Box::pin(self.rooms.limiter.work.admit_write(identity.user().clone())).await {
-                Ok(turn) => admitted.turn = turn,
-                Err(exceeded) => {
-                    admitted.refund();
-                    return Err(self.begin_pause(exceeded));
-                }
-            }
+            let turn = Box::pin(self.rooms.limiter.work.admit_write(identity.user().clone())).await;
+            admitted.turn = turn.map_err(|exceeded| self.begin_pause(exceeded))?;
         }
-        match self.reserve_publish(identity, publish, arrived, charging) {
-            Some(reserving) => with_customers(admitted, reserving.await),
-            None => Ok(admitted),
+        if let Some(reserving) = self.reserve_publish(identity, publish, arrived, charging) {
+            admitted.customers = reserving.await?;
         }
+        Ok(admitted)
     }
 
     /// Admits any other command. Those that store bytes charge their customers once they know how many.
@@ -54,7 +48,7 @@ impl LocalRoom {
             Command::Publish(_) => Ok(Admitted::default()),
             Command::Grant(_) | Command::Describe(_) | Command::Notify(_) | Command::Restrict(_) => {
                 let admitted = admit_messages()?;
-                with_customers(admitted, self.admit_change(identity).await)
+                Ok(Admitted { customers: self.admit_change(identity).await?, ..admitted })
             }
             _ => admit_messages(),
         }
@@ -95,15 +89,5 @@ impl LocalRoom {
     fn begin_pause(&self, exceeded: Exceeded) -> Error {
         *self.learned.pause.lock() = Pause::after(exceeded, Instant::now());
         exceeded.into()
-    }
-}
-
-fn with_customers(admitted: Admitted, reserved: Result<Reservation, Error>) -> Result<Admitted, Error> {
-    match reserved {
-        Ok(customers) => Ok(Admitted { customers, ..admitted }),
-        Err(error) => {
-            admitted.refund();
-            Err(error)
-        }
     }
 }

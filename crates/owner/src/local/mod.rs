@@ -269,9 +269,9 @@ impl LocalRoom {
             _ => None,
         };
         let admitted = self.admit_command(identity, &command).await?;
-        let reply = Self { bill, ..self.clone() }.run((identity, from), command, deadline).await;
-        admitted.settle_reply(reply.as_ref().err().map(|failure| &failure.error));
-        reply
+        let reply = Self { bill, ..self.clone() }.run((identity, from), command, deadline).await?;
+        admitted.commit();
+        Ok(reply)
     }
 
     async fn wait_until_paid(&self, identity: &Identity, deadline: Instant) -> Result<(), Error> {
