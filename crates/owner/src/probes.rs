@@ -106,9 +106,10 @@ impl Probes {
         let behalf = Behalf::Of(node_identity(host.identity().node));
         let asking = async {
             match Channel::open(peers, &owner, behalf, hello, probe.clone()).await {
-                Ok(channel) => loop {
-                    sleep(RENEW_EVERY).await;
-                    channel.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
+                Ok(channel) => tokio::select! {
+                    () = send_heartbeats(&channel) => {}
+                    // On a saturated link, the reply to a heartbeat waits for the turns of all busy shards.
+                    () = peers.follow_pings(owner.node, Probe::LANE, |sent| probe.answered(sent)) => {}
                 },
                 Err(error) => tracing::debug!(node = owner.node.0, %error, "cannot probe a node"),
             }
@@ -127,6 +128,13 @@ impl Probes {
             () = unwatching => {}
             () = probe.ended.cancelled() => {}
         }
+    }
+}
+
+async fn send_heartbeats(channel: &Channel) {
+    loop {
+        sleep(RENEW_EVERY).await;
+        channel.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use crate::connect::{Connector, Destination, Directory};
-use crate::link::{self, Links};
+use crate::link::{self, Lane, Links};
 use crate::outcome::{Relayed, ResponseBody, misdirected, unanswered, unsent};
 
 /// Names the user of an HTTP request where no tokens are required.
@@ -103,6 +103,12 @@ impl Peers {
             return Ok(response);
         }
         Err(misdirected(response.into_body()).await)
+    }
+
+    /// Calls `answered` with the time of each ping that the node answers on the present link, until that link ends. An answer follows all
+    /// bytes in flight, but does not wait for the link's window.
+    pub async fn follow_pings(&self, node: NodeId, lane: Lane, answered: impl Fn(Instant)) {
+        self.links.follow_pings(node, lane, answered).await;
     }
 
     /// Sends [frames](link::frames) to a path of another node, in this node's own name, and returns the frames of the response. Frames

@@ -184,6 +184,21 @@ async fn quiet_room_passes_a_busy_one_of_any_shard_on_a_slow_link() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn mirrors_keep_delivering_while_all_shards_saturate_a_link() {
+    let (cluster, _owner, gate, relay) = relayed(async |url: &str| Gate::slow(url, 150_000).await).await;
+    let mut ann = relay.client("/v1/ws?user=ann").await;
+    let rooms: Vec<_> = (0..12).map(|number| format!("busy{number}")).collect();
+    for room in &rooms {
+        ann.ok("join", json!({ "room": room })).await;
+    }
+    for room in rooms.iter().cycle().take(60) {
+        cluster.append(cluster.shard_of(room), room, json!("x".repeat(60_000)));
+    }
+    ann.messages(8).await;
+    assert!(gate.back.passed() < 1_000_000, "messages were withheld");
+}
+
+#[tokio::test(start_paused = true)]
 async fn window_of_a_distant_link_grows_with_a_burst() {
     let round_trip = Duration::from_millis(100);
     let (cluster, _owner, gate, relay) = relayed(async |url: &str| Gate::before(url).await).await;

@@ -21,7 +21,8 @@ use roomkeeper_auth::Behalf;
 use roomkeeper_identity::node_identity;
 use roomkeeper_net::{Connection, Progress, Traffic};
 use roomkeeper_types::NodeId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::stalls::Stalls;
 use super::window::{self, Window};
@@ -51,6 +52,8 @@ enum Link {
     Open {
         url: String,
         requests: SendRequest<Bytes>,
+        /// When the last answered ping was sent.
+        pinged: watch::Receiver<Instant>,
     },
     Failed {
         at: Instant,
@@ -71,17 +74,18 @@ impl Links {
         let shared = self.links.lock().entry((to.node, lane)).or_default().clone();
         let mut link = shared.lock().await;
         match &*link {
-            Link::Open { url, requests } if *url == to.url => match requests.clone().ready().await {
+            Link::Open { url, requests, .. } if *url == to.url => match requests.clone().ready().await {
                 Ok(ready) => return Ok(ready),
                 Err(error) => tracing::debug!(node = to.node.0, %error, "a link is replaced"),
             },
             Link::Failed { at, reason } if at.elapsed() < REDIAL_AFTER => return Err(unsent(reason)),
             Link::Unused | Link::Open { .. } | Link::Failed { .. } => {}
         }
-        let dialled = timeout(DIAL_TIMEOUT, Box::pin(self.dial(to, lane))).await;
+        let (answered, pinged) = watch::channel(Instant::now());
+        let dialled = timeout(DIAL_TIMEOUT, Box::pin(self.dial(to, lane, answered))).await;
         match dialled.unwrap_or_else(|_| Err("it took too long".to_owned())) {
             Ok(requests) => {
-                *link = Link::Open { url: to.url.to_owned(), requests: requests.clone() };
+                *link = Link::Open { url: to.url.to_owned(), requests: requests.clone(), pinged };
                 requests.ready().await.map_err(unsent)
             }
             Err(reason) => {
@@ -91,8 +95,26 @@ impl Links {
         }
     }
 
+    /// See [`Peers::follow_pings`](crate::Peers::follow_pings).
+    pub(crate) async fn follow_pings(&self, node: NodeId, lane: Lane, answered: impl Fn(Instant)) {
+        let shared = self.links.lock().entry((node, lane)).or_default().clone();
+        let mut pinged = match &*shared.lock().await {
+            Link::Open { pinged, .. } => pinged.clone(),
+            Link::Unused | Link::Failed { .. } => return,
+        };
+        pinged.mark_unchanged();
+        while pinged.changed().await.is_ok() {
+            answered(*pinged.borrow_and_update());
+        }
+    }
+
     /// Connects, and starts the task that runs the link until it ends or is dropped.
-    async fn dial(&self, to: Destination<'_>, lane: Lane) -> Result<SendRequest<Bytes>, String> {
+    async fn dial(
+        &self,
+        to: Destination<'_>,
+        lane: Lane,
+        answered: watch::Sender<Instant>,
+    ) -> Result<SendRequest<Bytes>, String> {
         let uri: Uri = format!("{}{LINK_PATH}", to.url).parse().map_err(|error| reason(&error))?;
         let connection = self.connector.connect(to.node, &uri).await.map_err(|error| reason(&error))?;
         let traffic = connection.traffic();
@@ -124,7 +146,7 @@ impl Links {
             let ended = tokio::select! {
                 biased;
                 ended = running => ended.err().map(|error| error.to_string()),
-                never = keep_pinging(pings, &traffic, &window) => match never {},
+                never = keep_pinging(pings, &traffic, &window, answered) => match never {},
                 () = silence(progress, |silent| is_lost(&directory, node, silent)) => {
                     Some("the node gives no sign of life".to_owned())
                 }
@@ -158,7 +180,12 @@ impl Links {
 }
 
 /// Makes both ends hear from each other, also while the link is idle.
-async fn keep_pinging(mut pings: PingPong, traffic: &Traffic, window: &Mutex<Window>) -> Infallible {
+async fn keep_pinging(
+    mut pings: PingPong,
+    traffic: &Traffic,
+    window: &Mutex<Window>,
+    answered: watch::Sender<Instant>,
+) -> Infallible {
     loop {
         let sent = Instant::now();
         let received = traffic.read();
@@ -166,7 +193,8 @@ async fn keep_pinging(mut pings: PingPong, traffic: &Traffic, window: &Mutex<Win
             break;
         }
         window.lock().note_ping(sent.elapsed(), traffic.read() - received);
-        sleep(CHECK_EVERY).await;
+        answered.send_replace(sent);
+        sleep_until(sent + CHECK_EVERY).await;
     }
     // The connection reports the error.
     std::future::pending().await
