@@ -23,7 +23,7 @@ use crate::shared_reads::{PieceId, SharedReads};
 pub const PIECE_BYTES_MAX: usize = 4 << 20;
 /// Larger pieces are encrypted, hashed and decrypted off the async threads.
 const INLINE_BYTES_MAX: usize = 64 << 10;
-const USAGE: Usage = Usage { credentials_setting: "files.credentials", silence_max: Duration::from_secs(15) };
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// The place of files. Cheap to clone. Names of folders and objects are relative to the place.
 #[derive(Clone)]
@@ -46,22 +46,25 @@ impl FileStore {
     /// Configures the place from the process's `AWS_` variables. Sends no request, so a node starts while S3 is down.
     ///
     /// # Errors
-    /// A variable is missing or invalid.
+    /// A variable is missing or invalid. The message may name `credentials_setting`.
     pub fn open(
         place: &S3Place,
         credentials: Credentials,
+        credentials_setting: &'static str,
         http: reqwest::ClientBuilder,
     ) -> Result<Self, Error> {
-        Self::open_in(|name| std::env::var(name).ok(), place, credentials, http)
+        Self::open_in(|name| std::env::var(name).ok(), place, credentials, credentials_setting, http)
     }
 
     pub(crate) fn open_in(
         environment: impl Fn(&str) -> Option<String>,
         place: &S3Place,
         credentials: Credentials,
+        credentials_setting: &'static str,
         http: reqwest::ClientBuilder,
     ) -> Result<Self, Error> {
-        let bucket = place.open(USAGE, credentials, http, environment).map_err(Error::Input)?;
+        let usage = Usage { credentials_setting, silence_max: SILENCE_MAX };
+        let bucket = place.open(usage, credentials, http, environment).map_err(Error::Input)?;
         Ok(Self::new(bucket, &place.to_string()))
     }
 

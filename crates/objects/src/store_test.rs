@@ -78,7 +78,13 @@ async fn oversized_piece_and_name_that_would_be_listed_differently_are_refused()
 fn open(environment: impl Fn(&str) -> Option<String>) -> Result<FileStore, Error> {
     let tls = roomkeeper_tls::Roots::anybody().client_config();
     let http = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls);
-    FileStore::open_in(environment, &"s3://b/p".parse::<S3Place>().unwrap(), Credentials::Keys, http)
+    FileStore::open_in(
+        environment,
+        &"s3://b/p".parse::<S3Place>().unwrap(),
+        Credentials::Keys,
+        "files.credentials",
+        http,
+    )
 }
 
 #[test]

@@ -39,7 +39,7 @@ impl FilesArgs {
             Some(place) => Some(place.to_string()),
             None => repository.file_place(manifest).await?,
         };
-        Ok(place.map(|place| open_place(&place, credentials)).transpose()?)
+        Ok(place.map(|place| open_place(&place, credentials, "--s3-credentials")).transpose()?)
     }
 
     /// Checks the objects of all files of a backup.

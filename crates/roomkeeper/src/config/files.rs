@@ -22,10 +22,11 @@ impl Config {
     /// Opens `files.place`, and sends no request.
     pub(crate) fn place_setting(&self) -> Result<PlaceSetting, ConfigError> {
         let credentials = self.files.credentials;
+        let open = move |place: &str| open_place(place, credentials, "files.credentials");
         if self.files.place.is_none() {
-            return Ok(PlaceSetting::Unset(Box::new(move |place: &str| open_place(place, credentials))));
+            return Ok(PlaceSetting::Unset(Box::new(open)));
         }
-        let store = self.file_place()?.map(|place| open_place(&place.to_string(), credentials)).transpose();
+        let store = self.file_place()?.map(|place| open(&place.to_string())).transpose();
         store.map(PlaceSetting::Set).map_err(|error| ConfigError(format!("files.place = {error}")))
     }
 

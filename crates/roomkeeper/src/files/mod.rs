@@ -104,9 +104,10 @@ pub(crate) async fn run(command: FilesCommand) -> Result<u8> {
 pub(crate) fn open_place(
     place: &str,
     credentials: Credentials,
+    credentials_setting: &'static str,
 ) -> Result<FileStore, roomkeeper_objects::Error> {
     let place: S3Place = place.parse().map_err(roomkeeper_objects::Error::Input)?;
-    FileStore::open(&place, credentials, http(&Roots::default()))
+    FileStore::open(&place, credentials, credentials_setting, http(&Roots::default()))
 }
 
 fn uses_s3(status: &Status) -> bool {
