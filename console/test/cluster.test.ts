@@ -89,6 +89,11 @@ test("a warning of any node degrades the cluster, and names that node", () => {
   });
 });
 
+test("failing requests degrade the cluster also if the page does not reach their node", () => {
+  const here = map(1, [shard(0, 1, 1)], [node(1), node(2)]);
+  expect(health(here, [2])).toMatchObject({ level: "degraded", problems: ["n2: requests are failing."] });
+});
+
 test("a node is not ready if it says so", () => {
   const alone = { ...map(1, [shard(0, 1, 1)], [node(1)]), not_ready: "meta has no quorum" };
   expect(health(merge(alone, [])).problems).toEqual(["n1 is not ready: meta has no quorum."]);

@@ -10,7 +10,9 @@ export interface Health {
   readonly notes: readonly string[];
 }
 
-export function health({ nodes, shards, meta_leader, survival }: ClusterMap): Health {
+/** Requests fail at the nodes in `failing`. Their warnings say so too, but a page on an admin port may not reach other nodes. */
+export function health({ nodes, shards, meta_leader, survival }: ClusterMap, failing: readonly number[] = []): Health {
+  const unwarned = nodes.filter(({ node, warnings = [] }) => failing.includes(node) && warnings.length === 0);
   const dead = nodes.filter((node) => !node.alive);
   const alive = new Set(nodes.filter((node) => node.alive).map((node) => node.node));
   const ownerless = shards.filter(({ owner }) => owner === null || !alive.has(owner)).length;
@@ -26,6 +28,7 @@ export function health({ nodes, shards, meta_leader, survival }: ClusterMap): He
     ...(damaged > 0 ? [`${of(damaged, shards)} affected by a damaged copy.`] : []),
     ...nodes.flatMap(({ node, not_ready }) => (not_ready === undefined ? [] : [`n${node} is not ready: ${not_ready}.`])),
     ...nodes.flatMap(({ node, warnings = [] }) => warnings.map((warning) => `n${node}: ${warning}`)),
+    ...unwarned.map(({ node }) => `n${node}: requests are failing.`),
     ...gaps.filter(degrades).map(describeGap),
   ];
   const notes = [

@@ -6,7 +6,7 @@ import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
-import { Reports } from "./reports.js";
+import { failingNodes, Reports, useExamination } from "./reports.js";
 import { Limits } from "./limits.js";
 import { Webhooks } from "./webhooks.js";
 import { isBehindProxy } from "../nodes.js";
@@ -30,6 +30,7 @@ const TITLES: Record<Health["level"], string> = {
 /** Nodes, who owns what, load and events. */
 export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
   const view = useCluster(address, access === "operator");
+  const examination = useExamination(access === "operator");
   const [hovered, setHovered] = useState<number>();
   const [found, setFound] = useState<number>();
   useEffect(() => {
@@ -39,7 +40,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
     return <main className="cluster-page">{view.error && <p className="error">{view.error}</p>}</main>;
   }
   const { map, rates, error } = view;
-  const { level, problems, notes } = health(map);
+  const { level, problems, notes } = health(map, failingNodes(examination.value));
   const total = map.nodes.reduce((sum, node) => sum + (node.alive ? (node.load?.messages_per_s ?? 0) : 0), 0);
   const isProxied = access === "client" && isBehindProxy(map, address);
   const silent = isProxied ? "The cluster" : `n${map.node}`;
@@ -98,7 +99,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
         <>
-          <Reports />
+          <Reports {...examination} />
           <Webhooks />
           <Events />
           <Limits />

@@ -4,7 +4,7 @@ import { ask, COMMAND_MS } from "../api.js";
 import { home } from "../home.js";
 import { span } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
-import { useAnswer } from "../use-answer.js";
+import { type Answer, useAnswer } from "../use-answer.js";
 import { type FailedRequests, Failures } from "./failures.js";
 import "./status-list.css";
 
@@ -32,10 +32,21 @@ interface Report {
 type NodeStatus = JobStatus & { readonly node: number; readonly title: string };
 
 const examine = () => ask<Examination>(`${home()}/v1/cluster/doctor`, {}, COMMAND_MS);
+const examineNone = async (): Promise<Examination> => ({ nodes: [] });
+
+/** The reports of all nodes, which only an admin port has. */
+export function useExamination(isAdminPort: boolean): Answer<Examination> {
+  return useAnswer(isAdminPort ? examine : examineNone, EVERY_MS);
+}
+
+/** The nodes whose requests are failing. */
+export function failingNodes(examination: Examination | undefined): number[] {
+  const failing = examination?.nodes.filter(({ report }) => report?.failures?.some(({ is_ongoing }) => is_ongoing)) ?? [];
+  return failing.map(({ node }) => node);
+}
 
 /** The failed requests and the background jobs of all nodes, for operators. */
-export function Reports(): ReactNode {
-  const { value, error } = useAnswer(examine, EVERY_MS);
+export function Reports({ value, error }: Answer<Examination>): ReactNode {
   const nodes = value?.nodes ?? [];
   const failures = nodes.flatMap(({ node, report }) => (report?.failures ?? []).map((failed) => ({ ...failed, node })));
   return (
