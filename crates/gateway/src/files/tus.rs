@@ -208,15 +208,22 @@ fn chosen_id(headers: &HeaderMap) -> Result<FileId, Error> {
 
 /// The response to `HEAD`. Clients remember finished uploads, and would take an attached one for a new upload of the same file.
 fn resumable(state: &UploadState) -> Response {
-    let is_attached = state.expires.is_none();
-    progress(if is_attached { StatusCode::GONE } else { StatusCode::OK }, state)
+    if state.expires.is_some() {
+        return progress(StatusCode::OK, state);
+    }
+    let error = Error::new(ErrorCode::Conflict, "the upload is attached to a message: create a new one");
+    (progress_headers(state), error_with(StatusCode::GONE, &error)).into_response()
 }
 
 /// A response that tells how far an upload has come.
 fn progress(status: StatusCode, state: &UploadState) -> Response {
+    (status, progress_headers(state)).into_response()
+}
+
+fn progress_headers(state: &UploadState) -> AppendHeaders<Vec<(&'static str, String)>> {
     let expires =
         state.expires.map(|time| httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(time.millis())));
     let mut headers = vec![(OFFSET, state.received.to_string()), (LENGTH, state.size.to_string())];
     headers.extend(expires.map(|date| (EXPIRES, date)));
-    (status, AppendHeaders(headers)).into_response()
+    AppendHeaders(headers)
 }

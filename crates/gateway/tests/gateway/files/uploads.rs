@@ -50,7 +50,8 @@ async fn upload_goes_on_at_any_node_and_reads_back_the_same() {
         let attached = far.ask(Method::HEAD, &id).await;
         assert_eq!(attached.status, 410);
         assert_eq!(far.create(&id, bytes.len()).await.header("upload-offset"), bytes.len().to_string());
-        assert_eq!(attached.header("upload-offset"), attached.header("upload-length"));
+        assert_eq!(attached.header("upload-offset"), bytes.len().to_string());
+        assert_eq!(attached.header("upload-length"), bytes.len().to_string());
         assert_eq!((attached.header("upload-expires"), attached.header("cache-control")), ("", "no-store"));
         assert_refused(&far.ask(Method::DELETE, &id).await, 409, "conflict");
         assert_eq!(owner.scrape().value("files_transferred_bytes_total{direction=\"up\"}"), 1_000.0);
