@@ -84,6 +84,8 @@ pub struct Hub {
     changed_members: Mutex<Vec<Arc<Feed>>>,
     /// Feeds of rooms with a new owner, and when their members are complete.
     settling: Mutex<Vec<(Instant, Weak<Feed>)>>,
+    /// Has a permit while `changed_members` or `settling` has entries.
+    members_due: Notify,
     /// Rooms with watched views.
     watched: rows::Watched,
     effect_listeners: RwLock<Vec<EffectListener>>,
@@ -112,9 +114,12 @@ impl Hub {
     pub async fn run(&self, clock: Clock) {
         let announcing = async {
             let mut look = tokio::time::interval(presence::LOOK_EVERY);
-            look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
             loop {
-                look.tick().await;
+                self.members_due.notified().await;
+                let changed_at = Instant::now();
+                // Passes over the tick that an idle hub has missed, so that changes still collect.
+                while look.tick().await <= changed_at {}
                 self.announce_members(Instant::now());
             }
         };

@@ -43,6 +43,7 @@ impl Subscriber {
         let is_new = self.feed.members.lock().begin(epoch, settles_at);
         if let Some(at) = settles_at.filter(|_| is_new) {
             self.hub.settling.lock().push((at, Arc::downgrade(&self.feed)));
+            self.hub.members_due.notify_one();
         }
     }
 
@@ -129,6 +130,7 @@ impl Hub {
     fn note_change(&self, feed: &Arc<Feed>) {
         if !feed.changed_members.swap(true, Ordering::AcqRel) {
             self.changed_members.lock().push(feed.clone());
+            self.members_due.notify_one();
         }
     }
 
@@ -139,6 +141,8 @@ impl Hub {
         self.settling.lock().retain(|(at, feed)| {
             if *at <= now {
                 changed.extend(feed.upgrade());
+            } else {
+                self.members_due.notify_one();
             }
             *at > now
         });
