@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// Checks before the scrub gives up: ten minutes.
 const POLLS_MAX: u32 = 12_000;
 
-type Files = BTreeSet<PathBuf>;
+pub(crate) type Files = BTreeSet<PathBuf>;
 
 /// The keys that a scrub covers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,15 +47,15 @@ struct State {
 }
 
 impl Scrubber {
-    /// Rewrites tables of a family. On success, no file has a value in `extent` that was overwritten or deleted before the
-    /// caller [waited for readers](Self::wait_for_readers) and flushed. Blocks.
+    /// Rewrites tables of a family, and returns the former ones. Once those are [deleted](Self::wait_until_deleted), no file has a value
+    /// in `extent` that was overwritten or deleted before the caller [waited for readers](Self::wait_for_readers) and flushed. Blocks.
     pub(crate) fn rewrite(
         &self,
         db: &DB,
         family: &impl AsColumnFamilyRef,
         name: &str,
         extent: Extent,
-    ) -> Result<(), Error> {
+    ) -> Result<Files, Error> {
         let old = live_tables(db, Some(name))?;
         match extent {
             Extent::All => self.rewrite_range(db, family, name, None)?,
@@ -65,7 +65,7 @@ impl Scrubber {
                 }
             }
         }
-        self.wait_until_deleted(&(&old - &live_tables(db, Some(name))?))
+        Ok(&old - &live_tables(db, Some(name))?)
     }
 
     /// Returns when no reader sees values that were overwritten or deleted before the call. Blocks.

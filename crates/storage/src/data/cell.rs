@@ -110,6 +110,12 @@ impl Cell {
         self.with_current(|current| current.families(database))?
     }
 
+    /// Rises with each snapshot. Blocks while one is installed.
+    pub(super) fn settled_generation(&self) -> Result<u64, Error> {
+        let _one_at_a_time = self.changing.lock();
+        self.with_current(|current| current.generation)
+    }
+
     /// Whether no snapshot has replaced these families.
     fn still_has(&self, families: &Families<'_>) -> Result<bool, Error> {
         self.with_current(|current| current.generation == families.generation)

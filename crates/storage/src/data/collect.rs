@@ -99,15 +99,15 @@ impl<'f> Collector<'f> {
         Ok(Some(Self { horizon: families.counter(ReadTier::All)?, ..collector }))
     }
 
-    /// On success, no file has a dead value.
-    pub(super) fn scrub(&self) -> Result<(), Error> {
+    /// Rewrites all tables with dead values, and returns the former ones.
+    pub(super) fn scrub(&self) -> Result<scrub::Files, Error> {
         let db = self.families.db;
         self.cell.expose_garbage(self.database)?;
         let old = scrub::live_tables(db, Some(&self.heap.state.name))?;
         for segment in self.survey()?.iter().filter(|segment| segment.dead_values > 0) {
             self.rewrite(segment)?;
         }
-        db.scrubber.wait_until_deleted(&(&old - &scrub::live_tables(db, Some(&self.heap.state.name))?))
+        Ok(&old - &scrub::live_tables(db, Some(&self.heap.state.name))?)
     }
 
     /// Rewrites the tables that are worth it, as far as `free_bytes` allows. Those with few live bytes go first, and make space.

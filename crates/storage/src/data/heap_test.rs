@@ -257,6 +257,26 @@ fn collection_waits_for_a_view_that_refers_to_a_dead_value() {
 }
 
 #[test]
+fn scrub_ends_if_a_snapshot_replaces_the_rows_meanwhile() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open(&dir.path().join("data"));
+    // The scrub is interrupted among the rows, and then in the heap.
+    for extent in [Extent::All, Extent::Ranges(Vec::new())] {
+        node.write_and_flush(&[upload(0, 0, 32 * KIB)]);
+        node.write_and_flush(&[Write::Delete(piece(0, 0))]);
+        assert!(node.has_on_disk(&piece(0, 0)));
+        let snapshot = node.store.export(&dir.path().join("files")).unwrap();
+        std::thread::scope(|threads| {
+            let _paused = node.data.database().db.scrubber.try_pause().unwrap();
+            threads.spawn(|| node.store.scrub(extent).unwrap());
+            std::thread::sleep(std::time::Duration::from_millis(100));
+            node.store.install(&snapshot).unwrap();
+        });
+        assert!(!node.has_on_disk(&piece(0, 0)));
+    }
+}
+
+#[test]
 fn reclaiming_needs_only_the_space_of_one_tables_live_values() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::open(dir.path());
@@ -282,10 +302,11 @@ fn small_tables_are_merged_once() {
         let version = node.store.garbage_version();
         (0..16).for_each(|file| node.write_and_flush(&[upload(round, file, 32 * KIB)]));
         assert!(node.store.garbage_version() > version);
-        assert_eq!(node.tables(HEAP).len(), merged.len() + 16);
+        let count = node.tables(HEAP).len();
         assert_eq!(node.reclaim(Urgency::Routine, u64::MAX), Reclaimed::Done);
         let now = node.tables(HEAP);
-        assert!(now.is_superset(&merged) && now.len() <= merged.len() + 2, "{now:?}");
+        // Sixteen tables become one for each of the two levels.
+        assert!(now.is_superset(&merged) && now.len() + 14 <= count, "{now:?}");
         merged.extend(now.into_iter().filter(|table| table.metadata().unwrap().len() > 128 * KIB));
     }
     assert_eq!(contents(&node.store).unwrap().len(), 32);

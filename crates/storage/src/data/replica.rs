@@ -18,6 +18,7 @@ use super::reclaim::{Reclaimed, Survey, Urgency};
 use super::store::Database;
 use super::view::View;
 use super::{SnapshotFiles, keys};
+use crate::scrub::Files;
 use crate::{Error, Extent, rocks};
 
 /// One replica's rows. Cheap to clone. Reads see all writes made before. All calls may block.
@@ -94,10 +95,19 @@ impl ReplicaStore {
     /// # Errors
     /// Old values may remain: try again later. The rows are unharmed.
     pub fn scrub(&self, extent: Extent) -> Result<(), Error> {
-        self.after_compacting(self.scrub_rows(extent).and_then(|()| self.scrub_heap()))
+        let db = &self.database.db;
+        let generation = self.cell.settled_generation()?;
+        let former = self.scrub_rows(extent).and_then(|of_rows| Ok(&of_rows | &self.scrub_heap()?));
+        // No family is held while waiting: that would keep the tables of a dropped one on disk.
+        if self.cell.settled_generation()? == generation {
+            db.scrubber.wait_until_deleted(&self.after_compacting(former)?)
+        } else {
+            // A snapshot has interrupted the compactions. It has no old values, so only the dropped families matter.
+            self.after_compacting(db.scrubber.delete_dropped_tables(db))
+        }
     }
 
-    fn scrub_rows(&self, mut extent: Extent) -> Result<(), Error> {
+    fn scrub_rows(&self, mut extent: Extent) -> Result<Files, Error> {
         self.cell.expose_garbage(&self.database)?;
         if let Extent::Ranges(ranges) = &mut extent {
             let view = self.view().uncached();
@@ -109,9 +119,10 @@ impl ReplicaStore {
         db.scrubber.rewrite(db, &rows, &keys::family(self.cell.replica(), generation), extent)
     }
 
-    fn scrub_heap(&self) -> Result<(), Error> {
+    fn scrub_heap(&self) -> Result<Files, Error> {
         let families = self.families()?;
-        Collector::begin(&self.database, &self.cell, &families)?.map_or(Ok(()), |collector| collector.scrub())
+        Collector::begin(&self.database, &self.cell, &families)?
+            .map_or(Ok(Files::new()), |collector| collector.scrub())
     }
 
     /// A compaction that failed shows its error to writers.

@@ -229,8 +229,8 @@ impl LogEngine {
         let logs = scrub::logs_to_flush(db, &family)?;
         db.scrubber.wait_for_readers(db)?;
         db.flush_cf(&family).map_err(Error::rocks("flushing the logs"))?;
-        db.scrubber.rewrite(db, &family, disk::FAMILY, Extent::All)?;
-        db.scrubber.wait_until_deleted(&logs)
+        let tables = db.scrubber.rewrite(db, &family, disk::FAMILY, Extent::All)?;
+        db.scrubber.wait_until_deleted(&(&tables | &logs))
     }
 
     /// The bytes of the database's tables, and so the most free space that [`LogEngine::scrub`] needs.

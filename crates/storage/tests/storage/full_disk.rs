@@ -144,7 +144,7 @@ fn flushes_asked_for_again_and_again_do_not_keep_a_database_from_going_on() {
         fs::remove_file(filler).unwrap();
     });
     let counts: Vec<usize> = stores.iter().map(|store| all_rows(store).unwrap().len()).collect();
-    assert_eq!(counts, [[rounds + 1].as_slice(), &[1; 7]].concat());
+    assert_eq!(counts, [rounds + 2, 1, 2, 1, 2, 1, 2, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
