@@ -4,7 +4,6 @@ use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
 use roomkeeper_room::{Refusal, RowsError, TargetError, UploadError};
 use roomkeeper_types::{Action, AppName, FileId, LifeId, NodeId, Offset, RoomName};
 
-use crate::fanout::Full;
 use crate::host::SubmitError;
 
 /// The error for a command that the room's state machine refused.
@@ -203,7 +202,7 @@ pub(crate) fn beyond(from: Offset, next: Offset) -> Error {
 }
 
 /// The room takes no further member for now.
-pub(crate) fn room_full(full: &Full) -> Error {
+pub(crate) fn room_full(full: &impl std::fmt::Display) -> Error {
     Error::new(ErrorCode::RateLimited, format!("{full}; try again when a member has left"))
 }
 

@@ -2,4 +2,3 @@
 
 pub(crate) mod restoring;
 pub(crate) mod space;
-mod uploads;

@@ -21,6 +21,7 @@ pub(crate) mod relays;
 pub(crate) mod replicas;
 pub(crate) mod streams;
 mod survival;
+mod upload_space;
 mod usage;
 
 use std::sync::{Arc, OnceLock, Weak};

@@ -3,7 +3,7 @@
 use roomkeeper_planner::Disk;
 use roomkeeper_types::{NodeId, ShardId};
 
-use super::space::{DiskUsage, reserve_of};
+use crate::disk::space::{DiskUsage, reserve_of};
 use crate::node::Node;
 
 /// Scrubs and snapshots copy a node's rows, so uploads leave as much above the disk's reserve as the node stores, within these bounds.
