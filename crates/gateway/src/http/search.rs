@@ -57,6 +57,8 @@ pub(crate) async fn index_announced(
     let (lives, []) = bytes.as_chunks::<{ LifeId::LEN }>() else {
         return Err(Error::bad_request("expected lives of 16 bytes each").into());
     };
-    edge.rooms.index_announced(&lives.iter().copied().map(LifeId::from_bytes).collect::<Vec<_>>())?;
+    edge.rooms
+        .searches()
+        .index_announced(&lives.iter().copied().map(LifeId::from_bytes).collect::<Vec<_>>())?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_relay::Destination;
+use roomkeeper_relay::{Destination, Peers};
 use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LifeId, ReplicaId};
 use tokio::time::Instant;
 
+use super::Searches;
 use super::indexer::{Indexer, REVIEW_EVERY};
-use crate::rooms::Rooms;
 
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(5);
 /// Most rooms of one request.
 const ROOMS_MAX: usize = 4_096;
 
 /// Never returns.
-pub(super) async fn announce_rooms(rooms: &Rooms, indexer: &Indexer) {
+pub(super) async fn announce_rooms(indexer: &Indexer, peers: &Peers) {
     loop {
         // A replica that lagged has ignored the rooms that it lacked, so all are repeated now and then.
         let mut told: HashMap<ReplicaId, HashSet<LifeId>> = HashMap::new();
@@ -26,15 +26,20 @@ pub(super) async fn announce_rooms(rooms: &Rooms, indexer: &Indexer) {
         while begun.elapsed() < REVIEW_EVERY {
             shared_tick(ANNOUNCE_EVERY).await;
             let lives = indexer.rooms();
-            if !lives.is_empty() && rooms.host.has_format_6() {
-                announce_new(rooms, &lives, &mut told).await;
+            if !lives.is_empty() && indexer.host.has_format_6() {
+                announce_new(indexer, peers, &lives, &mut told).await;
             }
         }
     }
 }
 
-async fn announce_new(rooms: &Rooms, lives: &[LifeId], told: &mut HashMap<ReplicaId, HashSet<LifeId>>) {
-    let map = rooms.host.map();
+async fn announce_new(
+    indexer: &Indexer,
+    peers: &Peers,
+    lives: &[LifeId],
+    told: &mut HashMap<ReplicaId, HashSet<LifeId>>,
+) {
+    let map = indexer.host.map();
     let deadline = Instant::now() + ANNOUNCE_EVERY;
     let mut requests = Vec::new();
     for of_shard in lives.chunk_by(|one, other| one.shard == other.shard) {
@@ -51,7 +56,7 @@ async fn announce_new(rooms: &Rooms, lives: &[LifeId], told: &mut HashMap<Replic
             }
             let to = Destination { node: node.node, url: &node.url };
             requests.push(async move {
-                let sent = rooms.peers.announce_searched(to, &new, deadline).await;
+                let sent = peers.announce_searched(to, &new, deadline).await;
                 (replica.replica, sent.map(|()| new))
             });
         }
@@ -64,16 +69,16 @@ async fn announce_new(rooms: &Rooms, lives: &[LifeId], told: &mut HashMap<Replic
     }
 }
 
-impl Rooms {
+impl Searches {
     /// Starts to store the filters of rooms that another replica has announced.
     ///
     /// # Errors
     /// `unavailable`: this node's replica has no rows yet.
     pub fn index_announced(&self, lives: &[LifeId]) -> Result<(), Error> {
         let not_ready = || Error::new(ErrorCode::Unavailable, "this node cannot build search filters yet");
-        let indexer = self.searches.indexer.get().ok_or_else(not_ready)?;
+        let indexer = self.indexer.get().ok_or_else(not_ready)?;
         for of_shard in lives.chunk_by(|one, other| one.shard == other.shard) {
-            self.host.local(of_shard[0].shard).and_then(|copy| copy.applied).ok_or_else(not_ready)?;
+            indexer.host.local(of_shard[0].shard).and_then(|copy| copy.applied).ok_or_else(not_ready)?;
             of_shard.iter().filter(|life| !indexer.has(**life)).for_each(|life| indexer.schedule(*life));
         }
         Ok(())

@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use lru::LruCache;
 use parking_lot::Mutex;
+use roomkeeper_cluster::Reads;
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_types::{LifeId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::announcer::announce_rooms;
+use super::SearchConfig;
+use super::cache::FilterCache;
 use super::span::Reader;
 use super::store::FilterStore;
 use super::update::{Update, UpdateError, Updated};
-use crate::rooms::Rooms;
+use crate::host::Host;
 
 pub(super) const REVIEW_EVERY: Duration = Duration::from_secs(600);
 /// Lets the replicas replay their logs first.
@@ -30,6 +32,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The rooms whose filters this node stores.
 pub(super) struct Indexer {
     pub(super) store: FilterStore,
+    pub(super) host: Arc<dyn Host>,
+    cache: Arc<FilterCache>,
     rooms: Mutex<BTreeSet<LifeId>>,
     /// Those that wait for an update, each once.
     due: Mutex<LruCache<LifeId, ()>>,
@@ -37,9 +41,11 @@ pub(super) struct Indexer {
 }
 
 impl Indexer {
-    pub(super) fn new(store: FilterStore) -> Self {
+    pub(super) fn new(store: FilterStore, host: Arc<dyn Host>, cache: Arc<FilterCache>) -> Self {
         Self {
             store,
+            host,
+            cache,
             rooms: Mutex::default(),
             due: Mutex::new(LruCache::unbounded()),
             has_due: Notify::new(),
@@ -65,19 +71,19 @@ impl Indexer {
     }
 
     /// Never returns.
-    pub(super) async fn run(self: &Arc<Self>, rooms: &Arc<Rooms>) {
-        tokio::join!(self.review(rooms), self.update_due(rooms), announce_rooms(rooms, self));
+    pub(super) async fn run(self: &Arc<Self>, reads: &Reads, config: &Mutex<SearchConfig>) {
+        tokio::join!(self.review(reads, config), self.update_due(reads));
     }
 
-    async fn review(self: &Arc<Self>, rooms: &Rooms) {
+    async fn review(self: &Arc<Self>, reads: &Reads, config: &Mutex<SearchConfig>) {
         let mut pause = FIRST_REVIEW_AFTER;
         loop {
-            let scrub_interval = rooms.searches.config.lock().scrub_interval;
+            let scrub_interval = config.lock().scrub_interval;
             sleep(pause.min(scrub_interval / 2)).await;
             pause = REVIEW_EVERY;
             let indexer = self.clone();
             let list = move || indexer.store.rooms().map_err(|error| RowsError::Io(error.into()));
-            match rooms.reads.wait(list).await {
+            match reads.wait(list).await {
                 Ok(stored) => stored.into_iter().chain(self.rooms()).for_each(|life| self.schedule(life)),
                 Err(error) => {
                     tracing::warn!(%error, "cannot list the search filters, which may keep traces of removed text")
@@ -86,7 +92,7 @@ impl Indexer {
         }
     }
 
-    async fn update_due(self: &Arc<Self>, rooms: &Arc<Rooms>) {
+    async fn update_due(self: &Arc<Self>, reads: &Reads) {
         let mut warned: Option<Instant> = None;
         loop {
             let next = self.due.lock().pop_lru();
@@ -96,10 +102,8 @@ impl Indexer {
             };
             let begun = Instant::now();
             let indexer = self.clone();
-            let node = rooms.clone();
-            let update =
-                move || indexer.update_or_remove(&node, life).map_err(|error| RowsError::Io(error.into()));
-            if let Err(error) = rooms.reads.wait(update).await
+            let update = move || indexer.update_or_remove(life).map_err(|error| RowsError::Io(error.into()));
+            if let Err(error) = reads.wait(update).await
                 && warned.is_none_or(|at| at.elapsed() >= REVIEW_EVERY)
             {
                 warned = Some(begun);
@@ -110,8 +114,8 @@ impl Indexer {
     }
 
     /// Files that cannot be updated are deleted, because they may have traces of removed text.
-    fn update_or_remove(&self, rooms: &Rooms, life: LifeId) -> Result<(), UpdateError> {
-        let updated = self.update(rooms, life);
+    fn update_or_remove(&self, life: LifeId) -> Result<(), UpdateError> {
+        let updated = self.update(life);
         match updated {
             Ok(Updated::Done) => {}
             Ok(Updated::Unfinished) => self.schedule(life),
@@ -123,30 +127,34 @@ impl Indexer {
         updated.map(drop)
     }
 
-    fn update(&self, rooms: &Rooms, life: LifeId) -> Result<Updated, UpdateError> {
+    fn update(&self, life: LifeId) -> Result<Updated, UpdateError> {
         // After a rollback, the previous release would never clean the files.
-        if !rooms.host.has_format_6() {
+        if !self.host.has_format_6() {
             return Ok(Updated::Obsolete);
         }
-        let copy = rooms.host.local(life.shard).and_then(|copy| Some((copy.applied?.epoch, copy.view)));
+        let copy = self.host.local(life.shard).and_then(|copy| Some((copy.applied?.epoch, copy.view)));
         let Some((epoch, rows)) = copy else {
-            return Ok(if expects_replica(rooms, life.shard) { Updated::Done } else { Updated::Obsolete });
+            return Ok(if expects_replica(self.host.as_ref(), life.shard) {
+                Updated::Done
+            } else {
+                Updated::Obsolete
+            });
         };
         let Some(room) = read::life(&rows, life)? else { return Ok(Updated::Obsolete) };
         let update = Update {
             store: &self.store,
-            cache: &rooms.searches.cache,
+            cache: &self.cache,
             reader: Reader { rows: &rows, room: &room },
             epoch,
-            has_space: !rooms.host.is_disk_full(),
+            has_space: !self.host.is_disk_full(),
         };
         update.run()
     }
 }
 
 /// Whether this node should have a replica of the shard. After a start, it may not be open yet.
-fn expects_replica(rooms: &Rooms, shard: ShardId) -> bool {
-    let map = rooms.host.map();
+fn expects_replica(host: &dyn Host, shard: ShardId) -> bool {
+    let map = host.map();
     let entry = map.shards.iter().find(|entry| entry.shard == shard);
     entry.is_some_and(|entry| entry.replicas.iter().any(|it| it.node == map.node && !it.quarantined))
 }

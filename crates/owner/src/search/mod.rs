@@ -33,14 +33,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
+use roomkeeper_cluster::Reads;
+use roomkeeper_relay::Peers;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, ShardId, Via};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::fanout::Hub;
+use crate::host::Host;
 use crate::metrics::Limited;
-use crate::rooms::Rooms;
+use announcer::announce_rooms;
 use bookmarks::Bookmarks;
 use cache::FilterCache;
 use indexer::Indexer;
@@ -128,18 +131,18 @@ impl Searches {
             }
         }
     }
-}
 
-impl Rooms {
-    /// Keeps the filters of searched rooms in this folder, until the node stops.
-    ///
-    /// # Panics
-    /// If it is called twice.
-    pub fn store_search_filters(self: &Arc<Self>, folder: PathBuf) {
-        let indexer = Arc::new(Indexer::new(FilterStore { folder }));
-        assert!(self.searches.indexer.set(indexer.clone()).is_ok(), "search filters have one folder");
-        let rooms = self.clone();
-        tokio::spawn(async move { rooms.stop().run_until_cancelled(indexer.run(&rooms)).await });
+    /// Keeps the filters of searched rooms in this folder. Never returns.
+    pub(crate) async fn store_filters(
+        &self,
+        folder: PathBuf,
+        host: Arc<dyn Host>,
+        reads: &Reads,
+        peers: &Peers,
+    ) {
+        let indexer = Arc::new(Indexer::new(FilterStore { folder }, host, self.cache.clone()));
+        assert!(self.indexer.set(indexer.clone()).is_ok(), "search filters have one folder");
+        tokio::join!(indexer.run(reads, &self.config), announce_rooms(&indexer, peers));
     }
 }
 
