@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use rocksdb::{IteratorMode, WaitForCompactOptions};
+use rocksdb::{ReadOptions, WaitForCompactOptions};
 use roomkeeper_rows::keys::{self, KeyRange, LIFE_END, MESSAGE_TABLE, PIECE_TABLE};
 use roomkeeper_rows::{Garbage, MemRows, Rows, RowsError, Write};
 use roomkeeper_types::{LifeId, Offset, ReplicaId, ShardId};
@@ -69,19 +69,25 @@ impl Node {
         scrub::live_tables(db, Some(family)).unwrap()
     }
 
-    fn numbers(&self, family: &str, read: impl Fn(&[u8], &[u8]) -> Option<u64>) -> BTreeSet<u64> {
+    /// What `read` makes of the RocksDB rows of a family.
+    fn stored<T: Ord>(&self, family: &str, read: impl Fn(&[u8], &[u8]) -> Option<T>) -> BTreeSet<T> {
         let db = &self.data.database().db;
-        let Some(family) = db.cf_handle(family) else { return BTreeSet::new() };
-        let rows = db.iterator_cf(&family, IteratorMode::Start).map(Result::unwrap);
-        rows.filter_map(|(key, value)| read(&key, &value)).collect()
+        let mut found = BTreeSet::new();
+        let Some(family) = db.cf_handle(family) else { return found };
+        let mut visit = |key: &[u8], value: &[u8]| {
+            found.extend(read(key, value));
+            Ok(ControlFlow::Continue(()))
+        };
+        crate::rocks::scan(db, &family, ReadOptions::default(), &[], None, &mut visit).unwrap();
+        found
     }
 
     /// Afterwards the heap and its ledger must have exactly the values that rows refer to.
     fn scrub(&self) {
         self.store.scrub(Extent::Ranges(Vec::new())).unwrap();
-        let live = self.numbers(ROWS, heap::read_reference);
-        assert_eq!(self.numbers(HEAP, |key, _| heap::last_number(key).ok()), live);
-        let listed = self.numbers(ROWS, |key, _| heap::last_number(key.strip_prefix(heap::LEDGER)?).ok());
+        let live = self.stored(ROWS, heap::read_reference);
+        assert_eq!(self.stored(HEAP, |key, _| heap::last_number(key).ok()), live);
+        let listed = self.stored(ROWS, |key, _| heap::last_number(key.strip_prefix(heap::LEDGER)?).ok());
         assert_eq!(listed, live);
     }
 
@@ -142,10 +148,7 @@ fn stored_bytes_stay() {
     let node = Node::open(dir.path());
     node.write_and_flush(&[upload(0, 0, 32 * KIB), upload(0, 1, 32 * KIB)]);
     node.write_and_flush(&[Write::Delete(piece(0, 0)), Write::DeleteRange(vec![3].into(), vec![4].into())]);
-    let database = node.data.database();
-    let stored = database.db.iterator_cf(&database.family(ROWS).unwrap(), IteratorMode::Start);
-    let stored: Vec<_> =
-        stored.map(Result::unwrap).map(|(key, value)| [&key[..], b"=", &value].concat()).collect();
+    let stored = node.stored(ROWS, |key, value| Some([key, b"=", value].concat()));
     let expected = [
         b"\0\xfe\0=\0\0\0\0\0\0\0\x04".to_vec(),
         [&b"\0\xfe\x01"[..], &piece(0, 1), b"\0\0\0\0\0\0\0\x03="].concat(),
@@ -153,7 +156,7 @@ fn stored_bytes_stay() {
         b"\0\xfe\x03\0\0\0\0\0\0\0\x02=\0\0\0\0\0\0\0\x04".to_vec(),
         [&piece(0, 1)[..], b"=\xff\0\0\0\0\0\0\0\x03"].concat(),
     ];
-    assert_eq!(stored, expected);
+    assert_eq!(stored, BTreeSet::from(expected));
 }
 
 #[test]
