@@ -4,6 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
+use chaos_tests::admission::of_trusting_node;
 use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::disk::DiskKind;
 use chaos_tests::probe::Http;
@@ -116,8 +117,10 @@ async fn doctor_names_each_broken_dependency_and_no_other() {
         r#"[{{ name = "corp", url = "{}", client_id = "chat", rules = [{{ rooms = "*", actions = "all" }}] }}]"#,
         provider.url
     );
+    let tokens = of_trusting_node();
     let mut settings = seaweed.settings().to_vec();
-    // Failed requests alone must reveal an outage of S3.
+    settings.extend(tokens.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    // The sweep must not be what reveals an outage of S3.
     settings.retain(|(name, _)| {
         !["ROOMKEEPER_FILES_SWEEP_EVERY", "ROOMKEEPER_FILES_KEEP_REMOVED"].contains(name)
     });
