@@ -311,7 +311,10 @@ fn overload(node: NodeId, report: &Report) -> Option<Finding> {
     // Likewise for two rounds of its checks, which delay neither the queue nor the commit.
     let checks = 2.0 * report.checks.values().map(|check| check.mean_ms).fold(0.0, f64::max);
     let in_log = publish.mean_ms.min(stages.queue.mean_ms + stages.commit.mean_ms);
-    (publish.count >= SLOW_COUNT && in_log.max(publish.mean_ms - checks) >= SLOW_PUBLISH_MS + distance).then(|| {
+    // A failed publish has waited for its retries, and has its own finding.
+    let has_failed = report.failures.iter().any(|failed| failed.command == "publish" && failed.age_s <= 60);
+    let unexplained = if has_failed { in_log } else { in_log.max(publish.mean_ms - checks) };
+    (publish.count >= SLOW_COUNT && unexplained >= SLOW_PUBLISH_MS + distance).then(|| {
         let [publish, queue, commit] = [publish, stages.queue, stages.commit].map(|it| duration_text(it.mean_ms));
         let text = format!(
             "{node} seems overloaded: its publishes took {publish} on average in the last minute (queue {queue}, commit {commit}), \

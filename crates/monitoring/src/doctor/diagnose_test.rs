@@ -231,3 +231,16 @@ fn disk_is_named_before_it_stops_uploads() {
     }
     cluster.assert_only(Topic::Files, &[2], "n2's disk is too full for uploads");
 }
+
+#[test]
+fn publishes_that_fail_slowly_are_no_overload() {
+    let mut cluster = Cluster::with_slow_publishes();
+    cluster.report(1).failures.push(FailedRequests {
+        command: "publish".to_owned(),
+        reason: "the room's check is unavailable".to_owned(),
+        count: 60,
+        age_s: 0,
+        is_ongoing: true,
+    });
+    cluster.assert_only(Topic::Requests, &[1], "check is unavailable");
+}
