@@ -370,8 +370,8 @@ async fn activity_counts_own_rooms_and_names_each_limited_client_once() {
     };
     let (activity, ()) = tokio::join!(nodes.exchange.activity(SECOND, String::new()), load);
     let counts = |tallies: &[Tally]| tallies.iter().map(|it| json!([it.name, it.count])).collect::<Value>();
-    assert_eq!(counts(&activity.rooms), json!([["b", 3], ["~ann:a", 2]]));
-    assert_eq!(counts(&activity.users), json!([["bob", 3], ["ann", 2]]));
+    assert_eq!(counts(&activity.rooms), json!([["~ann:a", 2], ["b", 3]]), "Ann has most of the bytes");
+    assert_eq!(counts(&activity.users), json!([["ann", 2], ["bob", 3]]));
     assert_eq!(counts(&activity.limited), json!([["ann", 3], ["bob", 2]]));
     assert_eq!(activity.limited[1].reason.as_deref(), Some("messages per second of one user: at most 3"));
     let listed = nodes.exchange.list().await.own_rooms;
