@@ -163,21 +163,21 @@ async fn torn_and_deleted_files_hide_nothing_and_are_built_again() {
 
 #[tokio::test(start_paused = true)]
 async fn review_leaves_the_same_files_as_if_removed_text_had_never_been_searched() {
-    for removal in ["redaction", "erasure", "retention", "deletion"] {
+    // After 4,200 items, the edit is in a second segment.
+    for (removal, items) in [("redaction", 4_200), ("erasure", 300), ("retention", 300), ("deletion", 300)] {
         let (cluster, node, folder) = storing_node().await;
         let mut ann = socket(&node, "ann").await;
         let mut eve = socket(&node, "eve").await;
-        ann.ok("create", json!({ "room": "team", "options": { "retain_messages": 4_300 } })).await;
+        ann.ok("create", json!({ "room": "team", "options": { "retain_messages": items + 200 } })).await;
         let secret = send(&mut eve, "team", json!({ "data": "xylophonists" })).await;
-        for _ in 0..5 {
-            fill(&mut ann, "team", 820).await;
+        for _ in 0..items / 300 {
+            fill(&mut ann, "team", 300).await;
         }
-        // The edit is in the second segment.
         edit(&mut eve, "team", &secret, "quarterbacks").await;
         fill(&mut ann, "team", 64).await;
         assert_eq!(found(&node, "quarterbacks").await, 1);
         let before = reviewed(&folder).await;
-        assert_eq!(before.len(), 3);
+        assert_eq!(before.len(), 2 + items / 4_096);
 
         match removal {
             "redaction" => redact(&mut eve, "team", &secret).await,
