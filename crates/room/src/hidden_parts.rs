@@ -1,20 +1,18 @@
 //! Removes the content of a stream's parts in short steps, from format 6 on.
 //!
 //! The command that redacts a stream rewrites only its newest parts. The others are **hidden**: their rows still have content, but
-//! [reads](mask) and exports show them as they will be stored. A due makes the shard's owner sweep them, one step at a time. Both are
+//! reads (`mask.rs`) and exports show them as they will be stored. A due makes the shard's owner sweep them, one step at a time. Both are
 //! rows, so the work continues after a failover or a restore. The [parts of trimmed streams](crate::trimmed_parts) go the same way.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-
-use roomkeeper_types::{LifeId, MessageId, Timestamp};
+use roomkeeper_types::{MessageId, Timestamp};
 
 use crate::garbage::single;
+use crate::mask::stream_of;
 use crate::message_log::keys as log_keys;
 use crate::open::OpenRoom;
 use crate::orphans::Page;
 use crate::overlay::Run;
-use crate::row::{HiddenParts, RelationCounts, Removal};
+use crate::row::{HiddenParts, Removal};
 use crate::scan::{Order, collect};
 use crate::{Due, DueKind, Item, Rows, RowsError, Table, keys};
 
@@ -131,39 +129,6 @@ impl OpenRoom {
         }
         Ok(())
     }
-}
-
-/// The stream of a part that has content.
-fn stream_of(item: &Item) -> Option<MessageId> {
-    item.payload.attributes().filter(|it| it.is_part() && !it.is_redacted)?.reference
-}
-
-/// Removes the content of the hidden parts among some stored items, and returns whether a redaction has hidden any. Reads one row for
-/// each stream, from the view that the items come from.
-///
-/// Pages and searches do not need this, because they reach parts only through a message that is neither redacted nor trimmed.
-pub(crate) fn mask<'i, R: Rows>(
-    rows: &R,
-    life: LifeId,
-    items: impl IntoIterator<Item = &'i mut Item>,
-) -> Result<bool, RowsError> {
-    let mut streams: BTreeMap<MessageId, RelationCounts> = BTreeMap::new();
-    let mut has_redacted = false;
-    for item in items {
-        let Some(stream) = stream_of(item) else { continue };
-        let counts = match streams.entry(stream) {
-            Entry::Occupied(known) => *known.get(),
-            Entry::Vacant(entry) => {
-                let key = keys::relation_counts(life, stream);
-                *entry.insert(RelationCounts::decode(&key, rows.get(&key)?)?)
-            }
-        };
-        if let Some(cause) = counts.removal_of(item.offset) {
-            item.payload = item.payload.without_content(true);
-            has_redacted |= cause == Removal::Redaction;
-        }
-    }
-    Ok(has_redacted)
 }
 
 /// Finds the next stream with hidden parts, beginning at the key `from`. A search begins at the empty key.

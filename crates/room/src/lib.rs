@@ -22,6 +22,7 @@ mod app_fences;
 pub mod hash;
 mod item;
 pub mod keys;
+mod mask;
 pub mod message_log;
 mod reaction_keys;
 pub mod row;

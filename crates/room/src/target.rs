@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, UserId, Via};
 
-use crate::hidden_parts::mask;
+use crate::mask::mask;
 use crate::message_log::{IdState, MessageLog};
 use crate::read::room_row;
 use crate::row::decode_edits;

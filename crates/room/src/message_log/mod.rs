@@ -28,7 +28,7 @@ pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
 
 use crate::hash::Digest;
-use crate::hidden_parts::mask;
+use crate::mask::mask;
 use crate::row::RoomRow;
 use crate::scan::{Budget, Order, scan_while};
 use crate::write_buffer::WriteBuffer;

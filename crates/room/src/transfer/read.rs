@@ -7,9 +7,9 @@ use roomkeeper_types::{Ancestor, ConsumerId, GrantStart, LifeId, Offset, Origin,
 
 use super::{FileRecords, Header, Record};
 use crate::hash::Digest;
-use crate::hidden_parts::mask;
 use crate::keys::{self, LIFE_END};
 use crate::lineage::LineageRow;
+use crate::mask::mask;
 use crate::message_log::{IdState, KnownId, MessageLog, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{
@@ -182,7 +182,7 @@ impl Records {
         Ok(Some(records))
     }
 
-    /// Exports [hidden parts](crate::hidden_parts) and their ids as they will be stored.
+    /// Exports hidden parts and their ids as they will be stored.
     fn mask_hidden_parts<R: Rows>(&mut self, rows: &R, records: &mut [Record]) -> Result<(), RowsError> {
         let items = records
             .iter_mut()

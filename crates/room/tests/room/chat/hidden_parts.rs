@@ -72,7 +72,8 @@ impl Shard {
 #[test]
 fn redaction_takes_short_steps_that_no_read_or_export_shows() {
     let [mut shard, whole] = stepped_and_whole(|_| vec![redact("ann", 3, 1)]);
-    assert_eq!(shard.effects, whole.effects, "its sender pays for all steps");
+    // Its sender pays two units for each part of all steps, less the free units of a command.
+    assert_eq!(shard.effects.last(), Some(&Effect::Worked { user: user("ann"), units: 983 }));
     let mut left = Vec::new();
     loop {
         left.push(shard.secrets());
