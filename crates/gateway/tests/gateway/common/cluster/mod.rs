@@ -392,7 +392,7 @@ impl Cluster {
         assert!(matches!(self.apply(shard, Command::Create(create)), Outcome::Created { .. }));
     }
 
-    /// Erases a user from a room, in one step.
+    /// Erases a user from a room.
     pub(crate) fn erase(&self, room: &str, user: &str) {
         let shard = self.shard_of(room);
         let info = read::room(&self.shard(shard).state.lock().rows, &room.parse().unwrap()).unwrap().unwrap();
@@ -406,7 +406,11 @@ impl Cluster {
             seed: MessageId::generate(),
             is_last: true,
         };
-        assert!(matches!(self.apply(shard, Command::Erase(erase)), Outcome::Erased { .. }));
+        let mut outcome = self.apply(shard, Command::Erase(erase));
+        while let Outcome::PartlyErased { rest, .. } = outcome {
+            outcome = self.apply(shard, Command::Erase(*rest));
+        }
+        assert!(matches!(outcome, Outcome::Erased { .. }));
     }
 
     /// Carries out what is due, as the owner does from time to time.
