@@ -131,16 +131,14 @@ impl RestoreArgs {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             let pauses = self.drill || config.outbound.pause_after_restore;
             let is_paused = pauses && repository.has_receivers(&manifest).await?;
-            let about_files = restore_warnings(&repository, &manifest, config).await?;
             Ok::<_, Error>((
                 id,
                 manifest,
                 is_paused,
-                about_files,
                 node.begin_restore(peers, format!("{id} {place}\n")).await?,
             ))
         };
-        let (id, manifest, is_paused, about_files, dir) =
+        let (id, manifest, is_paused, dir) =
             stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
         tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
         let bar = Bar::default();
@@ -160,6 +158,11 @@ impl RestoreArgs {
             tracing::warn!(%error, "commands on this machine may sign with a retired token key");
         }
         tracing::info!(backup = %id, "restored");
+        // The cluster is restored, so a failure here must not fail the command.
+        let about_files = stop.run_until_cancelled(restore_warnings(&repository, &manifest, config)).await;
+        let about_files = about_files.unwrap_or(Err(Error::Interrupted)).unwrap_or_else(|error| {
+            vec![format!("cannot tell whether the backup names files in S3: {error}")]
+        });
         let general = [UNDONE].into_iter().chain(is_paused.then_some(pause::NOTICE));
         let warnings: Vec<String> = general.map(str::to_owned).chain(about_files).collect();
         for warning in &warnings {
