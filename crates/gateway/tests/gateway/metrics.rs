@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
 /// Every metric of docs/reference/metrics.md, with its type.
-const DOCUMENTED: [(&str, &str); 24] = [
+const DOCUMENTED: [(&str, &str); 25] = [
     ("app_calls_total", "counter"),
     ("app_events_total", "counter"),
     ("app_run_duration_seconds", "histogram"),
@@ -20,6 +20,7 @@ const DOCUMENTED: [(&str, &str); 24] = [
     ("commands_total", "counter"),
     ("connections", "gauge"),
     ("connections_max", "gauge"),
+    ("failed_requests_total", "counter"),
     ("feeds", "gauge"),
     ("files_transferred_bytes_total", "counter"),
     ("limited_total", "counter"),
