@@ -191,6 +191,33 @@ pub(crate) async fn word_refusal(answer: Response) -> Response {
     worded
 }
 
+/// A client that leaves after waiting this long has given up.
+const ABANDONED_AFTER: Duration = Duration::from_secs(20);
+
+/// Counts a request as failed if its client gives up, which drops the request's future.
+struct Pending<'e> {
+    edge: &'e Edge,
+    asked: Asked,
+    /// `None`: the client does not wait for this node.
+    since: Option<Instant>,
+}
+
+impl Pending<'_> {
+    fn finish(&mut self) {
+        self.since = None;
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if let Some(waited) = self.since.map(|since| since.elapsed()).filter(|it| *it >= ABANDONED_AFTER) {
+            let error = Error::new(ErrorCode::Timeout, "the client gave up waiting for the response");
+            self.edge.rooms.metrics().answered(self.asked, Some(&error));
+            self.edge.rooms.metrics().failures.note(self.asked, &error, waited);
+        }
+    }
+}
+
 /// Counts requests, and limits those that are commands.
 async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
@@ -207,10 +234,13 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
     }
     let is_command = !matches!(asked, Asked::Connect | Asked::SignIn);
     let admitted = if is_command { admit(&edge, &parts, taken) } else { Ok(()) };
+    // A request with a body may be slow through its client's fault.
+    let mut pending = Pending { edge: &edge, asked, since: parts.method.is_safe().then_some(taken) };
     let response = match admitted {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => refused(&error),
     };
+    pending.finish();
     match (response.extensions().get::<Error>(), response.status()) {
         (Some(error), status) => {
             edge.rooms.metrics().answered(asked, Some(error));

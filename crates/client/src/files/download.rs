@@ -14,6 +14,9 @@ use crate::dial::origin;
 use crate::rest::{Purpose, at, late, unreachable, unreadable};
 use crate::{Client, Error};
 
+/// Periods of silence before a response, while its node is alive. The bound ends a connection that alone has died.
+const SILENCES_MAX: usize = 10;
+
 /// A [download](Client::download) and its position.
 #[derive(Debug)]
 #[must_use = "it reads nothing until you ask for a chunk"]
@@ -137,9 +140,7 @@ impl Answer {
             let url = at(&node, path, &[("download", "1".to_owned())]);
             let request = client.http.get(url.clone());
             let request = if start > 0 { request.header(RANGE, format!("bytes={start}-")) } else { request };
-            // The node answers once it has the first piece, which may wait for a slow line to S3.
-            let patience = silence_max(client);
-            let response = client.respond(&url, request, async { sleep(patience).await }).await?;
+            let response = client.respond(&url, request, wait_while_alive(client, &node)).await?;
             let is_range = response.status() == StatusCode::PARTIAL_CONTENT;
             let range = header(&response, "content-range");
             if is_range && !range.is_some_and(|range| range.starts_with(&format!("bytes {start}-"))) {
@@ -161,6 +162,18 @@ impl Answer {
             if repeated < chunk.len() {
                 return Ok(Some(chunk.slice(repeated..)));
             }
+        }
+    }
+}
+
+/// Resolves when a download's request should be given up. A node answers once it has the first piece, which may wait for a slow line
+/// to S3, and a new request would start that wait again.
+async fn wait_while_alive(client: &Client, node: &Url) {
+    let probe = at(node, "/healthz", &[]);
+    for _ in 0..SILENCES_MAX {
+        sleep(silence_max(client)).await;
+        if client.get(&probe).await.is_err() {
+            return;
         }
     }
 }

@@ -438,7 +438,7 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
         }
         JobKind::FileSweep => (
             "The sweep of removed files",
-            "Check files.place, and that the credentials may list, write and delete there. Until then, removed files stay in S3.",
+            "Remove the cause. If S3 refuses, check that the credentials may list, write and delete in files.place. Until then, removed files stay in S3.",
         ),
         JobKind::Provider => (
             "The identity provider",
@@ -461,7 +461,7 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
         [subject, &job.name].join(" ").trim_end(),
         list(&nodes),
         seconds(job.failing_for_s),
-        job.error.as_ref()?,
+        job.error.as_ref()?.trim_end_matches(['.', ':', ' ']),
         job.success_age_s.map(|age| format!(" It last succeeded {} ago.", seconds(age))).unwrap_or_default(),
     );
     Some(Finding::problem(Topic::Job, &nodes, text, advice))
