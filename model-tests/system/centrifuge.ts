@@ -136,10 +136,16 @@ export async function readCentrifugeHistory({ url, room, credential, from }: Sou
   const client = new CentrifugeClient(url, reader);
   if (!(await client.require("connect", { token: tokenOf(credential) }))) return;
   let since = from === "beginning" ? undefined : { offset: from - 1 };
+  let limit = 1000;
   for (;;) {
-    const page = await client.require<History>("history", { channel: room, limit: 1000, since });
-    if (!page) return;
-    const { publications = [], epoch, offset = 0 } = page;
+    const page = await client.call<History>("history", { channel: room, limit, since });
+    // A node gives each call 4 s, which is too short for a long page on a busy machine.
+    if (page.error === "timeout" && limit > 1) {
+      limit = Math.ceil(limit / 4);
+      continue;
+    }
+    if (page.error !== undefined) return reader.finish(page.error);
+    const { publications = [], epoch, offset = 0 } = page.result;
     if (!epoch) return reader.finish("not_found");
     if (!reader.start) reader.begin(0, epoch);
     reader.add(publications);
