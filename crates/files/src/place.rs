@@ -62,10 +62,17 @@ impl PlaceKeeper {
 
     /// Gives rooms the place that applies now. Returns false if it cannot be opened.
     fn open(&self) -> bool {
-        let opened = self.current_store().inspect_err(|error| self.job.fail(error));
-        let is_open = opened.is_ok();
-        self.rooms.use_file_store(opened.unwrap_or_default());
-        is_open
+        match self.current_store() {
+            Ok(store) => {
+                self.rooms.use_file_store(store);
+                true
+            }
+            Err(error) => {
+                self.job.fail(error);
+                self.rooms.lose_file_store();
+                false
+            }
+        }
     }
 
     fn current_store(&self) -> Result<Option<FileStore>, String> {

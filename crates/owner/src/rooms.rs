@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
@@ -69,6 +70,7 @@ pub struct Rooms {
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
     file_store: ArcSwapOption<FileStore>,
+    lacks_file_store: AtomicBool,
 }
 
 impl Rooms {
@@ -124,12 +126,24 @@ impl Rooms {
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
             file_store: ArcSwapOption::empty(),
+            lacks_file_store: AtomicBool::new(false),
         })
     }
 
     /// Sets the place of files in S3. `None`: new files are embedded.
     pub fn use_file_store(&self, store: impl Into<Option<FileStore>>) {
         self.file_store.store(store.into().map(Arc::new));
+        self.lacks_file_store.store(false, Ordering::Release);
+    }
+
+    /// Refuses new uploads until [`Rooms::use_file_store`], because this node cannot open the cluster's place.
+    pub fn lose_file_store(&self) {
+        self.lacks_file_store.store(true, Ordering::Release);
+        self.file_store.store(None);
+    }
+
+    pub(crate) fn lacks_file_store(&self) -> bool {
+        self.lacks_file_store.load(Ordering::Acquire)
     }
 
     /// The place of files in S3, if this node has opened one.

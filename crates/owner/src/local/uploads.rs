@@ -82,6 +82,9 @@ impl LocalRoom {
         // A repeated creation stores nothing, so no limit may refuse it.
         let reservation = if self.find_upload(target).await?.is_some() {
             Reservation::default()
+        } else if self.rooms.lacks_file_store() {
+            let text = "the room's owner cannot open the storage of files; try again";
+            return Err(Error::new(ErrorCode::Unavailable, text));
         } else if size > limits.file_bytes {
             return Err(errors::upload(UploadError::TooLarge { max: limits.file_bytes }));
         } else {

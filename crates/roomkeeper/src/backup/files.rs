@@ -24,7 +24,9 @@ pub(super) enum Verdict {
     Lost(String),
     /// The backup records no place, and none was given.
     NoPlace(String),
-    /// This machine cannot read the recorded place.
+    /// This machine has no credentials for the recorded place.
+    Unopened(String),
+    /// The recorded place refuses them, or does not answer.
     Unreadable(String),
 }
 
@@ -54,7 +56,9 @@ impl FilesArgs {
             return Ok(Verdict::NoFiles);
         }
         let named = format!("It names {} in S3", print::count(count, "file"));
-        let checked = match self.open(repository, manifest, credentials).await {
+        let opened = self.open(repository, manifest, credentials).await;
+        let is_open = opened.is_ok();
+        let checked = match opened {
             Ok(Some(store)) => repository.check_files(manifest, Some(&store)).await,
             Ok(None) => {
                 return Ok(Verdict::NoPlace(format!("{named}: add --files-place to check their objects.")));
@@ -65,7 +69,8 @@ impl FilesArgs {
             Ok(None) => Ok(Verdict::Complete(format!("{named}, and no object is missing."))),
             Ok(Some(loss)) => Ok(Verdict::Lost(format!("{named}, and {loss}."))),
             Err(Error::File(error)) if self.files_place.is_none() => {
-                Ok(Verdict::Unreadable(format!("{named}, whose objects are NOT verified: {error}.")))
+                let line = format!("{named}, whose objects are NOT verified: {error}.");
+                Ok(if is_open { Verdict::Unreadable(line) } else { Verdict::Unopened(line) })
             }
             Err(error) => Err(error),
         }

@@ -189,7 +189,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
 /// Tells the cluster of a new backup, if it counts as verified. Returns the exit code.
 async fn report(source: &Remote, manifest: &Manifest, verdict: Verdict) -> u8 {
     match &verdict {
-        Verdict::Lost(line) | Verdict::Unreadable(line) => {
+        Verdict::Lost(line) | Verdict::Unopened(line) | Verdict::Unreadable(line) => {
             eprintln!("warning: `roomkeeper status` will not count this backup. {line}");
         }
         Verdict::NoFiles | Verdict::Complete(_) | Verdict::NoPlace(_) => {
@@ -307,7 +307,7 @@ async fn verify(
         ids = listed.iter().map(|listed| Some(listed.id)).collect();
     }
     let mut code = FINE;
-    let mut has_lost_files = false;
+    let mut has_failed_files = false;
     for id in ids {
         let (id, verified) = match repository.choose(id).await {
             Ok((id, manifest)) => {
@@ -321,12 +321,13 @@ async fn verify(
             Ok(manifest) => {
                 println!("{name} is intact: {} of data.", HumanBytes(manifest.bytes()));
                 let verdict = files.check(repository, &manifest, credentials).await?;
-                has_lost_files |= matches!(verdict, Verdict::Lost(_));
+                has_failed_files |= matches!(verdict, Verdict::Lost(_) | Verdict::Unreadable(_));
                 match verdict {
                     Verdict::NoFiles => {}
                     Verdict::Complete(line)
                     | Verdict::Lost(line)
                     | Verdict::NoPlace(line)
+                    | Verdict::Unopened(line)
                     | Verdict::Unreadable(line) => println!("{line}"),
                 }
             }
@@ -340,5 +341,5 @@ async fn verify(
     if code == NO {
         println!("Other backups may share the damage. The next one that is created will not.");
     }
-    Ok(if has_lost_files { NO } else { code })
+    Ok(if has_failed_files { NO } else { code })
 }

@@ -330,3 +330,13 @@ async fn node_without_the_place_of_a_file_says_so() {
     other.rooms.use_file_store(FileStore::in_memory());
     assert_refused(&User::named(&other.url, "ann").download(&id).await, 500, "internal");
 }
+
+#[tokio::test(start_paused = true)]
+async fn owner_that_cannot_open_the_place_embeds_no_upload() {
+    let (_cluster, node) = one_node().await;
+    let ann = User::named(&node.url, "ann");
+    node.rooms.lose_file_store();
+    assert_refused(&ann.create(&uuid(), 1).await, 503, "unavailable");
+    node.rooms.use_file_store(FileStore::in_memory());
+    ann.upload("x").await;
+}
