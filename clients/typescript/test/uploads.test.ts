@@ -152,11 +152,19 @@ describe("storage", () => {
       const { content } = (value ?? {}) as { content?: Blob };
       return [key, content ? { ...(value as object), content: new Blob([await content.text()]) } : value];
     };
-    const write = async (entries: readonly Entry[]) => storage.write(await Promise.all(entries.map(copy)));
+    let copying: Promise<Entry[]> | undefined;
+    const write = async (entries: readonly Entry[]) => {
+      copying = Promise.all(entries.map(copy));
+      await storage.write(await copying);
+    };
     blobWriters.add(write);
     const { client, room } = await page({ storage: { ...storage, write }, connect: false });
     room.send("draft", { files: [await openAsBlob(path)] });
-    await until(async () => (await fileKeys()).length > 0);
+    await until(async () => {
+      // Reading the file takes real time. If the clock ran meanwhile, the disk would seem to hang.
+      await copying;
+      return (await fileKeys()).length > 0;
+    });
     writeFileSync(path, "the second");
     client.connect();
     await settled(client.outbox.drained());
