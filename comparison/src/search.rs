@@ -118,12 +118,14 @@ pub(crate) async fn measure(
     for index in 0..run.pids.len() {
         servers.restart(index)?;
     }
-    cluster.settle(servers).await?;
     // This prefix has no rooms, so the search waits for every owner, and loads no filter.
     let is_served = async || {
         let request = Request::new(cluster.address(), "POST", "/v1/search?user=reader");
         request.body("application/json", br#"{"q": "any", "prefix": "unused"}"#).json().await
     };
+    // Until then the map may name the former owners, and hide a hand-over that would fail the timed search.
+    servers.wait_until(&is_served).await?;
+    cluster.settle(servers).await?;
     servers.wait_until(is_served).await?;
     figures.insert(Figure::RestartedAbsentMillis, first_page(cluster, ABSENT).await?.millis);
     Ok(figures)
