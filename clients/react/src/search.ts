@@ -19,6 +19,9 @@ const IDLE: SearchSnapshot<never> = { status: "idle", hits: [], hasMore: false }
 
 /** The server's limit. */
 const QUERY_BYTES_MAX = 256;
+/** The server folds these to ASCII signs that start neither an exclusion nor a phrase. */
+const DASH_OR_APOSTROPHE = /(?!-)\p{Dash}|[‘-‛‹›′´\u02b9\u02bb-\u02bf\u0384\u05f3\u1fbd\u1fbf\u1ffd\ua78c]/gu;
+const QUOTE = /(?!')[\p{Quotation_Mark}″\u05f4]/gu;
 const TERM = /-?"[^"]*"?|\S+/g;
 /** An exclusion, or at most one letter. One ideograph or emoji is a word. */
 const VAGUE = /^-[^-]|^"?\s*(\p{ASCII}|(?![\p{sc=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}])[\p{L}\p{N}])?\s*"?$/u;
@@ -27,7 +30,8 @@ const TWO_LETTERS = /[\p{L}\p{N}].*[\p{L}\p{N}]/su;
 /** The start of `typed` that the server accepts, or nothing while it has no word to look for. */
 function toQuery(typed: string, needsWord: boolean): string {
   const fitting = typed.slice(0, new TextEncoder().encodeInto(typed, new Uint8Array(QUERY_BYTES_MAX)).read);
-  const hasWord = TWO_LETTERS.test(fitting) || fitting.match(TERM)?.some((term) => !VAGUE.test(term));
+  const plain = fitting.replace(DASH_OR_APOSTROPHE, "'").replace(QUOTE, '"');
+  const hasWord = TWO_LETTERS.test(plain) || plain.match(TERM)?.some((term) => !VAGUE.test(term));
   return needsWord && !hasWord ? "" : fitting.trim();
 }
 

@@ -50,6 +50,8 @@ test("a search starts when typing pauses, and never shows the answer to an earli
 
 test.each([
   ["l", ""],
+  ["— ´ «a", ""],
+  ["−5", "−5"],
   ['"é" -', ""],
   ["-Wall ", "-Wall"],
   ['key "a": -n', 'key "a": -n'],

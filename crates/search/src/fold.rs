@@ -6,13 +6,15 @@ use std::sync::LazyLock;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use icu_properties::CodePointSetData;
-use icu_properties::props::{DefaultIgnorableCodePoint, Script};
+use icu_properties::props::{Dash, DefaultIgnorableCodePoint, QuotationMark, Script};
 use unicase::UniCase;
 
 use crate::script::{is_mark, script};
 
 /// Stretches an Arabic word.
 const TATWEEL: char = '\u{640}';
+/// Marks a Hebrew abbreviation. People type a double quote instead.
+const GERSHAYIM: char = '\u{5f4}';
 
 /// The letters and digits that Unicode's collation equates with others, although they do not decompose. Sorted.
 static LETTERS: LazyLock<Vec<(char, &str)>> = LazyLock::new(|| {
@@ -44,14 +46,29 @@ pub(crate) fn fold_into(text: &str, folded: &mut String) {
         folded[start..].make_ascii_lowercase();
         return;
     }
-    // Normalising would fuse separate Korean letters with their neighbours into syllables.
     let mut start = 0;
-    for (at, letter) in text.match_indices(is_separate_jamo) {
+    for (at, c) in text.char_indices().filter(|(_, c)| is_separate_jamo(*c) || fold_sign(*c).is_some()) {
         fold_unicode(&text[start..at], folded);
-        fold_unicode(letter, folded);
-        start = at + letter.len();
+        start = at + c.len_utf8();
+        match fold_sign(c) {
+            Some(sign) => folded.push(sign),
+            // Normalising would fuse separate Korean letters with their neighbours into syllables.
+            None => fold_unicode(&text[at..start], folded),
+        }
     }
     fold_unicode(&text[start..], folded);
+}
+
+/// Folds the signs that must not be decomposed.
+fn fold_sign(c: char) -> Option<char> {
+    match c {
+        // People type these as apostrophes. They would become a space and an accent.
+        '´' | '\u{384}' | '\u{1fbd}' | '\u{1fbf}' | '\u{1ffd}' => Some('\''),
+        '″' => Some('"'),
+        // These would become letters, and join the word beside them.
+        '™' | '℠' | '№' | '℡' | '℻' | '\u{1f16a}'..='\u{1f16c}' => Some(c),
+        _ => None,
+    }
 }
 
 fn fold_unicode(text: &str, folded: &mut String) {
@@ -65,10 +82,9 @@ fn fold_unicode(text: &str, folded: &mut String) {
             _ if is_mark(c) && plain.ends_with(|base: char| is_optional_mark(base, c)) => {}
             // The lower case of a Turkish `I`.
             'ı' => plain.push('i'),
-            // Phones and word processors replace the quotes and hyphens that users type.
-            '\u{2018}'..='\u{201b}' | '\u{2bc}' | '\u{5f3}' => plain.push('\''),
-            '\u{201c}'..='\u{201f}' | '\u{5f4}' => plain.push('"'),
-            '\u{2010}' => plain.push('-'),
+            _ if is_apostrophe(c) => plain.push('\''),
+            _ if c == GERSHAYIM || CodePointSetData::new::<QuotationMark>().contains(c) => plain.push('"'),
+            _ if is_dash(c) => plain.push('-'),
             _ => match LETTERS.binary_search_by_key(&c, |(letter, _)| *letter) {
                 Ok(index) => plain.push_str(LETTERS[index].1),
                 Err(_) => plain.push(c),
@@ -106,6 +122,17 @@ fn is_optional_mark(base: char, mark: char) -> bool {
         Script::Cyrillic => matches!(mark, '\u{300}' | '\u{301}') || base == '\u{435}',
         _ => false,
     }
+}
+
+/// Unicode has no property for these.
+fn is_apostrophe(c: char) -> bool {
+    let is_punctuation = matches!(c, '\u{2018}'..='\u{201b}' | '‹' | '›' | '′' | '\u{5f3}');
+    let is_letter = matches!(c, '\u{2b9}' | '\u{2bb}'..='\u{2bf}' | '\u{a78c}');
+    is_punctuation || is_letter
+}
+
+pub(crate) fn is_dash(c: char) -> bool {
+    CodePointSetData::new::<Dash>().contains(c)
 }
 
 fn is_ignored(c: char) -> bool {
@@ -147,6 +174,10 @@ mod tests {
         ("\u{202d}555\u{2011}0100\u{202c}", "555-0100"),
         ("Ħamrun Guðrún", "hamrun gudrun"),
         ("ガス", "がす"),
+        ("1–2 3—4 −5 6〜7 8⁻", "1-2 3-4 -5 6-7 8-"),
+        ("don´t Hawaiʻi Qurʾan 5′11″", "don't hawai'i qur'an 5'11\""),
+        ("«a» „b“ ｢c｣ ‹d›", "\"a\" \"b\" \"c\" 'd'"),
+        ("5㎏ 20℃ m²", "5kg 20°c m2"),
         ("за\u{301}мок", "замок"),
         ("שלום", "שלומ"),
         ("hy\u{ad}phen", "hyphen"),

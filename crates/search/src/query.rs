@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use memchr::memmem::Finder;
 
-use crate::fold::fold;
+use crate::fold::{fold, is_dash};
 use crate::script::{Class, is_word_boundary};
 use crate::text::{Field, Text, Value};
 
@@ -15,6 +15,8 @@ const INFIX_CHARS_MIN: usize = 4;
 const PASTED_CHARS_MIN: usize = 12;
 /// Where a search looks unless it names fields.
 const FIELDS_DEFAULT: [&str; 2] = ["", "/text"];
+/// Stands for a dash that excludes nothing, while a query is parsed. No folded text contains it.
+const LITERAL_DASH: &str = "–";
 
 /// Why a search cannot run. Each message starts with the field of the command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -87,7 +89,7 @@ impl Query {
         let fields = parse_fields(fields)?;
         let folded = fold(typed);
         let whole = folded.trim();
-        let terms = Reading::of_terms(whole);
+        let terms = Reading::of_terms(typed);
         let is_one_term = matches!(&terms.required[..], [term] if term.folded == whole);
         let mut readings = vec![terms];
         if !is_one_term && whole.chars().filter(|c| c.is_alphanumeric()).count() > 1 {
@@ -126,7 +128,11 @@ fn needs_word_start(word: &str) -> bool {
 }
 
 impl Reading {
-    fn of_terms(mut rest: &str) -> Self {
+    fn of_terms(typed: &str) -> Self {
+        // Only a keyboard's hyphen excludes, in any width. Phones turn `--force` into `—force`.
+        let pieces = typed.split(|c: char| is_dash(c) && !matches!(c, '-' | '－' | '﹣'));
+        let folded = pieces.map(fold).collect::<Vec<_>>().join(LITERAL_DASH);
+        let mut rest = folded.trim();
         let mut reading = Self::default();
         while !rest.is_empty() {
             // Options such as `--force` are words.
@@ -158,12 +164,12 @@ impl Term {
         let is_phrase = phrase.is_some();
         let body = phrase.unwrap_or(text);
         let (folded, rest) = body.split_once(if is_phrase { '"' } else { ' ' }).unwrap_or((body, ""));
-        let folded = folded.trim();
+        let folded = folded.trim().replace(LITERAL_DASH, "-");
         let term = (!folded.is_empty()).then(|| Self {
-            folded: folded.to_owned(),
-            starts_word: is_phrase || needs_word_start(folded),
+            folded: folded.clone(),
+            starts_word: is_phrase || needs_word_start(&folded),
             ends_word: is_phrase,
-            finder: Finder::new(folded).into_owned(),
+            finder: Finder::new(&folded).into_owned(),
         });
         (term, rest)
     }
@@ -220,6 +226,17 @@ mod tests {
             ("\u{201c}on friday", "on Friday", true),
             ("deploy -test", "deploy the tests", false),
             ("deploy -\"test\"", "deploy the tests", true),
+            ("« on friday »", "on Friday", true),
+            ("«on friday»", "Friday on", false),
+            ("acme", "Acme™", true),
+            ("\"acme\"", "Acme™", true),
+            ("12", "дом №12", true),
+            ("10-20", "10–20", true),
+            ("pages 10–20", "10-20 pages", true),
+            ("low −5", "-5 is the low", true),
+            ("push —force", "push --force", true),
+            ("push —force", "push", false),
+            ("deploy －test", "deploy", true),
             ("--force", "push --force", true),
             ("c++", "in C++20", true),
             ("c++", "in C", false),

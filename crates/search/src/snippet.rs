@@ -132,6 +132,7 @@ mod tests {
             ("\"a b\"", "ﬃ a \n b.", "ﬃ |a \n b|."),
             ("ls -la", "Run ls -la there", "Run |ls -la| there"),
             ("ㅋㅋ", "아 ㅋㅋㅠㅠ", "아 |ㅋㅋ|ㅠㅠ"),
+            ("it's 1-2", "Acme™: it´s «1–2»", "Acme™: |it´s| «|1–2|»"),
             ("gros", "Großes", "|Groß|es"),
             ("ガス", "都市ｶﾞｽです", "都市|ｶﾞｽ|です"),
         ];

@@ -18,7 +18,7 @@ use crate::Filter;
 
 /// A fingerprint of the folding, the grams and this layout. A test computes it, so new Unicode data cannot go unnoticed.
 /// Change that test's sample when filters get other parts of a message.
-const VERSION: u64 = 0x18d3_cc83_28b9_5e04;
+const VERSION: u64 = 0xe35e_e51d_3c14_ab05;
 
 /// Consecutive offsets of a room that share one filter.
 pub const SPAN_ITEMS: u64 = 64;
