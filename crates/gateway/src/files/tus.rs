@@ -9,7 +9,7 @@ use axum::response::{AppendHeaders, IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt;
-use http::header::{CONTENT_TYPE, LOCATION};
+use http::header::{CONTENT_TYPE, LOCATION, USER_AGENT};
 use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_client_node::Upload;
@@ -127,7 +127,9 @@ impl Exchange {
         let method = method_of(&self.parts);
         match (resource, method) {
             (Resource::Uploads, _) => self.create(&upload).await,
-            (Resource::Upload, Some(Method::HEAD)) => Ok(resumable(&upload.status().await?)),
+            (Resource::Upload, Some(Method::HEAD)) => {
+                Ok(resumable(&upload.status().await?, &self.parts.headers))
+            }
             (Resource::Upload, Some(Method::PATCH)) => self.append(&upload).await,
             (Resource::Upload, Some(Method::DELETE)) => {
                 upload.remove().await.map(|()| StatusCode::NO_CONTENT.into_response())
@@ -207,8 +209,10 @@ fn chosen_id(headers: &HeaderMap) -> Result<FileId, Error> {
 }
 
 /// The response to `HEAD`. Clients remember finished uploads, and would take an attached one for a new upload of the same file.
-fn resumable(state: &UploadState) -> Response {
-    if state.expires.is_some() {
+fn resumable(state: &UploadState, headers: &HeaderMap) -> Response {
+    // The Python SDK remembers none, and needs the offset when another attempt of its publish has attached the upload.
+    let is_python_sdk = text(headers, USER_AGENT.as_str()) == Some("roomkeeper-python");
+    if state.expires.is_some() || is_python_sdk {
         return progress(StatusCode::OK, state);
     }
     let error = Error::new(ErrorCode::Conflict, "the upload is attached to a message: create a new one");

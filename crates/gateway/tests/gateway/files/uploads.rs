@@ -49,6 +49,10 @@ async fn upload_goes_on_at_any_node_and_reads_back_the_same() {
         }
         let attached = far.ask(Method::HEAD, &id).await;
         assert_eq!(attached.status, 410);
+        let python = far.tus().with("user-agent", "roomkeeper-python");
+        let resumed = python.send(Method::HEAD, &far.path(&format!("uploads/{id}")), "").await;
+        assert_eq!(resumed.status, 200);
+        assert_eq!(resumed.header("upload-offset"), bytes.len().to_string());
         assert_eq!(far.create(&id, bytes.len()).await.header("upload-offset"), bytes.len().to_string());
         assert_eq!(attached.header("upload-offset"), bytes.len().to_string());
         assert_eq!(attached.header("upload-length"), bytes.len().to_string());
