@@ -106,6 +106,16 @@ pub fn no_file(id: FileId) -> Error {
     Error::new(ErrorCode::NotFound, format!("there is no file {id} that you may read"))
 }
 
+/// S3 has lost an object of a file, so no retry helps.
+#[must_use]
+pub fn file_lost() -> Error {
+    Error::new(ErrorCode::Gone, "a part of the file is missing or damaged in its storage")
+}
+
+pub(crate) fn no_file_store() -> Error {
+    Error::new(ErrorCode::Unavailable, "the room's owner cannot open the storage of files; try again")
+}
+
 /// The error for a command without an outcome. Always unknown to the client, which sends it again with the same ids.
 pub fn unsubmitted(error: &SubmitError) -> Error {
     Error::new(ErrorCode::Unavailable, error.to_string())

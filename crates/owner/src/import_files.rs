@@ -6,6 +6,7 @@ use roomkeeper_room::transfer::{FileRecord, Record};
 use roomkeeper_room::{APPEND_BYTES_MAX, FileKey, OBJECT_BYTES_MAX, PIECE_BYTES, Piece, PieceContent};
 use roomkeeper_types::{FileId, ShardId};
 
+use crate::errors;
 use crate::files::FilePlace;
 use crate::import_removals::Numbered;
 use crate::rooms::Rooms;
@@ -82,6 +83,7 @@ impl<'a> FileCopier<'a> {
     pub(crate) fn convert(&mut self, (line, record): Numbered) -> Result<Option<Numbered>, Error> {
         let invalid = |reason: &str| Error::bad_request(format!("line {line}: {reason}"));
         let record = match record {
+            Record::File(_) if self.rooms.lacks_file_store() => return Err(errors::no_file_store()),
             Record::File(FileRecord { id, offset, size, .. }) => {
                 let FilePlace { key, folder } = self.rooms.new_file_place(self.shard);
                 self.current = Some(Current {

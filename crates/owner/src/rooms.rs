@@ -136,7 +136,7 @@ impl Rooms {
         self.lacks_file_store.store(false, Ordering::Release);
     }
 
-    /// Refuses new uploads until [`Rooms::use_file_store`], because this node cannot open the cluster's place.
+    /// Refuses new files until [`Rooms::use_file_store`], because this node cannot open the cluster's place.
     pub fn lose_file_store(&self) {
         self.lacks_file_store.store(true, Ordering::Release);
         self.file_store.store(None);

@@ -10,7 +10,7 @@ mod pieces;
 mod upload;
 
 use roomkeeper_objects::FileStore;
-use roomkeeper_owner::Rooms;
+use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::{Error, ErrorCode};
 
 pub use download::{Credential, Download};
@@ -30,7 +30,7 @@ fn required_file_store(rooms: &Rooms) -> Result<FileStore, Error> {
 fn storage_failed(error: &roomkeeper_objects::Error) -> Error {
     tracing::warn!(%error, "the storage of files failed");
     match error.is_lost() {
-        true => Error::new(ErrorCode::Internal, "a part of the file is missing or damaged in its storage"),
+        true => errors::file_lost(),
         false => Error::new(ErrorCode::Unavailable, "the storage of files is unavailable; try again"),
     }
 }

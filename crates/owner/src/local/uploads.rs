@@ -83,8 +83,7 @@ impl LocalRoom {
         let reservation = if self.find_upload(target).await?.is_some() {
             Reservation::default()
         } else if self.rooms.lacks_file_store() {
-            let text = "the room's owner cannot open the storage of files; try again";
-            return Err(Error::new(ErrorCode::Unavailable, text));
+            return Err(errors::no_file_store());
         } else if size > limits.file_bytes {
             return Err(errors::upload(UploadError::TooLarge { max: limits.file_bytes }));
         } else {

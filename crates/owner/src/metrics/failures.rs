@@ -178,6 +178,7 @@ fn is_clients_fault(error: &Error, waited: Duration) -> bool {
     let text = error.message.as_str();
     match error.code {
         ErrorCode::Internal => false,
+        ErrorCode::Gone => text != errors::file_lost().message,
         ErrorCode::Unavailable => text.starts_with("your ") || text == errors::revoked_meanwhile().message,
         ErrorCode::Timeout => text.starts_with("body:") || waited < TIMEOUT_MIN,
         ErrorCode::RateLimited => !text.starts_with("the node is busy"),

@@ -150,8 +150,10 @@ fn owned_shards(status: &Status) -> BTreeMap<ShardId, OwnedShard<'_>> {
 
 fn show(status: &Status) {
     let mut nodes = print::table(["NODE", "PLACE OF NEW FILES", ">LARGEST FILE"]);
+    let without_place =
+        if status.place.is_some() { "not the cluster's: run `roomkeeper doctor`" } else { "embedded" };
     for (node, usage) in usages(status) {
-        let place = usage.place.as_deref().unwrap_or("embedded");
+        let place = usage.place.as_deref().unwrap_or(without_place);
         nodes.add_row([node.to_string(), place.to_owned(), HumanBytes(usage.max_bytes).to_string()]);
     }
     print::show(&nodes);

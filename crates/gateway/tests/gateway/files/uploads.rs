@@ -332,14 +332,19 @@ async fn node_without_the_place_of_a_file_says_so() {
     assert!(refused.body.to_string().contains("files.place"), "{refused:?}");
 
     other.rooms.use_file_store(FileStore::in_memory());
-    assert_refused(&User::named(&other.url, "ann").download(&id).await, 500, "internal");
+    assert_refused(&User::named(&other.url, "ann").download(&id).await, 410, "gone");
+    assert_eq!(other.scrape().value(r#"failed_requests_total{command="download"}"#), 2.0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn owner_that_cannot_open_the_place_embeds_no_upload() {
+async fn owner_that_cannot_open_the_place_embeds_no_upload_and_no_import() {
     let (_cluster, node) = one_node().await;
     let ann = User::named(&node.url, "ann");
+    ann.send("x1").await;
+    let export = ann.rest().get(&ann.path("export")).await.body;
     node.rooms.lose_file_store();
+    let imported = ann.rest().send(Method::POST, "/v1/rooms/copy/import", export.as_str().unwrap()).await;
+    assert_refused(&imported, 503, "unavailable");
     assert_refused(&ann.create(&uuid(), 1).await, 503, "unavailable");
     node.rooms.use_file_store(FileStore::in_memory());
     ann.upload("x").await;
