@@ -2,7 +2,7 @@
 //!
 //! The callers bound the number of waiting requests: each transfer has reserved its memory.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{Semaphore, broadcast};
 use tokio::time::Instant;
@@ -20,6 +20,9 @@ pub(crate) struct Queue {
     small: Semaphore,
     large: Semaphore,
     answered: AtomicU64,
+    /// From an outage until the next answer.
+    is_silent: AtomicBool,
+    /// Each waiting or running request is subscribed.
     outages: broadcast::Sender<Error>,
 }
 
@@ -29,12 +32,18 @@ impl Default for Queue {
             small: Semaphore::new(SMALL_REQUESTS_MAX),
             large: Semaphore::new(LARGE_REQUESTS_MAX),
             answered: AtomicU64::new(0),
+            is_silent: AtomicBool::new(false),
             outages: broadcast::Sender::new(SMALL_REQUESTS_MAX + LARGE_REQUESTS_MAX),
         }
     }
 }
 
 impl Queue {
+    /// Whether it has requests, and S3 has not fallen silent.
+    pub(crate) fn is_moving(&self) -> bool {
+        self.outages.receiver_count() > 0 && !self.is_silent.load(Ordering::Relaxed)
+    }
+
     /// Runs a request for about `bytes` in its turn. If one times out while S3 answers no other, all waiting ones fail with it.
     pub(crate) async fn run<T>(
         &self,
@@ -54,10 +63,12 @@ impl Queue {
         match &result {
             Err(error @ Error::Unavailable { .. }) => {
                 if begun.elapsed() >= CONNECT_TIMEOUT && self.answered.load(Ordering::Relaxed) == answered {
+                    self.is_silent.store(true, Ordering::Relaxed);
                     self.outages.send(error.clone()).expect("this request is subscribed");
                 }
             }
             Ok(_) | Err(_) => {
+                self.is_silent.store(false, Ordering::Relaxed);
                 self.answered.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -102,5 +113,15 @@ mod tests {
         let queue = Queue::default();
         assert_eq!(join_all((0..20).map(|_| ask(&queue, LARGE, 15, false))).await, [Err(15); 20]);
         assert_eq!(ask(&queue, LARGE, 1, true).await, Ok(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn queue_moves_during_a_request_unless_the_last_one_met_silence() {
+        let queue = Queue::default();
+        for is_answered in [false, true] {
+            assert_eq!(ask(&queue, LARGE, 15, is_answered).await.is_ok(), is_answered);
+            assert!(!queue.is_moving());
+            assert_eq!(queue.run(LARGE, async { Ok(queue.is_moving()) }).await, Ok(is_answered));
+        }
     }
 }

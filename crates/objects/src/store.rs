@@ -92,6 +92,18 @@ impl FileStore {
         &self.place
     }
 
+    /// Whether pieces are arriving from S3, however slowly.
+    #[must_use]
+    pub fn is_reading(&self) -> bool {
+        self.reads.is_moving()
+    }
+
+    /// Whether pieces are leaving for S3, however slowly.
+    #[must_use]
+    pub fn is_writing(&self) -> bool {
+        self.writes.is_moving()
+    }
+
     /// Durably stores the piece that begins at `position` of a file, as a new object in `folder`. Returns the object's whole name.
     ///
     /// # Errors

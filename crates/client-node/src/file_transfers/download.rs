@@ -99,9 +99,15 @@ impl Download {
     pub async fn read(self, range: Range<u64>) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let piece_bytes = if self.info.is_embedded { READ_BYTES } else { OBJECT_BYTES_MAX.into() };
         let limiter = self.source.rooms.limiter();
+        let is_s3_moving = || self.source.rooms.file_store().is_some_and(|store| store.is_reading());
         let permit = Arc::new(
             limiter
-                .admit_transfer(&self.info.reader, Direction::Down, self.info.size.min(piece_bytes))
+                .admit_transfer(
+                    &self.info.reader,
+                    Direction::Down,
+                    self.info.size.min(piece_bytes),
+                    is_s3_moving,
+                )
                 .await?,
         );
         let mut pieces = stream::try_unfold(Reading { download: self, range, permit }, Reading::next).boxed();

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream};
@@ -13,9 +14,13 @@ use roomkeeper_owner::{Rooms, errors};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{OBJECT_BYTES_MAX, UploadError};
 use roomkeeper_types::{FileId, LifeId, RoomName};
+use tokio::time::Instant;
 
 use super::pieces::{Pieces, stopping};
 use super::{required_file_store, storage_failed};
+
+/// A piece that has waited this long checks its offset again before it goes to S3.
+const RECHECK_AFTER: Duration = Duration::from_secs(1);
 
 /// Names a client's upload, which may not exist yet. All its operations need `publish`.
 pub struct Upload {
@@ -37,6 +42,8 @@ pub struct Upload {
 struct Received {
     piece: Bytes,
     permit: Option<TransferPermit>,
+    /// When it began to wait for memory.
+    begun: Instant,
 }
 
 impl Upload {
@@ -113,27 +120,39 @@ impl Upload {
         S: Stream<Item = Result<Bytes, E>> + Unpin,
         E: Display,
     {
+        let begun = Instant::now();
+        let is_s3_moving = || self.rooms.file_store().is_some_and(|store| store.is_writing());
         let permit = match pieces.wanted() {
             0 => None,
             bytes => {
-                let admitted =
-                    self.rooms.limiter().admit_transfer(self.identity.user(), Direction::Up, bytes as u64);
+                let admitted = self.rooms.limiter().admit_transfer(
+                    self.identity.user(),
+                    Direction::Up,
+                    bytes as u64,
+                    is_s3_moving,
+                );
                 Some(self.rooms.stop().run_until_cancelled(admitted).await.ok_or_else(stopping)??)
             }
         };
-        Ok(pieces.next().await.map(|piece| Received { piece, permit }))
+        Ok(pieces.next().await.map(|piece| Received { piece, permit, begun }))
     }
 
     async fn store(&self, state: UploadState, received: Received) -> Result<UploadState, Error> {
-        let Received { piece, permit: _permit } = received;
+        let Received { piece, permit: _permit, begun } = received;
         let length = piece.len();
         let position = state.received;
         if let Some(meter) = &self.meter {
             self.rooms.limiter().pace(meter, length).await;
         }
+        let _turn;
         let (object, bytes) = match &state.folder {
             Some(folder) if folder.is_full => return Err(errors::upload(UploadError::TooManyPieces)),
             Some(folder) => {
+                // A client or a proxy that gives up on a slow line repeats its piece. Sending each copy would slow the line further.
+                _turn = self.rooms.limiter().admit_object(self.identity.user(), self.id).await;
+                if begun.elapsed() >= RECHECK_AFTER {
+                    self.status_at(position).await?;
+                }
                 let stored =
                     required_file_store(&self.rooms)?.put(&folder.name, &folder.key, position, piece).await;
                 let name = stored.map_err(|error| storage_failed(&error))?;

@@ -7,15 +7,12 @@ use reqwest::header::RANGE;
 use reqwest::{Response, StatusCode, Url};
 use roomkeeper_protocol::FILES_FEATURE;
 use roomkeeper_types::{FileId, RoomName, clean_file_name};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::{RetryPolicy, header, silence_max};
+use super::{RetryPolicy, header, silence_max, wait_while_alive};
 use crate::dial::origin;
 use crate::rest::{Purpose, at, late, unreachable, unreadable};
 use crate::{Client, Error};
-
-/// Periods of silence before a response, while its node is alive. The bound ends a connection that alone has died.
-const SILENCES_MAX: usize = 10;
 
 /// A [download](Client::download) and its position.
 #[derive(Debug)]
@@ -162,18 +159,6 @@ impl Answer {
             if repeated < chunk.len() {
                 return Ok(Some(chunk.slice(repeated..)));
             }
-        }
-    }
-}
-
-/// Resolves when a download's request should be given up. A node answers once it has the first piece, which may wait for a slow line
-/// to S3, and a new request would start that wait again.
-async fn wait_while_alive(client: &Client, node: &Url) {
-    let probe = at(node, "/healthz", &[]);
-    for _ in 0..SILENCES_MAX {
-        sleep(silence_max(client)).await;
-        if client.get(&probe).await.is_err() {
-            return;
         }
     }
 }

@@ -8,12 +8,13 @@ mod upload;
 
 use std::time::Duration;
 
-use reqwest::Response;
+use reqwest::{Response, Url};
 use roomkeeper_protocol::{Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
 use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::rest::at;
 use crate::retry::{BACKOFF, at_least};
 use crate::session::unsupported;
 use crate::{Client, Draft, Error, Room};
@@ -24,8 +25,10 @@ use upload::send_file;
 
 /// How often one publish uploads its files again, after the room has lost one.
 const REUPLOADS_MAX: u32 = 2;
-/// A transfer that moves no byte for this long continues with a new request.
+/// A transfer that moves no byte for this long continues with a new request, unless it awaits the response of a live node.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Ends that wait, because its connection alone may have died.
+const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(600);
 
 impl Room {
     /// Uploads up to 10 files, and then publishes a message with them. If the room has lost an upload by then, for example by a
@@ -108,6 +111,27 @@ fn silence_max(client: &Client) -> Duration {
     client.config().handshake_timeout.max(SILENCE_MAX)
 }
 
+/// Resolves when a request for a piece should be given up. The piece may be queued for a slow line to S3, and a new request would
+/// lose its place. The node itself reports a silent S3.
+async fn wait_while_alive(client: &Client, node: &Url) {
+    let url = &at(node, "/healthz", &[]);
+    wait_while(silence_max(client), || async move { client.get(url).await.is_ok() }).await;
+}
+
+/// Resolves at most `silence` after the last successful probe.
+async fn wait_while<F: Future<Output = bool>>(silence: Duration, probe: impl Fn() -> F) {
+    let begun = Instant::now();
+    sleep(silence / 2).await;
+    loop {
+        let next = Instant::now() + silence / 2;
+        let is_alive = timeout_at(next, probe()).await == Ok(true);
+        sleep_until(next).await;
+        if !is_alive || begun.elapsed() >= RESPONSE_WAIT_MAX {
+            return;
+        }
+    }
+}
+
 fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
 }
@@ -161,5 +185,17 @@ mod tests {
         }
         let error = policy.pause(&client, 2, Error::Stopped).await.unwrap_err();
         assert!(matches!(error, Error::Deadline { last: Some(_), .. }), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn request_waits_until_its_node_freezes_or_ten_minutes_pass() {
+        for (frozen_at_s, given_up_at_s) in [(0, 30), (400, 420), (9_999, 600)] {
+            let begun = Instant::now();
+            let probe = || async move {
+                begun.elapsed().as_secs() < frozen_at_s || std::future::pending::<bool>().await
+            };
+            wait_while(SILENCE_MAX, probe).await;
+            assert_eq!(begun.elapsed().as_secs(), given_up_at_s);
+        }
     }
 }

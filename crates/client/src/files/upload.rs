@@ -11,10 +11,10 @@ use reqwest::{Body, Method, RequestBuilder, Response, Url};
 use roomkeeper_protocol::{ErrorCode, FILES_FEATURE};
 use roomkeeper_types::{Attachment, FileId, LifeId, RoomName};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::new_file::OnProgress;
-use super::{NewFile, RetryPolicy, header, silence_max};
+use super::{NewFile, RetryPolicy, header, wait_while_alive};
 use crate::rest::{Purpose, at, unreadable};
 use crate::{Client, Error};
 
@@ -137,8 +137,14 @@ impl Upload<'_> {
             .header(CONTENT_TYPE, "application/offset+octet-stream")
             .header(CONTENT_LENGTH, piece.len())
             .body(self.body(position.offset, piece, activity.clone()));
-        let silence = silence_max(self.client);
-        let stalled = async { while timeout(silence, activity.notified()).await.is_ok() {} };
+        let stalled = async {
+            loop {
+                tokio::select! {
+                    () = activity.notified() => {}
+                    () = wait_while_alive(self.client, &position.node) => break,
+                }
+            }
+        };
         let response = self.client.respond(&url, request, stalled).await?;
         self.read_offset(&url, &response, position.offset + 1)
     }

@@ -1,4 +1,4 @@
-//! Bounds the embedded bytes on their way through the log.
+//! Bounds the embedded bytes on their way through the log, and the objects of one upload on their way to S3.
 //!
 //! All shards of a node share one log writer, so large pieces in flight would delay every room's messages. The user who has sent least
 //! goes next.
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_fair::{FairPermit, FairSemaphore, KeyedPermit, KeyedSemaphore};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_types::{ShardId, UserId};
+use roomkeeper_types::{FileId, ShardId, UserId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Limiter, Meter};
@@ -30,6 +30,7 @@ pub(super) struct FileQueues {
     turns: KeyedSemaphore<(ShardId, UserId)>,
     shard_flight: KeyedSemaphore<ShardId>,
     node_flight: FairSemaphore<UserId>,
+    objects: KeyedSemaphore<(UserId, FileId)>,
 }
 
 impl FileQueues {
@@ -38,6 +39,7 @@ impl FileQueues {
             turns: KeyedSemaphore::new(1),
             shard_flight: KeyedSemaphore::new(SHARD_FLIGHT_BYTES),
             node_flight: FairSemaphore::new(NODE_FLIGHT_BYTES),
+            objects: KeyedSemaphore::new(1),
         }
     }
 }
@@ -68,6 +70,11 @@ impl Limiter {
                 "the room's owner is busy with other uploads; ask for the offset, and go on",
             )
         })
+    }
+
+    /// Waits until this node stores no other object of the upload. Keep the permit until the log has decided.
+    pub async fn admit_object(&self, user: &UserId, upload: FileId) -> KeyedPermit {
+        self.files.objects.acquire((user.clone(), upload), 1).await
     }
 
     /// Waits until a piece fits into its connection's rate of bytes. A refusal would waste the rest of the request.

@@ -1,5 +1,6 @@
 //! Bounds the memory of uploads and downloads. Each direction has its own, so slow uploads stop no download.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::sleep;
 
 use super::{Bound, Exceeded, Limiter};
 use crate::metrics::{Direction, Limit};
@@ -19,8 +20,8 @@ const NODE_MEMORY_BYTES: u32 = 512 << 20;
 const PERMIT_BYTES_MIN: u32 = 256 << 10;
 /// The permits that one user holds or waits for.
 const USER_PERMITS_MAX: u32 = 512;
-/// Below the minute after which balancers give a request up.
-const WAIT_MAX: Duration = Duration::from_secs(50);
+/// A wait ends after this time, or a multiple of it while S3 moves. Below the minute after which balancers give a request up.
+const WAIT_PERIOD: Duration = Duration::from_secs(50);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 const OF_USER: Bound =
@@ -56,7 +57,7 @@ impl Default for Memory {
 }
 
 impl Limiter {
-    /// Waits for the memory of a download, or of one piece of an upload.
+    /// Waits for the memory of a download, or of one piece of an upload. The wait has no limit while `is_s3_moving`.
     ///
     /// # Errors
     /// `unavailable`; `rate_limited`: the user has too many downloads, or far too many uploads.
@@ -65,13 +66,14 @@ impl Limiter {
         user: &UserId,
         direction: Direction,
         bytes: u64,
+        is_s3_moving: impl Fn() -> bool,
     ) -> Result<TransferPermit, Error> {
         let memory = match direction {
             Direction::Up => &self.transfers.uploads,
             Direction::Down => &self.transfers.downloads,
         };
         let bytes = bytes.clamp(PERMIT_BYTES_MIN.into(), USER_MEMORY_BYTES.into()) as u32;
-        memory.reserve(user, direction, bytes).await.inspect_err(|_| {
+        memory.reserve(user, direction, bytes, is_s3_moving).await.inspect_err(|_| {
             self.limited.of(Limit::FileTransfers).inc();
         })
     }
@@ -83,11 +85,20 @@ impl Memory {
         user: &UserId,
         direction: Direction,
         bytes: u32,
+        is_s3_moving: impl Fn() -> bool,
     ) -> Result<TransferPermit, Error> {
         let place = self.user_places.try_acquire(user.clone(), 1).ok_or_else(exceeded)?;
-        let until = Instant::now() + WAIT_MAX;
-        let of_user = timeout_at(until, self.user_bytes.acquire(user.clone(), bytes)).await;
-        let of_user = of_user.map_err(|_| match direction {
+        let mut stalled = pin!(async move {
+            sleep(WAIT_PERIOD).await;
+            while is_s3_moving() {
+                sleep(WAIT_PERIOD).await;
+            }
+        });
+        let of_user = tokio::select! {
+            permit = self.user_bytes.acquire(user.clone(), bytes) => Some(permit),
+            () = &mut stalled => None,
+        };
+        let of_user = of_user.ok_or_else(|| match direction {
             // tus clients retry a 503, but no 429.
             Direction::Up => Error::new(
                 ErrorCode::Unavailable,
@@ -95,8 +106,11 @@ impl Memory {
             ),
             Direction::Down => exceeded(),
         })?;
-        let of_node = timeout_at(until, self.node_bytes.clone().acquire_many_owned(bytes)).await;
-        let of_node = of_node.map_err(|_| {
+        let of_node = tokio::select! {
+            permit = self.node_bytes.clone().acquire_many_owned(bytes) => Some(permit),
+            () = &mut stalled => None,
+        };
+        let of_node = of_node.ok_or_else(|| {
             Error::new(ErrorCode::Unavailable, "the node is busy with other transfers of files; try again")
         })?;
         Ok(TransferPermit {
@@ -122,7 +136,7 @@ mod tests {
         let limiter = Limiter::new(&GatewayConfig::default(), 100, Limited::default());
         let admit = async |user: u32, direction: Direction, bytes: u32| {
             let user: UserId = user.to_string().parse().unwrap();
-            limiter.admit_transfer(&user, direction, bytes.into()).await.map_err(|error| error.code)
+            limiter.admit_transfer(&user, direction, bytes.into(), || false).await.map_err(|error| error.code)
         };
         let mut permits = Vec::new();
         for user in 0..NODE_MEMORY_BYTES / USER_MEMORY_BYTES {
@@ -134,5 +148,15 @@ mod tests {
         assert_eq!(admit(99, Direction::Up, 0).await.err(), Some(ErrorCode::Unavailable));
         drop(permits);
         assert!(admit(99, Direction::Up, 0).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transfer_waits_for_memory_as_long_as_s3_moves() {
+        let memory = Memory::default();
+        let _all = memory.node_bytes.acquire_many(NODE_MEMORY_BYTES).await.unwrap();
+        let begun = tokio::time::Instant::now();
+        let is_s3_moving = || begun.elapsed().as_secs() < 990;
+        assert!(memory.reserve(&"ann".parse().unwrap(), Direction::Up, 1, is_s3_moving).await.is_err());
+        assert_eq!(begun.elapsed().as_secs(), 1_000);
     }
 }

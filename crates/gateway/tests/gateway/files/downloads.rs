@@ -7,9 +7,10 @@ use http::Method;
 use roomkeeper_auth::Identity;
 use roomkeeper_client_node::{Credential, Download};
 use roomkeeper_objects::FileStore;
+use roomkeeper_owner::metrics::Direction;
 use roomkeeper_protocol::ErrorCode;
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, advance, sleep};
 
 use super::{User, assert_refused, content, link, photo};
 use crate::common::{one_node, one_node_with, two_nodes, uuid};
@@ -181,5 +182,28 @@ async fn if_match_refuses_another_file() {
     for (etag, status) in [(whole.header("etag"), 200), ("*", 200), ("\"other\"", 412)] {
         let answer = ann.rest().with("if-match", etag).get(&ann.path(&format!("files/{id}"))).await;
         assert_eq!(answer.status.as_u16(), status, "{etag}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn download_counts_as_failed_if_its_client_leaves_after_a_long_wait() {
+    let (_cluster, node) = one_node().await;
+    let ann = User::named(&node.url, "ann");
+    let id = ann.send("x1").await;
+    let user = "ann".parse().unwrap();
+    let _memory =
+        node.rooms.limiter().admit_transfer(&user, Direction::Down, u64::MAX, || false).await.unwrap();
+    let moment = Duration::from_millis(100);
+    for (seconds, failed) in [(5, 0.0), (25, 1.0)] {
+        let waiting = async {
+            sleep(moment).await;
+            advance(Duration::from_secs(seconds)).await;
+        };
+        tokio::select! {
+            answer = ann.download(&id) => panic!("{answer:?}"),
+            () = waiting => {}
+        }
+        sleep(moment).await;
+        assert_eq!(node.scrape().value(r#"failed_requests_total{command="download"}"#), failed);
     }
 }

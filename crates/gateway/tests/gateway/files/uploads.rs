@@ -5,7 +5,11 @@ use std::convert::Infallible;
 use std::future::ready;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::stream;
 use http::Method;
+use roomkeeper_auth::Identity;
+use roomkeeper_client_node::Upload;
 use roomkeeper_objects::FileStore;
 use roomkeeper_owner::folder_prefix;
 use roomkeeper_owner::metrics::Direction;
@@ -119,7 +123,7 @@ async fn concurrent_and_repeated_pieces_leave_only_the_objects_of_their_file() {
     cluster.set_log(shard, Log::Stalls);
     let losing = async {
         cluster.submitted(shard, before + 1).await;
-        ann.patch(&id, 0, "y").await
+        User::named(&other.url, "ann").patch(&id, 0, "y").await
     };
     let resuming = async {
         cluster.submitted(shard, before + 2).await;
@@ -252,8 +256,12 @@ async fn endpoint_may_end_with_a_slash() {
 async fn upload_needs_memory_for_only_one_piece() {
     let (_cluster, node) = one_node().await;
     let user = "ann".parse().unwrap();
-    let _others =
-        node.rooms.limiter().admit_transfer(&user, Direction::Up, (64 << 20) - (256 << 10)).await.unwrap();
+    let _others = node
+        .rooms
+        .limiter()
+        .admit_transfer(&user, Direction::Up, (64 << 20) - (256 << 10), || false)
+        .await
+        .unwrap();
     let ann = User::named(&node.url, "ann");
     let bytes = content(600_000);
     let id = ann.send(&bytes).await;
@@ -348,4 +356,34 @@ async fn owner_that_cannot_open_the_place_embeds_no_upload_and_no_import() {
     assert_refused(&ann.create(&uuid(), 1).await, 503, "unavailable");
     node.rooms.use_file_store(FileStore::in_memory());
     ann.upload("x").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn piece_that_is_repeated_while_it_waits_goes_to_s3_once() {
+    let (cluster, node) = one_node().await;
+    node.rooms.use_file_store(FileStore::in_memory());
+    let upload = Upload {
+        rooms: node.rooms.clone(),
+        identity: Identity::at_its_word("ann".parse().unwrap()),
+        room: "team".parse().unwrap(),
+        life: None,
+        id: uuid().parse().unwrap(),
+        meter: None,
+    };
+    let append = async || {
+        let body = stream::iter([Ok::<_, Infallible>(Bytes::from("abc"))]);
+        upload.append(upload.status().await.unwrap(), body, None).await.is_ok()
+    };
+    upload.begin(3).await.unwrap();
+    let turn = node.rooms.limiter().admit_object(upload.identity.user(), upload.id).await;
+    let slow_line = async {
+        sleep(Duration::from_millis(100)).await;
+        tokio::time::advance(Duration::from_secs(2)).await;
+        drop(turn);
+    };
+    let shard = cluster.shard_of("team");
+    let before = cluster.submissions(shard);
+    let (first, second, ()) = tokio::join!(append(), append(), slow_line);
+    assert_ne!(first, second);
+    assert_eq!(cluster.submissions(shard), before + 1);
 }
