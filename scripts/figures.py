@@ -14,6 +14,7 @@ TEMPLATES = "comparison/tables.txt"
 RESULTS = "docs/benchmarks.jsonl"
 PASSAGE = re.compile(r"<!-- (awaiting|generated) figures: (\S+) -->\n.*?<!-- end of figures -->\n", re.DOTALL)
 OURS = "Roomkeeper"
+CONDITIONAL_LINE = re.compile(r"^\{if (\S+) at (\w+)\} (.*\n)", re.MULTILINE)
 
 
 class Missing(Exception):
@@ -28,6 +29,36 @@ def format_number(number: float) -> str:
     return f"{number:,.{decimals}f}"
 
 
+def format_rounded(number: float) -> str:
+    """Keeps two significant digits, because runs seldom agree on more."""
+    rounded = float(f"{number:.2g}")
+    return f"{rounded:,.0f}" if abs(rounded) >= 10 else f"{rounded:#.2g}"
+
+
+def format_range(values: list[float]) -> str:
+    spread = "one run" if len(values) == 1 else f"{format_rounded(min(values))}\N{EN DASH}{format_rounded(max(values))}"
+    return f"{format_rounded(median(values))} ({spread})"
+
+
+def group_names(results: dict[str, Any], label: str) -> dict[str, str]:
+    """Fills `label` with each result's setup, and lists the names of the results that share it."""
+    groups: dict[str, list[str]] = defaultdict(list)
+    for name, result in results.items():
+        groups[label.format_map(result["setup"])].append(f"`{name}`")
+    return {setup: ", ".join(names) for setup, names in groups.items()}
+
+
+def describe_setup(results: dict[str, Any], label: str) -> str:
+    """Names the results only if their labels differ."""
+    groups = group_names(results, label)
+    return "; ".join(setup if len(groups) == 1 else f"{setup} for {names}" for setup, names in groups.items())
+
+
+def tabulate_setups(results: dict[str, Any]) -> str:
+    groups = group_names(results, "{commit} | {build} | `{load}` | {text}")
+    return "\n".join(f"| {setup} | {names} |" for setup, names in sorted(groups.items()))
+
+
 class Passage:
     """Fills one template, and remembers the measurements that it has used."""
 
@@ -37,10 +68,21 @@ class Passage:
         self.peers: set[str] = set()
 
     def fill(self, template: str) -> str:
+        template = CONDITIONAL_LINE.sub(self.keep_line_of_commit, template)
         filled = re.sub(r"\{(?!source\})(.+?)\}", lambda match: self.field(match[1]), template)
         return filled.replace("{source}", self.source())
 
+    def keep_line_of_commit(self, match: re.Match[str]) -> str:
+        name, commit, line = match.groups()
+        return line if name in self.results and self.results[name]["setup"]["commit"] == commit else ""
+
     def field(self, text: str) -> str:
+        if text == "machine":
+            return describe_setup(self.results, "{machine}")
+        if text == "setups":
+            return tabulate_setups(self.results)
+        if text.startswith("range "):
+            return format_range(self.read_runs(text.removeprefix("range ")))
         if text.startswith("beside "):
             return self.beside_peer(*text.removeprefix("beside ").split(":"))
         try:
@@ -58,10 +100,12 @@ class Passage:
         return value
 
     def term(self, text: str) -> float:
-        name, colon, figure = text.partition(":")
-        return self.median(name.removesuffix(".peer"), figure, of_peer=name.endswith(".peer")) if colon else float(text)
+        return float(median(self.read_runs(text))) if ":" in text else float(text)
 
-    def median(self, name: str, figure: str, of_peer: bool = False) -> float:
+    def read_runs(self, text: str) -> list[float]:
+        system, _, figure = text.partition(":")
+        name = system.removesuffix(".peer")
+        of_peer = system.endswith(".peer")
         if name not in self.results:
             raise Missing(name)
         self.used[name] = self.results[name]
@@ -71,26 +115,20 @@ class Passage:
             raise Missing(f"{name}:{figure}")
         if of_peer:
             self.peers.add(self.results[name]["peer"])
-        return float(median(values))
+        return values
 
     def peer(self, name: str) -> str:
         return next((str(system) for system in self.results[name]["runs"] if system != OURS), "")
 
     def beside_peer(self, name: str, figure: str) -> str:
-        ours = self.median(name, figure)
-        theirs = self.median(name, figure, of_peer=True)
+        ours = self.term(f"{name}:{figure}")
+        theirs = self.term(f"{name}.peer:{figure}")
         ratio = f"{ours / theirs:.2f}" if theirs else ""
         return f"{format_number(ours)} | {self.peer(name)} {format_number(theirs)} | {ratio}"
 
     def source(self) -> str:
-        names: dict[str, list[str]] = defaultdict(list)
-        for name, result in self.used.items():
-            setup = "{build} build of {commit}, on {machine}, with `{load}`".format_map(result["setup"])
-            if result["setup"]["text"] == "generated text":
-                setup += " and generated text"
-            names[setup].append(f"`{name}`")
-        lines = [f"Source of {', '.join(group)}: {setup}." for setup, group in names.items()]
-        return "\n".join(lines + [f"Peer: {peer}." for peer in sorted(self.peers)])
+        builds = describe_setup(self.used, "{commit} ({build})")
+        return " ".join([f"Build: {builds}.", *(f"Peer: {peer}." for peer in sorted(self.peers))])
 
 
 def fill_page(page: str, templates: dict[str, str], results: dict[str, Any]) -> str:
@@ -99,7 +137,7 @@ def fill_page(page: str, templates: dict[str, str], results: dict[str, Any]) -> 
         if name not in templates:
             raise SystemExit(f'figures.py: {TEMPLATES} has no template "{name}"')
         try:
-            filled = Passage(results).fill(templates[name].strip())
+            filled = Passage(results).fill(templates[name]).strip()
         except Missing as missing:
             if state == "generated":
                 raise SystemExit(f'figures.py: "{name}" needs {missing}, which {RESULTS} lacks; measure it again') from None
