@@ -15,6 +15,7 @@ class Answer:
     content_type: str = "application/json"
     stays_open: bool = False
     headers: dict[str, object] = field(default_factory=dict)
+    after: threading.Event | None = None
 
 
 @dataclass
@@ -44,6 +45,8 @@ class FakeNodes:
     def __init__(self) -> None:
         self.answers: list[Answer] = []
         self.received: list[Received] = []
+        # Answers `/healthz`, outside the script.
+        self.probe = ok
         fake = self
 
         class Handler(BaseHTTPRequestHandler):
@@ -52,10 +55,15 @@ class FakeNodes:
                 query = dict(parse_qsl(urlsplit(self.path).query))
                 headers = {name.lower(): value for name, value in self.headers.items()}
                 path = urlsplit(self.path).path
-                fake.received.append(
-                    Received(self.server.server_port, query, self.headers["authorization"], body, self.command, path, headers)
-                )
-                answer = fake.answers.pop(0) if fake.answers else error("script_ended")
+                if path == "/healthz":
+                    answer = fake.probe()
+                else:
+                    fake.received.append(
+                        Received(self.server.server_port, query, self.headers["authorization"], body, self.command, path, headers)
+                    )
+                    answer = fake.answers.pop(0) if fake.answers else error("script_ended")
+                if answer.after:
+                    answer.after.wait()
                 if answer.status:
                     head = "".join(
                         f"{name}: {value}\r\n" for name, value in {"content-type": answer.content_type, **answer.headers}.items()

@@ -5,12 +5,14 @@ import base64
 import io
 import json
 import os
+import threading
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 import pytest
-from fake_node import CUT, Answer, FakeNodes, error, ok
+from fake_node import CUT, SILENT, Answer, FakeNodes, error, ok
 from roomkeeper import AsyncClient, Client, File, Message, RefusedError, UnavailableError, UnknownOutcomeError
 from roomkeeper._file import Source, clean_name
 
@@ -73,10 +75,43 @@ def test_upload_asks_another_node_and_resends_no_stored_byte(fake: FakeNodes, cl
     assert fake.received[3].port != fake.received[4].port
 
 
-def test_upload_that_was_attached_meanwhile_is_complete(fake: FakeNodes, client: Client) -> None:
-    fake.answers = [FORMAT_5, CREATED, CUT, Answer(410, headers={"upload-offset": 10})]
-    assert client.upload("room", DIGITS)["size"] == 10
-    assert methods(fake) == "POST PATCH HEAD"
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("method", ["GET", "PATCH"])
+def test_transfer_leaves_a_frozen_node_and_waits_for_a_live_one(fake, monkeypatch, is_async, method):
+    for module in ("_upload", "_files"):
+        monkeypatch.setattr(f"roomkeeper.{module}.FILE_SILENCE_SECONDS", 0.2)
+    # The probes' own time limit must not depend on the machine's speed.
+    monkeypatch.setattr("roomkeeper._nodes.PROBE_SECONDS", 600)
+    monkeypatch.setattr("roomkeeper._nodes.PROBE_PAUSE_SECONDS", 0.1)
+    ready = threading.Event()
+    probes = []
+
+    def probe():
+        probes.append(methods(fake).count(method))
+        if probes.count(2) == 4:
+            ready.set()
+        return CUT if probes[-1] == 1 and probes.count(1) == 1 else ok()
+
+    async def transfer():
+        async with AsyncClient(fake.urls) as client:
+            await (anext(client.iter_file("room", "id")) if method == "GET" else client.upload("room", DIGITS))
+
+    fake.probe = probe
+    *early, last = [SILENT, whole("0123456789")] if method == "GET" else [CREATED, SILENT, at(0), at(10)]
+    fake.answers = [FORMAT_5, *early, replace(last, after=ready)]
+    if is_async:
+        asyncio.run(transfer())
+    else:
+        with Client(fake.urls) as client:
+            next(client.iter_file("room", "id")) if method == "GET" else client.upload("room", DIGITS)
+    frozen, live = (each.port for each in fake.received[1:] if each.method == method)
+    assert frozen != live
+
+
+def test_download_whose_body_falls_silent_continues_elsewhere(fake, client, monkeypatch):
+    monkeypatch.setattr("roomkeeper._files.FILE_SILENCE_SECONDS", 0.2)
+    fake.answers = [FORMAT_5, replace(whole("0123"), stays_open=True), rest(4, "456789")]
+    assert b"".join(client.iter_file("room", "id")) == b"0123456789"
 
 
 def test_upload_repeats_its_creation_and_renews_its_token(fake: FakeNodes, client: Client) -> None:

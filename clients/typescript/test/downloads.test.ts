@@ -145,6 +145,21 @@ it("a download whose body falls silent is repeated, and a slow one is not", asyn
   expect([await blob.text(), blob.type]).toEqual(["ababab", "image/png"]);
 });
 
+it.each(["GET", "PATCH"])("a %s waits ten minutes for a node that is alive", async (method) => {
+  const id = post();
+  const { client, room } = await page();
+  const calls = () => server.files.calls.filter((call) => call.method === method);
+  server.files.intercept = (call) => (call === calls()[0] ? new Promise(() => {}) : undefined);
+  if (method === "PATCH") room.send("look", { files: [note()] });
+  const transfer = method === "GET" ? room.download(id) : client.outbox.drained();
+  while (calls().length === 0) await vi.advanceTimersByTimeAsync(1);
+  await vi.advanceTimersByTimeAsync(599_000);
+  expect(calls()[0]!.signal.aborted).toBe(false);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(calls()[0]!.signal.aborted).toBe(true);
+  await settled<unknown>(transfer);
+});
+
 it("a download leaves a frozen node together with the connection", async () => {
   const id = post();
   const { client, room } = await page();

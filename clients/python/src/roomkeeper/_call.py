@@ -71,7 +71,7 @@ class Call:
         seconds = max(0.05, min(ATTEMPT_SECONDS, share, self._seconds_left()))
         encoded = self._nodes.encode(self.url, request, token, request.silence or seconds)
         try:
-            return await self._nodes.send(request, encoded)
+            return await self._nodes.send(self.url, request, encoded)
         except Exception as error:
             self._may_have_run |= request is self._request and not isinstance(error, (RefusedError, *NOT_SENT))
             raise

@@ -52,7 +52,7 @@ class FileCommands:
         if start < 0:
             raise ValueError("start: expected an offset of 0 or more")
         path = ["rooms", room, "files", str(id)]
-        request = Request("GET", path, {"life": life}, feature="files", silence=FILE_SILENCE_SECONDS, decode=None)
+        request = Request("GET", path, {"life": life}, feature="files", silence=FILE_SILENCE_SECONDS, may_queue=True, decode=None)
         return AsyncDownload(self._nodes, request, start)
 
     async def links(self, room: str, ids: Iterable[str | UUID], *, token: str | None = None, life: str | None = None) -> types.Links:

@@ -1,15 +1,17 @@
 """Everything that differs between the two clients.
 
 The rest of the package is written once, as coroutines that wait only through an `Io`. Those of `BlockingIo` block instead of
-suspending, so `run_blocking` completes any call in one step, without an event loop or a thread.
+suspending, so `run_blocking` completes any call in one step, without an event loop.
 """
 
 import asyncio
 import inspect
 import socket
 import ssl
+import threading
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping
+from concurrent import futures
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -45,6 +47,9 @@ class Io(Protocol):
         """The caller's scope. A response may be read and closed only in the scope of its request."""
 
     async def send(self, request: httpx.Request) -> Response: ...
+
+    async def send_probing(self, request: httpx.Request, pause: float, probe: Callable[[], Awaitable[None]]) -> Response:
+        """Calls `probe` after each `pause` without a response, and gives the request up if that raises."""
 
     def read_chunks(self, file: IO[bytes]) -> Iterator[bytes] | AsyncIterator[bytes]: ...
 
@@ -89,6 +94,19 @@ class AsyncIo:
                 await http.aclose()
 
         return Response(response.status_code, response.headers.get("content-type", ""), read, close, response.headers)
+
+    async def send_probing(self, request: httpx.Request, pause: float, probe: Callable[[], Awaitable[None]]) -> Response:
+        sending = asyncio.create_task(self.send(request))
+        try:
+            while not (await asyncio.wait([sending], timeout=pause))[0]:
+                await probe()
+        except BaseException:
+            sending.cancel()
+            (late,) = await asyncio.gather(sending, return_exceptions=True)
+            if isinstance(late, Response):
+                await late.close()
+            raise
+        return sending.result()
 
     async def _find_pool(self) -> Pool[httpx.AsyncClient]:
         scope = self.scope()
@@ -174,6 +192,29 @@ class BlockingIo:
                 http.close()
 
         return Response(response.status_code, response.headers.get("content-type", ""), read, close, response.headers)
+
+    async def send_probing(self, request: httpx.Request, pause: float, probe: Callable[[], Awaitable[None]]) -> Response:
+        sending: futures.Future[Response] = futures.Future()
+
+        def send() -> None:
+            try:
+                sending.set_result(run_blocking(self.send(request)))
+            except Exception as error:
+                sending.set_exception(error)
+
+        async def close_late() -> None:
+            if sending.exception() is None:
+                await sending.result().close()
+
+        # httpx cannot interrupt a request before its response, so an abandoned one runs until its own timeout.
+        threading.Thread(target=send, name="roomkeeper-transfer", daemon=True).start()
+        try:
+            while not futures.wait([sending], timeout=pause).done:
+                await probe()
+        except BaseException:
+            sending.add_done_callback(lambda _: run_blocking(close_late()))
+            raise
+        return sending.result()
 
     def _find_pool(self) -> Pool[httpx.Client]:
         scope = self.scope()

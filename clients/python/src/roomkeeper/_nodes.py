@@ -9,14 +9,19 @@ from typing import Any
 
 import httpx
 
-from ._io import Io
+from ._io import Io, Response
 from ._pem import decode_text, find_blocks, read_file
 from ._tokens import read_user
-from ._wire import Request, encode_path, omit_none, read_error, read_head_error
+from ._wire import AttemptError, Request, encode_path, omit_none, read_error, read_head_error
 
 Token = str | Callable[[], str | Awaitable[str]]
 Authority = str | PathLike[str] | ssl.SSLContext
 CONNECT_SECONDS = 3.0
+# Together, the time after which a transfer leaves a frozen node.
+PROBE_PAUSE_SECONDS = 25.0
+PROBE_SECONDS = 10.0
+# Ends the wait at a live node, because the request's connection alone may have died.
+QUEUED_SECONDS_MAX = 600.0
 
 
 class Nodes:
@@ -68,13 +73,11 @@ class Nodes:
             token = self._token = _parse_token(await self.io.resolve(self._fetch_token()))
         return token
 
-    async def send(self, request: Request, encoded: httpx.Request) -> Any:
+    async def send(self, url: str, request: Request, encoded: httpx.Request) -> Any:
         """Makes one attempt. Raises `RefusedError`, `AttemptError` or an error of httpx."""
-        response = await self.io.send(encoded)
+        response = await (self._send_queued(url, encoded) if request.may_queue else self.io.send(encoded))
         try:
-            # Another attempt of the same publish has attached the upload. The response still has its offset.
-            is_attached = request.method == "HEAD" and response.status == 410
-            if not (200 <= response.status < 300 or is_attached):
+            if not 200 <= response.status < 300:
                 raise read_head_error(response) if request.method == "HEAD" else await read_error(response)
             if request.decode is None:
                 return response
@@ -84,6 +87,22 @@ class Nodes:
             raise
         await response.close()
         return reply
+
+    async def _send_queued(self, url: str, encoded: httpx.Request) -> Response:
+        async def probe() -> None:
+            extensions = {"timeout": httpx.Timeout(PROBE_SECONDS).as_dict()}
+            health = await self.io.send(httpx.Request("GET", f"{url}/healthz", extensions=extensions))
+            await health.close()
+            if health.status >= 500:
+                raise AttemptError(f"/healthz answers with status {health.status}")
+
+        timeouts = encoded.extensions["timeout"]
+        silence = timeouts["read"]
+        timeouts.update(read=QUEUED_SECONDS_MAX, write=QUEUED_SECONDS_MAX)
+        response = await self.io.send_probing(encoded, PROBE_PAUSE_SECONDS, probe)
+        # httpx looks this up again when it begins to read the body.
+        timeouts["read"] = silence
+        return response
 
     def encode(self, url: str, request: Request, token: str | None, seconds: float) -> httpx.Request:
         """Prepares one attempt. If this raises, nothing was sent."""

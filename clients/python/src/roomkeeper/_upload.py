@@ -70,7 +70,9 @@ class Uploads:
         piece = await self._nodes.io.run(partial(source.read, offset, min(offset + PIECE_BYTES_MAX, source.size)))
         headers = {"upload-offset": str(offset), "content-type": "application/offset+octet-stream"}
         decode = partial(_read_offset, source.size)
-        patch = replace(self._request("PATCH", id, headers=headers), body=piece, decode=decode, silence=FILE_SILENCE_SECONDS)
+        patch = replace(
+            self._request("PATCH", id, headers=headers), body=piece, decode=decode, silence=FILE_SILENCE_SECONDS, may_queue=True
+        )
         head = replace(self._request("HEAD", id), decode=decode)
         return int(await _Append(self._nodes, patch, head, offset).run())
 

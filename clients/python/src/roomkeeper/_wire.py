@@ -14,7 +14,7 @@ from ._io import Response
 T = TypeVar("T")
 # Far above a node's usual replies, because operators can raise `max_message`.
 REPLY_BYTES_MAX = 64 << 20
-# A node may wait 20 s for S3, and then 10 s for a commit.
+# A body that pauses this long continues with a new request.
 FILE_SILENCE_SECONDS = 35.0
 
 
@@ -132,6 +132,8 @@ class Request:
     token: str | None = field(default=None, repr=False)
     # For streams: the seconds without any bytes that end an attempt, whatever the call's deadline.
     silence: float | None = None
+    # The response may be queued for a slow line to S3, so it is awaited while the node is alive.
+    may_queue: bool = False
     # `None` returns the open response.
     decode: Callable[[Response], Awaitable[Any]] | None = read_object
 

@@ -7,6 +7,8 @@ import { type Frame, ServerError, type Target } from "../wire.js";
 const ANSWER_MS = 60_000;
 /** The same once the connection has found the node silent. A transfer that still advances continues. */
 const SILENT_NODE_MS = 1_000;
+/** A piece may be queued for a slow line to S3. Its response gets this many periods of `ANSWER_MS`, while the connection lasts. */
+const QUEUED_PERIODS = 10;
 
 export interface FileRequest extends Omit<RequestInit, "headers" | "signal"> {
   readonly headers?: Record<string, string>;
@@ -45,7 +47,14 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
   const headers = { ...init.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const attempt = new AbortController();
   const abort = () => attempt.abort();
-  let timer = setTimeout(abort, ANSWER_MS);
+  let periods = init.method === undefined || init.method === "PATCH" ? QUEUED_PERIODS : 1;
+  const waitWhileAlive = (): void => {
+    const isSameSocket = connection.credentials?.onSilence === onSilence;
+    periods--;
+    if (isSameSocket && periods > 0) timer = setTimeout(waitWhileAlive, ANSWER_MS);
+    else abort();
+  };
+  let timer = setTimeout(waitWhileAlive, ANSWER_MS);
   const abortIn = (ms: number) => {
     clearTimeout(timer);
     timer = setTimeout(abort, ms);
