@@ -64,7 +64,8 @@ impl Arrivals {
                 arrivals.wake(Room { owned, app, name: name.clone(), life });
             }
         }));
-        let (host, mut scanned) = (arrivals.rooms.host(), HashMap::new());
+        let host = arrivals.rooms.host();
+        let mut scanned = HashMap::new();
         loop {
             let apps: Vec<_> = host.apps().borrow().keys().cloned().collect();
             let mut current = HashMap::new();
@@ -86,7 +87,9 @@ impl Arrivals {
     async fn scan(self: &Arc<Self>, owned: &Owned, app: &AppName) -> bool {
         let mut after: Option<RoomName> = None;
         loop {
-            let (prefix, hub, epoch) = (format!("{app}:"), self.rooms.hub().clone(), owned.epoch());
+            let prefix = format!("{app}:");
+            let hub = self.rooms.hub().clone();
+            let epoch = owned.epoch();
             let read = move |rows: &View| {
                 let range =
                     NameRange { prefix: &prefix, below: None, after: after.as_ref().map(RoomName::as_str) };

@@ -49,7 +49,8 @@ fn founder(data_dir: PathBuf, address: &str) -> NodeConfig {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_is_redirected_neither_by_a_stranger_nor_by_a_false_claim() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let [secret, other] = ["s", "x"].map(|letter| letter.repeat(32));
     let config = NodeConfig { secret: Some(secret.clone()), ..founder(dir.path().join("node"), &address) };

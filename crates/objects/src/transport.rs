@@ -92,7 +92,8 @@ impl HttpService for Transport {
     /// Reads the whole response, so that one that breaks off is retried.
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let answer = self.send(request).await?;
-        let (status, headers) = (answer.status(), answer.headers().clone());
+        let status = answer.status();
+        let headers = answer.headers().clone();
         let body = read_body(answer, self.silence_max).await?;
         if !status.is_success() {
             let words =

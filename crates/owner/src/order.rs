@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::errors::{self, Outage};
 use crate::host::Sequence;
 
-/// The state of a window. `T` is a publish with whoever gets its answer, and leaves exactly once.
+/// The state of a window. `T` is a publish with the recipient of its answer, and leaves exactly once.
 pub struct Order<T> {
     pending: BTreeMap<u64, Pending<T>>,
     next: u64,

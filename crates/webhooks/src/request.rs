@@ -65,7 +65,8 @@ pub(crate) fn build(
     now: Timestamp,
 ) -> serde_json::Result<Request> {
     let name = format!("{life} {} {} {}", batch.missed.start, batch.missed.end, batch.end());
-    let (next, Batch { missed, items, deletion, .. }) = (batch.end(), batch);
+    let next = batch.end();
+    let Batch { missed, items, deletion, .. } = batch;
     // An import may name any time, and RFC 3339 has four digits for the year.
     let time = items.first().map_or(now, |item| item.time.min(now));
     let missed =

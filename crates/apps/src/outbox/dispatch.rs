@@ -147,7 +147,8 @@ impl Dispatcher {
         let (mut skipped, mut newest_call) = (Skipped::default(), Timestamp(0));
         let (mut pages, started, mut oldest) = (Pages::new(owned, from), Instant::now(), self.oldest_notice);
         let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
-        let (apps, mut starting) = (outbox.rooms.host().apps().borrow().clone(), HashSet::new());
+        let apps = outbox.rooms.host().apps().borrow().clone();
+        let mut starting = HashSet::new();
         // The group whose event keeps scans from skipping the calls behind it.
         let mut blocking = self.oldest_notice.map(|_| Group::Notices);
         while let Some(page) = pages.next(outbox).await? {

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn pauses_for_an_unavailable_room_double_until_it_takes_events() {
-        let (mut pauses, now) = (Pauses::new(Instant::now()), Instant::now());
+        let mut pauses = Pauses::new(Instant::now());
+        let now = Instant::now();
         let lengths = [false, false, false, false, false, false, true].map(|has_progressed| {
             pauses.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
             (pauses.forget_before(now).unwrap() - now).as_millis()

@@ -464,8 +464,8 @@ impl Client {
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
     pub(crate) async fn expired(&self) -> &'static str {
-        let (mut revocations, mut keys) =
-            (self.rooms.access().revocations(), self.rooms.access().key_changes());
+        let mut revocations = self.rooms.access().revocations();
+        let mut keys = self.rooms.access().key_changes();
         loop {
             let renewed = self.renewed.notified();
             let left = self.who.lock().time_left(self.rooms.access(), self.opened);

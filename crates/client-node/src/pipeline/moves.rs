@@ -43,7 +43,9 @@ impl Pipeline {
         stale: Option<Tenure>,
         deadline: Deadline,
     ) -> impl Future<Output = Result<Box<dyn Upstream>, Error>> + use<> {
-        let (client, relays, room) = (self.client.clone(), self.relays.clone(), self.room.clone());
+        let client = self.client.clone();
+        let relays = self.relays.clone();
+        let room = self.room.clone();
         let shard = self.life().map(|life| life.shard);
         async move {
             let rooms = &client.rooms;

@@ -129,7 +129,8 @@ pub(crate) async fn find_as_non_member(
 /// Introduces this node to the others for as long as it runs.
 pub(crate) async fn keep_in_touch(contacts: Arc<Contacts>, seeds: Vec<String>) {
     tokio::time::sleep(FILLED_AFTER).await;
-    let (mut backoff, mut was_troubled) = (PATIENT_BACKOFF, false);
+    let mut backoff = PATIENT_BACKOFF;
+    let mut was_troubled = false;
     let mut dial_at = Instant::now();
     loop {
         let is_known = contacts.is_known();

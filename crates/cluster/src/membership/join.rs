@@ -207,7 +207,9 @@ impl Seeds<'_> {
 
     /// Asks until one seed is a member of a cluster, or all wait to join one.
     pub(crate) async fn are_all_empty(&self, within: Duration) -> Result<bool, StartError> {
-        let (begun, mut backoff, who) = (Instant::now(), PATIENT_BACKOFF, Request::WhoAreYou.encode());
+        let begun = Instant::now();
+        let mut backoff = PATIENT_BACKOFF;
+        let who = Request::WhoAreYou.encode();
         loop {
             let answers = join_all(self.others().map(|seed| self.ask(seed, who.clone(), JOIN_ATTEMPT))).await;
             let mut unknown = Vec::new();

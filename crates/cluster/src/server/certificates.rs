@@ -29,7 +29,8 @@ pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
 /// Tells meta which key this node's certificate has, whenever it is renewed.
 pub(crate) async fn show_key(shared: Arc<Shared>) {
     let Some(certificate) = &shared.connections.credentials().certificate else { return };
-    let (node, mut backoff) = (shared.identity.node, PATIENT_BACKOFF);
+    let node = shared.identity.node;
+    let mut backoff = PATIENT_BACKOFF;
     loop {
         let (KeyId(key), until) = (certificate.key(), timestamp(certificate.expires()));
         if shared.published.certificates.borrow().has(node, key, until) {

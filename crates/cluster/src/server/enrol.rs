@@ -193,7 +193,8 @@ pub(super) async fn ask_until_answered(
     authority: [u8; 32],
     request: &[u8],
 ) -> Result<Answer, EnrolError> {
-    let (begun, mut backoff) = (Instant::now(), PATIENT_BACKOFF);
+    let begun = Instant::now();
+    let mut backoff = PATIENT_BACKOFF;
     loop {
         let asked = timeout(ANSWER_MAX, ask(address, authority, request)).await;
         let address = address.to_owned();

@@ -131,7 +131,8 @@ struct Alive<'a> {
 
 /// `GET /healthz`: the process runs.
 pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
-    let (identity, process) = (edge.rooms.host().identity(), process_id());
+    let identity = edge.rooms.host().identity();
+    let process = process_id();
     json(StatusCode::OK, &Alive { status: "ok", cluster: identity.cluster, node: identity.node, process })
 }
 
