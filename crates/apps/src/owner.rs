@@ -7,12 +7,12 @@ use roomkeeper_auth::Identity;
 use roomkeeper_owner::host::Owned;
 use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms, errors};
 use roomkeeper_protocol::Publish;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 
-/// The first and the longest pause between attempts.
-const RETRY: Duration = Duration::from_millis(250);
-const RETRY_MAX: Duration = Duration::from_secs(4);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4), Jitter::None);
 
 /// Publishes until the outcome is known, or an attempt fails after `until`. Drop the future when the ownership ends.
 ///
@@ -60,15 +60,16 @@ async fn retry<F: Future<Output = Result<(), Failure>>>(
     until: Option<Instant>,
     attempt: impl Fn(Deadline) -> F,
 ) -> Result<(), Failure> {
-    let mut pause = RETRY;
+    let mut backoff = BACKOFF;
     loop {
         let deadline = Deadline::of_publish(&rooms.config(), Instant::now(), None);
         let published = attempt(deadline).await;
         let has_time = until.is_none_or(|until| Instant::now() < until);
         match published {
-            Err(failure) if failure.error.code.is_retryable() && has_time => sleep(pause).await,
+            Err(failure) if failure.error.code.is_retryable() && has_time => {
+                sleep(backoff.next_pause()).await
+            }
             known => return known,
         }
-        pause = RETRY_MAX.min(2 * pause);
     }
 }

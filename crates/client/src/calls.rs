@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use roomkeeper_protocol::{Command, CommandId, CommandKind, Request};
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::retry::Access;
 
 /// First pause after `rate_limited`; while it is answered again, each is twice as long.
 pub(crate) const RATE_PAUSE: Duration = Duration::from_millis(100);
-/// No pause is longer than the first one times two to this.
-const RATE_DOUBLINGS: u32 = 4;
+const RATE_BACKOFF: Backoff = Backoff::new(RATE_PAUSE, Duration::from_millis(1_600), Jitter::None);
 
 /// A command without an answer.
 #[derive(Debug)]
@@ -230,7 +230,7 @@ impl<W> Calls<W> {
     pub(crate) fn pause(&mut self, entry: Outgoing<W>, now: Instant) -> Duration {
         // Those that were refused together share their pause.
         if self.paused_until.is_none_or(|until| until <= now) {
-            self.paused_until = Some(now + RATE_PAUSE * 2u32.pow(self.pauses.min(RATE_DOUBLINGS)));
+            self.paused_until = Some(now + RATE_BACKOFF.pause_after(self.pauses));
             self.pauses += 1;
         }
         let before = |other: &&Outgoing<W>| (1..entry.request.id).contains(&other.request.id);

@@ -11,6 +11,7 @@ use rand::seq::SliceRandom;
 use reqwest::Url;
 use roomkeeper_net::Tracked;
 use roomkeeper_protocol::decode_error_json;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_tls::Stream;
 use roomkeeper_types::RoomName;
 use tokio::net::TcpStream;
@@ -94,15 +95,15 @@ impl Dialer {
 
     /// A frozen owner accepts the connection and never answers. This asks at `url` again until the room has another owner.
     async fn follow_successor(&self, url: &Url, owner: &Url) -> Result<Link, Error> {
-        let mut pause = PATIENCE;
+        let mut backoff = Backoff::new(PATIENCE, LONGEST, Jitter::None);
         loop {
-            sleep(pause).await;
+            sleep(backoff.next_pause()).await;
             match handshake(&self.config, url).await? {
                 Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec.current(), origin(url))),
                 Answer::Elsewhere(next) if origin(&next) != origin(owner) => {
                     return self.follow(next, 1).await;
                 }
-                Answer::Elsewhere(_) => pause = LONGEST.min(2 * pause),
+                Answer::Elsewhere(_) => {}
             }
         }
     }

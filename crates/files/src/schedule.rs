@@ -5,18 +5,18 @@
 
 use std::time::Duration;
 
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{ShardCount, ShardId, Timestamp};
 
-/// The pause after a first failure, which then doubles.
-const RETRY_MIN: Duration = Duration::from_secs(60);
-const RETRY_MAX: Duration = Duration::from_secs(3_600);
+/// The pauses after failed sweeps.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(3_600), Jitter::None);
 
 /// A shard's last sweep on this node.
 #[derive(Debug, Clone)]
 enum Last {
     Never,
     Succeeded { begun: Timestamp },
-    Failed { ended: Timestamp, pause: Duration, error: String },
+    Failed { ended: Timestamp, retries: u32, error: String },
 }
 
 pub(crate) struct Schedule {
@@ -34,8 +34,9 @@ impl Schedule {
         match &self.last[shard.0 as usize] {
             Last::Never => true,
             Last::Succeeded { begun } => self.round(shard, *begun, every) != self.round(shard, now, every),
-            Last::Failed { ended, pause, .. } => {
-                Duration::from_millis(now.millis().abs_diff(ended.millis())) >= every.min(*pause)
+            Last::Failed { ended, retries, .. } => {
+                let pause = BACKOFF.pause_after(*retries);
+                Duration::from_millis(now.millis().abs_diff(ended.millis())) >= every.min(pause)
             }
         }
     }
@@ -53,11 +54,11 @@ impl Schedule {
 
     pub(crate) fn record_failure(&mut self, shard: ShardId, ended: Timestamp, error: String) {
         let last = &mut self.last[shard.0 as usize];
-        let pause = match last {
-            Last::Failed { pause, .. } => RETRY_MAX.min(*pause * 2),
-            Last::Never | Last::Succeeded { .. } => RETRY_MIN,
+        let retries = match last {
+            Last::Failed { retries, .. } => retries.saturating_add(1),
+            Last::Never | Last::Succeeded { .. } => 0,
         };
-        *last = Last::Failed { ended, pause, error };
+        *last = Last::Failed { ended, retries, error };
     }
 
     /// Why the shard's last sweep failed, if it did.

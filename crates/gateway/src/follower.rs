@@ -5,10 +5,11 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, JoinOk, Push, Reply, RoomRef};
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{Life, LifeId, Lineage, Offset};
 
-/// The pause after a failed join. It doubles with each further one.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The pauses after failed joins.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(140), Duration::from_secs(10), Jitter::Half);
 /// After this many failures in a row the client is told, as another node may do better.
 const FAILURES_MAX: u8 = 7;
 
@@ -124,7 +125,7 @@ impl Follower {
                 self.failures = Some(failures + 1);
                 self.state = State::Waiting;
                 let asked = Duration::from_millis(error.retry_after_ms.unwrap_or_default().into());
-                Step::Wait(asked + (PAUSE * (1 << failures)).mul_f64(rand::random_range(0.5..1.5)))
+                Step::Wait(asked + BACKOFF.pause_after(failures.into()))
             }
             (Err(error), _) => Step::Failed(error),
         }

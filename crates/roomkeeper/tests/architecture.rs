@@ -56,7 +56,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity owner outbound timing"),
     (
         "gateway",
-        "types telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge",
+        "types telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
     ),
     ("monitoring", "types text telemetry auth net cluster backup owner admin platform"),
     (
@@ -65,7 +65,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("services", "types telemetry auth room cluster owner apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay owner admin"),
-    ("files", "types auth room objects cluster owner admin"),
+    ("files", "types auth room objects cluster owner admin timing"),
     ("client", "types text protocol tls net timing"),
     ("bench", "text client"),
     ("cli", "types auth objects backup client bench text tls"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_timing::{Backoff, Jitter};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -13,8 +14,8 @@ use super::{LONGEST, at_least};
 
 /// Up to this many retries are independent: their refusals say little about the cluster.
 const INDEPENDENT_MAX: usize = 4;
-/// The first interval between probes. It doubles up to [`LONGEST`].
-const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The intervals between probes.
+const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), LONGEST, Jitter::None);
 /// Above 1, recovery is exponential. With 2, it stalls while the server refuses more than half.
 const CREDIT_PER_ANSWER: usize = 2;
 
@@ -30,7 +31,8 @@ struct State {
     arrivals: u64,
     /// Retries that may start now.
     credit: usize,
-    probe_interval: Duration,
+    /// Probes scheduled since the last answer.
+    probes: u32,
     next_probe: Option<Instant>,
 }
 
@@ -63,7 +65,8 @@ impl Queue {
     pub(super) fn answered(&self) {
         let mut state = self.0.lock();
         state.credit = (state.credit + CREDIT_PER_ANSWER).min(state.waiting.len());
-        state.schedule_probe(PROBE_INTERVAL_MIN);
+        state.probes = 0;
+        state.schedule_probe();
         state.wake_first();
     }
 }
@@ -79,14 +82,14 @@ impl State {
         match self.next_probe {
             _ if self.credit > 0 => self.credit -= 1,
             Some(at) if at > Instant::now() => return Err(at),
-            Some(_) | None => self.schedule_probe(self.probe_interval * 2),
+            Some(_) | None => self.schedule_probe(),
         }
         Ok(())
     }
 
-    fn schedule_probe(&mut self, interval: Duration) {
-        self.probe_interval = interval.clamp(PROBE_INTERVAL_MIN, LONGEST);
-        self.next_probe = Some(Instant::now() + at_least(self.probe_interval));
+    fn schedule_probe(&mut self) {
+        self.next_probe = Some(Instant::now() + at_least(PROBE_BACKOFF.pause_after(self.probes)));
+        self.probes = self.probes.saturating_add(1);
     }
 
     fn wake_first(&self) {

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use roomkeeper_consensus::Member;
+use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 
 use crate::peer::payload::Standing;
 
 /// A campaign counts as failed after this long. The time doubles with each attempt, so that slow disks and Raft's timers get their turn.
-const CAMPAIGN_TIME: Duration = Duration::from_millis(400);
-const DOUBLINGS_MAX: u32 = 5;
+const CAMPAIGN_TIME: Backoff =
+    Backoff::new(Duration::from_millis(400), Duration::from_millis(12_800), Jitter::None);
 
 /// The voter that should campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Campaigns {
         // An epoch with an entry has had its leader, so its campaigns are over.
         let may_be_running =
             self.attempts > 0 || nominee.standing.last.is_none_or(|last| last.epoch < nominee.newest);
-        if may_be_running && now < since + CAMPAIGN_TIME * 2_u32.pow(self.attempts.min(DOUBLINGS_MAX)) {
+        if may_be_running && now < since + CAMPAIGN_TIME.pause_after(self.attempts) {
             return None;
         }
         self.attempts += 1;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_consensus::{Member, Role, Status};
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_timing::next_shared_tick;
+use roomkeeper_timing::{Backoff, Jitter, next_shared_tick};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 
@@ -18,10 +18,9 @@ use crate::shard::{orphans, sweeper};
 
 /// How often an owner checks that it still is the owner. Everything else arrives as an event.
 const OWNER_TICK: Duration = Duration::from_millis(250);
-/// The first pause before a new leader checks again whether it has heard its quorum, which doubles each time, and the
-/// longest. Short, because clients wait for this.
-const LEADER_TICK_MIN: Duration = Duration::from_millis(2);
-const LEADER_TICK_MAX: Duration = Duration::from_millis(50);
+/// The pauses before a new leader checks again whether it has heard its quorum. Short, because clients wait for this.
+const LEADER_BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(2), Duration::from_millis(50), Jitter::None);
 /// Why an ownership starts over in the same epoch.
 const TIME_AHEAD: &str = "the shard's time was ahead of the cluster's and was corrected";
 
@@ -34,7 +33,7 @@ pub(crate) async fn watch_ownership(shared: Arc<Shared>, local: Arc<LocalShard>)
     let mut held: Option<Ownership> = None;
     // Who was heard to lead before this node does.
     let mut former_owner = None;
-    let mut leader_tick = LEADER_TICK_MIN;
+    let mut backoff = LEADER_BACKOFF;
     loop {
         // Marked as seen before the status is read: a later change wakes again.
         changes.mark_unchanged();
@@ -94,13 +93,12 @@ pub(crate) async fn watch_ownership(shared: Arc<Shared>, local: Arc<LocalShard>)
         };
         let pause = match claim {
             Some((_, until)) => next_shared_tick(OWNER_TICK).min(until) - Instant::now(),
-            None if status.role == Role::Leader => leader_tick,
+            None if status.role == Role::Leader => backoff.next_pause(),
             None => Duration::MAX,
         };
-        leader_tick = match claim {
-            None if status.role == Role::Leader => (leader_tick * 2).min(LEADER_TICK_MAX),
-            _ => LEADER_TICK_MIN,
-        };
+        if claim.is_some() || status.role != Role::Leader {
+            backoff.reset();
+        }
         tokio::select! {
             () = shared.tasks.stopping() => break,
             () = local.leaving.cancelled() => break,
