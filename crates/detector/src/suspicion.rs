@@ -207,7 +207,7 @@ impl Detector {
         news
     }
 
-    /// To be called once per interval. Returns whether what is thought of any node changed.
+    /// To be called at least once per interval. Returns whether what is thought of any node changed.
     pub(crate) fn tick(&mut self, now: Instant) -> Tick {
         let late = now.saturating_duration_since(self.ticked + self.timing.interval);
         self.ticked = now;

@@ -1,14 +1,20 @@
 //! Aligns the polls of a process. An idle node spends its CPU time on wake-ups, and timers that end together share one.
 
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
 
 /// The next multiple of `period` on a clock that the whole process shares.
+///
+/// It begins at a full second of the wall clock, so that other nodes' pings and heartbeats arrive while this node is awake for its own.
+/// It is monotonic: a wrong wall clock costs only wake-ups.
 #[must_use]
 pub fn next_shared_tick(period: Duration) -> Instant {
-    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(|| {
+        let nanos = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+        Instant::now() - Duration::from_nanos(nanos.into())
+    });
     let origin = *ORIGIN;
     let now = Instant::now();
     let elapsed = (now - origin).as_nanos() % period.as_nanos().max(1);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use roomkeeper_types::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use crate::pings::answer::answer;
 use crate::pings::dial::dial;
@@ -61,15 +61,23 @@ async fn run(pings: Pings, around: ThreadContext, mut arrivals: mpsc::Receiver<G
     let around = Arc::new(around);
     let mut others = around.others.clone();
     let mut answers = JoinSet::new();
-    tokio::spawn(watch_pace(pings.clone()));
     let mut dials = Dials::default();
-    let mut ticks = interval(inner.timing.interval);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut pace = Starvation::default();
+    let mut pace_checked = Instant::now();
+    let mut tick_due = Instant::now();
     dials.follow(&inner, &around, &others.borrow_and_update().clone());
     let mut is_clock_wrong = false;
     loop {
+        let pace_due = pace_checked + pace.next_sleep();
         tokio::select! {
-            _ = ticks.tick() => {
+            // The detector ticks with each check of the pace, so only a shorter interval adds wake-ups.
+            () = sleep_until(pace_due.min(tick_due)) => {
+                let now = Instant::now();
+                tick_due = now + inner.timing.interval;
+                if now >= pace_due {
+                    check_pace(&pings, &mut pace, now - pace_checked);
+                    pace_checked = now;
+                }
                 if let Some(slept) = inner.tick().slept {
                     tracing::warn!(?slept, "this node was paused: its failure detector was reset");
                 }
@@ -84,19 +92,13 @@ async fn run(pings: Pings, around: ThreadContext, mut arrivals: mpsc::Receiver<G
 }
 
 /// A node that gets too little CPU says so, as long as it does.
-async fn watch_pace(pings: Pings) {
-    let (mut pace, mut woken) = (Starvation::default(), Instant::now());
-    loop {
-        let planned = pace.next_sleep();
-        sleep(planned).await;
-        let before = std::mem::replace(&mut woken, Instant::now());
-        pings.inner.recent.lock().woke((woken - before).saturating_sub(planned), woken);
-        let throttled = pace.woke(woken - before);
-        if pings.set_throttled(throttled) {
-            match throttled {
-                true => tracing::warn!("this node gets too little CPU: others take over its shards"),
-                false => tracing::info!("this node gets enough CPU again"),
-            }
+fn check_pace(pings: &Pings, pace: &mut Starvation, passed: Duration) {
+    pings.inner.recent.lock().woke(passed.saturating_sub(pace.next_sleep()), Instant::now());
+    let throttled = pace.woke(passed);
+    if pings.set_throttled(throttled) {
+        match throttled {
+            true => tracing::warn!("this node gets too little CPU: others take over its shards"),
+            false => tracing::info!("this node gets enough CPU again"),
         }
     }
 }
