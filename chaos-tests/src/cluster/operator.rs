@@ -130,8 +130,38 @@ impl Cluster {
 }
 
 /// Whether nothing else degrades the cluster. `status` shows failed requests for a while after a fault has healed.
+///
+/// Its summary ends with the pointer to the warnings only if all nodes are ready, no shard has a problem, and no gap degrades the cluster.
 fn has_only_failed_requests(status: &str) -> bool {
-    let warnings = status.lines().filter_map(|line| line.strip_prefix("WARNING: n"));
-    let mut of_nodes = warnings.filter(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
-    status.ends_with("see the warnings above") && of_nodes.all(|line| line.contains("requests are failing"))
+    let warnings: Vec<&str> = status.lines().filter_map(node_warning).collect();
+    let is_failed_request = |warning: &&str| {
+        warning.split_once(' ').is_some_and(|(_command, rest)| rest.starts_with("requests are failing ("))
+    };
+    status.ends_with("; see the warnings above")
+        && !warnings.is_empty()
+        && warnings.iter().all(is_failed_request)
+}
+
+/// The text of a line such as `WARNING: n2: text`.
+fn node_warning(line: &str) -> Option<&str> {
+    let (node, text) = line.strip_prefix("WARNING: n")?.split_once(": ")?;
+    node.parse::<u64>().is_ok().then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_requests_excuse_nothing_else() {
+        const FAILING: &str = "WARNING: n1: `publish` requests are failing (3 in the last 5 min): no owner";
+        const WHOLE: &str = "degraded: 3 of 3 nodes ready; see the warnings above";
+        let accepts = |lines: &[&str]| has_only_failed_requests(&lines.join("\n"));
+        assert!(accepts(&[FAILING, WHOLE]));
+        assert!(accepts(&[FAILING, "WARNING: no token is needed at n1 (auth.keys): everyone", WHOLE]));
+        assert!(!accepts(&[WHOLE]));
+        assert!(!accepts(&[FAILING, "WARNING: n2: its disk is full, so requests are failing", WHOLE]));
+        assert!(!accepts(&[FAILING, "degraded: 2 of 3 nodes ready"]));
+        assert!(!accepts(&[FAILING, &format!("{WHOLE}; one failure could stop it")]));
+    }
 }
