@@ -257,7 +257,14 @@ impl Consensus {
             };
             let entries = log.entries();
             let raft = Raft::new(replica.0, Arc::new(config), network, log, machine).await;
-            let raft = raft.map_err(OpenError::failed)?;
+            // Raft has replayed the committed entries, which may have read damaged rows.
+            let damage = store.damage().borrow().clone();
+            let raft = raft.map_err(|error| match damage {
+                Some(reason) => {
+                    OpenError::quarantined(replica, format!("a part of its rows is unreadable: {reason}"))
+                }
+                None => OpenError::failed(error),
+            })?;
             let heartbeats = heartbeats::start(raft.clone(), timing.heartbeat);
             let local = Local {
                 replica,
