@@ -25,18 +25,24 @@ pub(crate) struct FileCheck {
     job: Job,
     /// The time of the backup that this node has checked last.
     last: Option<(Timestamp, Verdict)>,
+    /// Whether the cluster was told of that verdict.
+    is_reported: bool,
 }
 
 impl FileCheck {
     pub(crate) fn new(node: Node, store: CurrentFileStore) -> Self {
         let job = node.jobs().job(JobKind::VerifyFiles, "");
-        Self { node, store, job, last: None }
+        Self { node, store, job, last: None, is_reported: false }
     }
 
     /// What is known about the newest backup. One node's successful check counts for all, and ends this node's failure.
     pub(crate) fn verdict(&self, time: Timestamp) -> Verdict {
-        if let Some((_, verdict)) = self.last.filter(|(checked, _)| *checked == time) {
-            return verdict;
+        let is_withdrawn = self.is_reported && self.node.verified_backup().is_none();
+        match self.last.filter(|(checked, _)| *checked == time) {
+            // A later backup has lacked files, which this one may name too.
+            Some((_, Verdict::Complete)) if is_withdrawn => {}
+            Some((_, verdict)) => return verdict,
+            None => {}
         }
         let records = self.node.records().borrow().clone();
         let uses_s3 = (self.store)().is_some() || !matches!(file_place::read(&records), Ok(None));
@@ -45,6 +51,10 @@ impl FileCheck {
         }
         self.job.remove();
         Verdict::Complete
+    }
+
+    pub(crate) fn note_reported(&mut self) {
+        self.is_reported = true;
     }
 
     /// An error leaves the backup unchecked.
@@ -69,6 +79,7 @@ impl FileCheck {
             }
         };
         self.last = Some((manifest.time, verdict));
+        self.is_reported = false;
         Ok(())
     }
 }

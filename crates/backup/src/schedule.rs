@@ -243,6 +243,7 @@ impl Runner {
             let checked = lock.during(&self.stop, self.files.run(repository, &manifest)).await;
             checked.map_err(|error| (JobKind::VerifyFiles, error))?;
             self.report(Some(manifest)).await;
+            self.files.note_reported();
         }
         Ok(())
     }
@@ -250,12 +251,14 @@ impl Runner {
     /// Tells the cluster whether the newest backup is verified. Returns it if that is not known yet.
     async fn report(&self, newest: Option<Manifest>) -> Option<Manifest> {
         let time = newest.as_ref().map(|manifest| manifest.time);
-        let verified = match time.map(|time| self.files.verdict(time)) {
-            Some(Verdict::Unchecked) => return newest,
-            Some(Verdict::Complete) => time,
-            Some(Verdict::LacksFiles) | None => None,
+        let reported = match time.map(|time| (time, self.files.verdict(time))) {
+            Some((_, Verdict::Unchecked)) => return newest,
+            Some((time, Verdict::LacksFiles)) => Box::pin(self.node.report_lost_files(time)).await,
+            Some((_, Verdict::Complete)) | None => {
+                Box::pin(self.node.report_scheduled_backup(time, self.schedule.every)).await
+            }
         };
-        if let Err(error) = Box::pin(self.node.report_scheduled_backup(verified, self.schedule.every)).await {
+        if let Err(error) = reported {
             tracing::warn!(%error, "the cluster does not know of the newest backup yet");
         }
         None

@@ -59,6 +59,11 @@ fn after_report(
     others.into_iter().chain(found).min_by_key(|backup| backup.age(now))
 }
 
+/// The record once the backup of this time lacks files. Older backups may name the same objects, so only a newer one still counts.
+fn after_loss(recorded: Option<Backup>, time: Timestamp) -> Option<Backup> {
+    recorded.filter(|backup| backup.time > time)
+}
+
 fn backup_gap(newest: Option<Backup>, now: Timestamp) -> Option<Gap> {
     let text = match newest {
         None => "No backup of this cluster is known.",
@@ -129,17 +134,33 @@ impl Node {
         self.report(Some(Schedule { node: self.shared.identity.node, every }), time).await
     }
 
+    /// Withdraws the recorded backup, because S3 has lost files of the backup of this time.
+    ///
+    /// # Errors
+    /// Meta did not store that.
+    pub async fn report_lost_files(&self, time: Timestamp) -> Result<(), OperateError> {
+        self.update_backup(|recorded| after_loss(recorded, time)).await
+    }
+
     async fn report(&self, schedule: Option<Schedule>, time: Option<Timestamp>) -> Result<(), OperateError> {
+        let found = time.map(|time| Backup { cluster: self.shared.identity.cluster, time, schedule });
+        let reporter = schedule.map(|schedule| schedule.node);
+        self.update_backup(|recorded| after_report(recorded, reporter, found, self.clock().now())).await
+    }
+
+    async fn update_backup(
+        &self,
+        update: impl Fn(Option<Backup>) -> Option<Backup>,
+    ) -> Result<(), OperateError> {
         let shared = &self.shared;
         if shared.meta.state().format() < TABLE.since() {
             return Ok(());
         }
-        let found = time.map(|time| Backup { cluster: shared.identity.cluster, time, schedule });
         // Another node may report at the same moment.
         for _ in 0..3 {
             let record = shared.backup_record();
             let recorded = shared.backup_in(record.as_ref());
-            let next = after_report(recorded, schedule.map(|it| it.node), found, self.clock().now());
+            let next = update(recorded);
             let value = next.map(|backup| versioned::encode(VERSION, &backup));
             if next == recorded || self.set_record(TABLE, KEY.to_owned(), record, value).await? {
                 return Ok(());
@@ -159,6 +180,14 @@ mod tests {
     fn backup(day: u64, node: Option<u32>) -> Option<Backup> {
         let schedule = node.map(|node| Schedule { node: NodeId(node), every: Duration::from_millis(DAY) });
         Some(Backup { cluster: ClusterId([1; 16]), time: Timestamp(day * DAY), schedule })
+    }
+
+    #[test]
+    fn lost_files_withdraw_every_backup_but_a_newer_one() {
+        let lacking = Timestamp(99 * DAY);
+        assert_eq!(after_loss(backup(98, None), lacking), None);
+        assert_eq!(after_loss(backup(99, Some(2)), lacking), None);
+        assert_eq!(after_loss(backup(100, None), lacking), backup(100, None));
     }
 
     #[test]

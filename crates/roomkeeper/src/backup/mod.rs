@@ -189,7 +189,15 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
 /// Tells the cluster of a new backup, if it counts as verified. Returns the exit code.
 async fn report(source: &Remote, manifest: &Manifest, verdict: Verdict) -> u8 {
     match &verdict {
-        Verdict::Lost(line) | Verdict::Unopened(line) | Verdict::Unreadable(line) => {
+        Verdict::Lost(line) => {
+            eprintln!("warning: `roomkeeper status` will not count this backup, or older ones. {line}");
+            if let Err(error) = source.report_lost_files(manifest).await {
+                eprintln!(
+                    "warning: `roomkeeper status` may still show an older backup as verified: {error:#}"
+                );
+            }
+        }
+        Verdict::Unopened(line) | Verdict::Unreadable(line) => {
             eprintln!("warning: `roomkeeper status` will not count this backup. {line}");
         }
         Verdict::NoFiles | Verdict::Complete(_) | Verdict::NoPlace(_) => {

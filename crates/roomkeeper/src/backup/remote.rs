@@ -33,12 +33,18 @@ impl Remote {
 
     /// Tells the cluster of a complete backup, so that `status` shows its age.
     pub(super) async fn report(&self, manifest: &Manifest) -> Result<()> {
+        self.send_newest(Method::PUT, manifest).await
+    }
+
+    /// Tells the cluster that a backup lacks files, so that `status` no longer vouches for an older one.
+    pub(super) async fn report_lost_files(&self, manifest: &Manifest) -> Result<()> {
+        self.send_newest(Method::DELETE, manifest).await
+    }
+
+    async fn send_newest(&self, method: Method, manifest: &Manifest) -> Result<()> {
         if manifest.format >= RECORDS_SINCE {
             let body = json!({ "cluster": manifest.cluster, "time": manifest.time });
-            self.admin
-                .send(&self.connect, Method::PUT, NEWEST_PATH, &body)
-                .await?
-                .map_err(anyhow::Error::msg)?;
+            self.admin.send(&self.connect, method, NEWEST_PATH, &body).await?.map_err(anyhow::Error::msg)?;
         }
         Ok(())
     }

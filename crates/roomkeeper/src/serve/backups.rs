@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Post, Put};
+use roomkeeper_admin::Method::{Delete, Post, Put};
 use roomkeeper_admin::{Continuation, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_backup::{Cut, Service};
@@ -27,8 +27,14 @@ const NEWEST: Route = Route::new(
     Role::Admin,
     "Records that a backup of this `cluster` and `time` is complete and verified, for `status`.",
 );
+const WITHDRAW: Route = Route::new(
+    Delete,
+    NEWEST_PATH,
+    Role::Admin,
+    "Withdraws that record, because S3 has lost files of the backup of this `cluster` and `time`. A newer record stays.",
+);
 
-/// The body of [`NEWEST`].
+/// The body of [`NEWEST`] and [`WITHDRAW`].
 #[derive(Deserialize)]
 struct Newest {
     cluster: ClusterId,
@@ -37,16 +43,25 @@ struct Newest {
 
 pub(super) fn routes(service: Arc<Service>, node: Node) -> Routes {
     let reading = Routes::default().route(CUT, cut).route(STEP, step).with_state(service);
-    reading.merge(Routes::default().route(NEWEST, newest).with_state(node))
+    reading.merge(Routes::default().route(NEWEST, newest).route(WITHDRAW, withdraw).with_state(node))
 }
 
 async fn newest(State(node): State<Node>, body: Bytes) -> Result<StatusCode, Refused> {
-    let Newest { cluster, time } = serde_json::from_slice(&body).map_err(Refused::bad_request)?;
+    node.report_backup(backup_time(&node, &body)?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn withdraw(State(node): State<Node>, body: Bytes) -> Result<StatusCode, Refused> {
+    node.report_lost_files(backup_time(&node, &body)?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn backup_time(node: &Node, body: &[u8]) -> Result<Timestamp, Refused> {
+    let Newest { cluster, time } = serde_json::from_slice(body).map_err(Refused::bad_request)?;
     if cluster != node.identity().cluster {
         return Err(Refused::conflict(format!("the backup is of another cluster, {cluster}")));
     }
-    node.report_backup(time).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(time)
 }
 
 async fn cut(State(service): State<Arc<Service>>) -> Result<Json<Cut>, Refused> {
