@@ -34,6 +34,11 @@ impl<'c> Inbox<'c> {
     /// replies. Answers frames that are not commands, and commands that exceed a rate. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<(Command, Responder), Ended> {
         loop {
+            // Before the step's last command runs. Otherwise each of a user's idle connections could run a large one at once.
+            if self.step.is_over() {
+                // Boxed, because an idle client's task is as large as its largest future.
+                Box::pin(self.client.node.turns.take(self.client.user(), &mut self.step)).await;
+            }
             if let Some(Received { request, bytes, .. }) = &self.parked {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
@@ -43,12 +48,8 @@ impl<'c> Inbox<'c> {
                     return Ok(admitted);
                 }
             }
-            if self.step.is_over() {
-                // Boxed, because an idle client's task is as large as its largest future.
-                Box::pin(self.client.node.turns.take(self.client.user(), &mut self.step)).await;
-            }
             match self.requests.next().await.ok_or(Ended::Gone)? {
-                Ok(received) => self.parked = Some(received),
+                Ok(received) => self.park(received),
                 Err(refusal) => {
                     self.client.refuse(refusal);
                     return Err(Ended::Closing);
@@ -57,11 +58,15 @@ impl<'c> Inbox<'c> {
         }
     }
 
-    /// The command of a frame that has its units. `None`: it is not a command, or exceeds a limit, and is answered.
-    fn limit(&mut self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
-        let now = Instant::now();
+    fn park(&mut self, received: Received) {
         let messages = received.request.as_ref().map_or(0, |request| request.command.properties().messages);
-        self.step.count(messages, received.bytes, now);
+        self.step.count(messages, received.bytes, Instant::now());
+        self.parked = Some(received);
+    }
+
+    /// The command of a frame that has its units. `None`: it is not a command, or exceeds a limit, and is answered.
+    fn limit(&self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
+        let now = Instant::now();
         let client = self.client;
         let responder = |id, kind, charge| {
             let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply(charge) };

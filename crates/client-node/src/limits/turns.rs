@@ -1,7 +1,7 @@
 //! Makes busy connections take turns at being read.
 //!
 //! The runtime shares its threads between tasks, so a user with a thousand busy sockets would get a thousand shares. Here a connection
-//! queues under its user's name after each step of commands. One round of the runtime then reads only a few steps.
+//! queues under its user's name before the last command of each step. One round of the runtime then runs only a few steps.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ impl Default for SocketTurns {
 }
 
 impl SocketTurns {
-    /// Charges a user for a step, and waits until the connection may begin the next. Cancel-safe.
+    /// Charges a user for a step, and waits until the connection may complete it. Cancel-safe.
     pub(crate) async fn take(&self, user: UserId, step: &mut Step) {
         let _turn = self.0.acquire(&user, step.units).await;
         *step = Step::default();

@@ -1,6 +1,6 @@
 //! The commands that an entry has [deferred](roomkeeper_room::Outcome::Deferred), and the later commands of their rooms.
 //!
-//! Each entry begins with a few of them, and continues with the new commands of other rooms. So a burst of expensive commands delays
+//! Each entry that takes heavy work begins with a few of them, and continues with the new commands of other rooms. So a burst of expensive commands delays
 //! another room by the work of one entry, however long the burst is.
 
 use std::collections::{HashMap, VecDeque};

@@ -364,7 +364,10 @@ impl Batcher {
         let fits = |job: &Job, bytes: usize| bytes == 0 || bytes + job.size.bytes <= bytes_max;
         let mut bytes = 0;
         let mut jobs = Vec::new();
-        while jobs.len() < self.backlog.share().min(self.entry_commands_max)
+        self.schedule.begin_entry(&mut self.path.contention.lock(), Instant::now());
+        let has_deferred_step = !self.backlog.is_empty() && self.schedule.try_add_deferred();
+        while has_deferred_step
+            && jobs.len() < self.backlog.share().min(self.entry_commands_max)
             && self.backlog.front().is_some_and(|job| fits(job, bytes))
             && let Some(job) = self.backlog.pop_front()
         {
@@ -374,7 +377,6 @@ impl Batcher {
         }
 
         let mut chosen = Vec::new();
-        self.schedule.begin_entry(&mut self.path.contention.lock(), Instant::now());
         while jobs.len() + chosen.len() < self.entry_commands_max
             && self.schedule.peek().is_some_and(|job| fits(job, bytes))
             && let Some(Waiting { arrival, job, .. }) = self.schedule.pop()

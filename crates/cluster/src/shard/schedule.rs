@@ -54,6 +54,8 @@ pub(super) struct Schedule<J> {
     step: Option<u32>,
     /// The heavy work that it has taken.
     heavy_units: u32,
+    /// Whether it repeats deferred commands.
+    has_deferred: bool,
 }
 
 /// A job, and its place in the order of arrival.
@@ -99,6 +101,7 @@ impl<J: AsRef<Command>> Schedule<J> {
             len: 0,
             step: None,
             heavy_units: 0,
+            has_deferred: false,
         }
     }
 
@@ -133,12 +136,19 @@ impl<J: AsRef<Command>> Schedule<J> {
                 is_light_user_waiting |= contention.note(user, lane.cost(), now);
             }
         }
-        self.step = if is_light_user_waiting && self.heavy_units > 0 {
+        self.step = if is_light_user_waiting && (self.heavy_units > 0 || self.has_deferred) {
             Some(0)
         } else {
             contention.has_light_users(now).then_some(STEP_UNITS)
         };
         self.heavy_units = 0;
+        self.has_deferred = false;
+    }
+
+    /// Whether the entry may repeat [deferred](super::backlog) commands. They count as heavy work, whatever their size.
+    pub(super) fn try_add_deferred(&mut self) -> bool {
+        self.has_deferred = self.step != Some(0);
+        self.has_deferred
     }
 
     pub(super) fn end_entry(&mut self) {

@@ -28,11 +28,17 @@ struct Shard {
     schedule: Schedule<Job>,
     contention: Contention,
     now: Instant,
+    has_backlog: bool,
 }
 
 impl Shard {
     fn new() -> Self {
-        Self { schedule: Schedule::new(), contention: Contention::default(), now: Instant::now() }
+        Self {
+            schedule: Schedule::new(),
+            contention: Contention::default(),
+            now: Instant::now(),
+            has_backlog: false,
+        }
     }
 
     /// Adds the commands, and returns the senders of the next entry.
@@ -43,6 +49,9 @@ impl Shard {
         }
         self.schedule.begin_entry(&mut self.contention, self.now);
         let mut senders = Vec::new();
+        if self.has_backlog && self.schedule.try_add_deferred() {
+            senders.push("deferred".to_owned());
+        }
         while self.schedule.peek().is_some() {
             senders.push(self.schedule.pop().unwrap().job.0);
         }
@@ -70,6 +79,13 @@ fn light_user_waits_for_one_step_and_steps_end_when_it_has_left() {
     shard.now += ACTIVE_FOR;
     assert_eq!(shard.entry(""), "eve eve eve");
     assert!(shard.schedule.rooms.is_empty());
+}
+
+#[test]
+fn deferred_commands_leave_every_second_entry_to_a_waiting_light_user() {
+    let mut shard = Shard { has_backlog: true, ..Shard::new() };
+    assert_eq!([(); 3].map(|()| shard.entry("ann@a:1")), ["deferred ann", "ann", "deferred ann"]);
+    assert_eq!([(); 2].map(|()| shard.entry("")), ["deferred", "deferred"]);
 }
 
 #[test]
