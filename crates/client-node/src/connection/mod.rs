@@ -148,6 +148,7 @@ impl Connection {
 }
 
 async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut Pipeline) -> Ended {
+    let mut stopped = pin!(client.stop.cancelled());
     while !client.stop.is_cancelled() {
         // Unbiased: a client that keeps the connection busy must not hold up the timeout of an earlier publish.
         let step: BoxFuture<'_, Flow> = tokio::select! {
@@ -156,7 +157,7 @@ async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut
                 Err(ended) => return ended,
             },
             event = pipeline.watch() => Box::pin(pipeline.react(event)),
-            () = client.stop.cancelled() => break,
+            () = &mut stopped => break,
         };
         if step.await == Flow::End {
             return Ended::Closing;
@@ -195,11 +196,12 @@ async fn run_bound(
 
 async fn serve_multiplexed(client: &Arc<Client>, inbox: &mut Inbox<'_>) -> Ended {
     let mut pipelines = Multiplexer::new(client.clone());
+    let mut stopped = pin!(client.stop.cancelled());
     loop {
         let next = tokio::select! {
             // First, or a client without a valid token could go on for as long as it sends without a pause.
             biased;
-            () = client.stop.cancelled() => {
+            () = &mut stopped => {
                 Box::pin(pipelines.finish()).await;
                 return Ended::Closing;
             }

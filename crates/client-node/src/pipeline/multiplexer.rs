@@ -1,6 +1,7 @@
 //! Distributes a client's commands over one pipeline for each room. Each pipeline is a task, so a room without an owner holds up no other.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -242,8 +243,13 @@ async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<W
 
 /// Serves a pipeline until its queue is closed and empty.
 async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) {
+    // Postponing a timer takes no lock, unlike starting one.
+    let mut idle = pin!(sleep(IDLE_MAX));
     loop {
         let may_end = !pipeline.receives_from_upstream();
+        if may_end {
+            idle.as_mut().reset(Instant::now() + IDLE_MAX);
+        }
         // Unbiased: a busy client must not hold up the timeout of an earlier publish.
         tokio::select! {
             next = cooperative(work.next()) => match next {
@@ -270,7 +276,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
             event = pipeline.watch() => {
                 pipeline.react(event).await;
             }
-            () = sleep(IDLE_MAX), if may_end => {
+            () = &mut idle, if may_end => {
                 if !pipeline.is_limited() && end_if_idle(pipeline, work, shared) {
                     return;
                 }

@@ -2,6 +2,7 @@
 //!
 //! When a publish has an unknown outcome, the room is fenced: it refuses the later ones until the other node sends `leave` or `join`.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,9 +70,14 @@ impl RoomTask {
     /// Rare steps are boxed, because an idle task is as large as its largest future.
     async fn run(mut self, mut queue: UnboundedReceiver<(Command, Replier)>) {
         let mut idle_at = Instant::now() + IDLE_MAX;
+        // Postponing a timer takes no lock, unlike starting one.
+        let mut timer = pin!(sleep_until(idle_at));
         loop {
             let may_end = !self.receives() && !self.publishes.status().is_fenced();
             let wake_at = self.due.into_iter().chain(may_end.then_some(idle_at)).min();
+            if let Some(at) = wake_at {
+                timer.as_mut().reset(at);
+            }
             let next = tokio::select! {
                 biased;
                 next = cooperative(queue.next()) => match next {
@@ -80,7 +86,7 @@ impl RoomTask {
                 },
                 () = &mut self.lost => None,
                 () = self.publishes.failure() => None,
-                () = sleep_until(wake_at.unwrap_or(idle_at)), if wake_at.is_some() => None,
+                () = &mut timer, if wake_at.is_some() => None,
             };
             self.check().await;
             match next {

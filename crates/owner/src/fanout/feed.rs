@@ -123,7 +123,12 @@ impl Feed {
     /// What there is at `position`.
     pub(crate) fn at(&self, position: Offset) -> Step {
         let state = self.state.lock();
-        let behind = state.batches.partition_point(|kept| kept.batch.first() <= position);
+        let has_begun = |kept: &Kept| kept.batch.first() <= position;
+        // Most subscribers are at the end, and each step of a search would miss the processor's cache.
+        let behind = match state.batches.back().is_some_and(has_begun) {
+            true => state.batches.len(),
+            false => state.batches.partition_point(has_begun),
+        };
         let before = behind.checked_sub(1).and_then(|index| state.batches.get(index));
         if let Some(kept) = before.filter(|kept| position <= kept.batch.last()) {
             return Step::Batch(kept.batch.clone());
