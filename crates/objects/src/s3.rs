@@ -142,7 +142,11 @@ pub(crate) fn configure(
     let http = http.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| error.to_string())?;
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_http_connector(Transport { http, silence_max: usage.silence_max })
+        .with_http_connector(Transport {
+            http,
+            silence_max: usage.silence_max,
+            sending_bytes: std::sync::Arc::default(),
+        })
         .with_disable_bulk_delete(true)
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::error::Error as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -22,7 +23,7 @@ use crate::s3::{Unavailable, servers_words};
 
 /// The progress of a request's body is measured in steps of this size.
 const STEP_BYTES: usize = 64 << 10;
-/// Sockets and proxies may buffer a whole body, which then moves unseen. It gets the time that it needs at this rate.
+/// Sockets and proxies may buffer a whole body, which then moves unseen. It gets the time that all bodies on the line need at this rate.
 const UNSEEN_BYTES_PER_S: usize = 128 << 10;
 /// The most memory that a response gets before its bytes arrive.
 const RESERVED_BYTES_MAX: u64 = 8 << 20;
@@ -31,13 +32,46 @@ const RESERVED_BYTES_MAX: u64 = 8 << 20;
 pub(crate) struct Transport {
     pub(crate) http: reqwest::Client,
     pub(crate) silence_max: Duration,
+    /// The bodies of the unanswered requests, which share the line.
+    pub(crate) sending_bytes: Arc<AtomicUsize>,
+}
+
+/// Counts a request's body until it is dropped.
+struct Sending<'t> {
+    bytes: usize,
+    all_bytes: &'t AtomicUsize,
+}
+
+impl<'t> Sending<'t> {
+    fn begin(bytes: usize, all_bytes: &'t AtomicUsize) -> Self {
+        all_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Self { bytes, all_bytes }
+    }
+
+    /// Resolves when the request has made no progress for too long, with that time.
+    async fn stalled(&self, progress: &Notify, silence_max: Duration) -> Duration {
+        loop {
+            while timeout(silence_max, progress.notified()).await.is_ok() {}
+            let unseen = if self.bytes > STEP_BYTES { self.all_bytes.load(Ordering::Relaxed) } else { 0 };
+            let allowance = Duration::from_secs((unseen / UNSEEN_BYTES_PER_S) as u64);
+            if timeout(allowance, progress.notified()).await.is_err() {
+                return silence_max + allowance;
+            }
+        }
+    }
+}
+
+impl Drop for Sending<'_> {
+    fn drop(&mut self) {
+        self.all_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 impl Transport {
     async fn send(&self, request: HttpRequest) -> Result<Response, HttpError> {
         let (mut head, body) = request.into_parts();
         let bytes = body.collect().await?.to_bytes();
-        let silence_max = self.silence_max + Duration::from_secs((bytes.len() / UNSEEN_BYTES_PER_S) as u64);
+        let sending = Sending::begin(bytes.len(), &self.sending_bytes);
         let progress = Arc::new(Notify::new());
         let body = if bytes.len() <= STEP_BYTES {
             Body::from(bytes)
@@ -46,11 +80,10 @@ impl Transport {
             in_steps(bytes, progress.clone())
         };
         let request = self.http.request(head.method, head.uri.to_string()).headers(head.headers).body(body);
-        let stalled = async { while timeout(silence_max, progress.notified()).await.is_ok() {} };
         tokio::select! {
             biased;
             response = request.send() => response.map_err(classify),
-            () = stalled => Err(silent(silence_max)),
+            time = sending.stalled(&progress, self.silence_max) => Err(silent(time)),
         }
     }
 }
@@ -133,6 +166,19 @@ mod tests {
     use futures::StreamExt;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn write_gets_the_time_of_all_writes_that_share_its_line() {
+        let all_bytes = AtomicUsize::new(0);
+        let seconds = async |bytes| {
+            Sending::begin(bytes, &all_bytes).stalled(&Notify::new(), Duration::from_secs(15)).await.as_secs()
+        };
+        let others = Sending::begin(7 << 20, &all_bytes);
+        assert_eq!(seconds(1 << 20).await, 79);
+        assert_eq!(seconds(0).await, 15);
+        drop(others);
+        assert_eq!(seconds(1 << 20).await, 23);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn response_may_be_slow_but_not_silent() {
