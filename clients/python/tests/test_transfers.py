@@ -8,6 +8,7 @@ import os
 import threading
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
@@ -106,6 +107,13 @@ def test_transfer_leaves_a_frozen_node_and_waits_for_a_live_one(fake, monkeypatc
             next(client.iter_file("room", "id")) if method == "GET" else client.upload("room", DIGITS)
     frozen, live = (each.port for each in fake.received[1:] if each.method == method)
     assert frozen != live
+
+
+def test_download_that_has_waited_beyond_its_timeout_still_retries(fake, client, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 300.0 if len(fake.received) > 1 else 0.0)
+    monkeypatch.setattr("roomkeeper._call.time", clock)
+    fake.answers = [FORMAT_5, *[CUT] * len(fake.urls), whole("0123456789")]
+    assert b"".join(client.iter_file("room", "id")) == b"0123456789"
 
 
 def test_download_whose_body_falls_silent_continues_elsewhere(fake, client, monkeypatch):

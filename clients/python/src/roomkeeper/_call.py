@@ -34,6 +34,7 @@ class Call:
         self._is_write = request.method != "GET" and not request.is_read
         self._may_have_run = False
         self._has_new_token = False
+        self._has_queued = False
         self._failures = 0
         self._untrusted: set[str] = set()
         # The node of the latest attempt.
@@ -75,6 +76,11 @@ class Call:
         except Exception as error:
             self._may_have_run |= request is self._request and not isinstance(error, (RefusedError, *NOT_SENT))
             raise
+        finally:
+            if request.may_queue and not self._has_queued:
+                self._has_queued = True
+                # On a slow line, one piece may take longer than the timeout. That must leave time to resume.
+                self._deadline = time.monotonic() + self._nodes.timeout
 
     async def _require_feature(self, token: str | None) -> None:
         """HTTP has no `hello` that lists features, so this reads the cluster's format. The oldest releases report none."""

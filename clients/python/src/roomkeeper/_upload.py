@@ -2,7 +2,6 @@
 
 import base64
 import hashlib
-import time
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
@@ -101,12 +100,8 @@ class _Append(Call):
         if not self._is_first:
             offset = await self._send(self._head, token)
             return await self._patch(token) if offset == self._offset else offset
-        try:
-            return await self._patch(token)
-        finally:
-            self._is_first = False
-            # On a slow link, one piece may take longer than the timeout. That must leave time to resume.
-            self._deadline = time.monotonic() + self._nodes.timeout
+        self._is_first = False
+        return await self._patch(token)
 
     async def _patch(self, token: str | None) -> Any:
         try:
