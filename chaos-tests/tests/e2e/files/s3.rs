@@ -151,7 +151,8 @@ async fn one_node_sets_the_place_for_all_and_a_backup_with_a_lost_object_is_not_
     seaweed.lose(&seaweed.objects().await[0]).await;
     until_said(&cluster, &["backup", "verify", backups], 1, &["is missing (room chat, offset 1)"]).await;
     until_said(&cluster, &["doctor"], 1, &["S3 has lost 1 of its 1 files"]).await;
-    until_output(&cluster, &["status"], |said| said.contains("No backup of this cluster is known")).await;
+    until_output(&cluster, &["status"], |said| said.contains("No verified backup of this cluster is known"))
+        .await;
     file.redact(&cluster).await;
     until_output(&cluster, &["status"], |said| said.contains("verified one")).await;
 }

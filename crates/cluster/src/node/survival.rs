@@ -66,7 +66,7 @@ fn after_loss(recorded: Option<Backup>, time: Timestamp) -> Option<Backup> {
 
 fn backup_gap(newest: Option<Backup>, now: Timestamp) -> Option<Gap> {
     let text = match newest {
-        None => "No backup of this cluster is known.",
+        None => "No verified backup of this cluster is known.",
         Some(backup) if backup.is_old(now) => "The newest backup is too old.",
         Some(_) => return None,
     };
@@ -74,7 +74,7 @@ fn backup_gap(newest: Option<Backup>, now: Timestamp) -> Option<Gap> {
         Some(_) => {
             "`roomkeeper doctor` says why the schedule fails, and `roomkeeper backup create PLACE` creates one now."
         }
-        None => "Run `roomkeeper backup create PLACE`, and set backup.place to schedule backups.",
+        None => "Run `roomkeeper backup create PLACE`, which names lost files. backup.place schedules it.",
     };
     Some(Gap::new(GapKind::Backup, text, remedy))
 }
