@@ -246,6 +246,10 @@ it.each<[string, Device]>([
   expect(await violations(createClient, device, SEEDS)).toEqual([]);
 });
 
+it("a message from the journal does not overtake an earlier one that a blocked disk shows late", async () => {
+  expect(await violations(createClient, { reloads: true }, [730_789])).toEqual([]);
+});
+
 it("the schedules find the faults of release ef52f7c, whose tabs decide from their memory", async () => {
   const seeds = Array.from({ length: 30 }, (_, seed) => seed);
   expect(await violations(sdk.createClient, {}, seeds)).not.toEqual([]);

@@ -13,7 +13,7 @@ import { RETRY_MS, storageError, UNSAVED_MAX, type Vault } from "../vault.js";
 import { discard } from "./changes.js";
 import { type Checkpoints, JOURNAL, Journal, type Operation } from "./journal.js";
 import type { RecentIds } from "./local.js";
-import { type Row, Table } from "./table.js";
+import { placeOf, type Row, Table } from "./table.js";
 import { type Access, type Change, Transaction } from "./transaction.js";
 
 /** Key of a value that each transaction replaces while the outbox is large. A tab that knows the value need not read the groups. */
@@ -138,14 +138,21 @@ export class Disk {
     return this.#announcedAtRead < this.#announced;
   }
 
-  /** If other tabs can read the groups but not their attempt, tells them of it. Returns false if the copy may have outdated content. */
+  /**
+   * If other tabs can read the groups but not their attempt, tells them of it. Returns false if the copy may have outdated content, or
+   * if it lacked an earlier group: the journal can show a page's last message while the disk withholds the one before.
+   */
   async confirmAttempt(groups: readonly Group[], tried: number): Promise<boolean> {
     const ids = groups.map(({ id }) => id).filter((id) => this.#mayHave(id) && this.#saved.get(id)?.tried === undefined);
     if (ids.length === 0 || !this.tabs.isShared) return true;
     this.unrecorded.add(ids);
     this.tabs.tell({ attempt: [ids, tried] });
+    const last = groups.at(-1)!;
+    const earlier = () => this.view.waiting(last.room).filter((group) => placeOf(group) < placeOf(last));
+    const known = new Set(earlier().map(({ id }) => id));
     await pause(NOTICE_MS);
-    return (await this.read()) || this.#announcedAtErasure <= this.#announcedAtRead;
+    const hasCurrentContent = (await this.read()) || this.#announcedAtErasure <= this.#announcedAtRead;
+    return hasCurrentContent && earlier().every(({ id }) => known.has(id));
   }
 
   /** Resolves with the result that the change had on disk, or in memory if the disk fails. Changes of one task share a transaction. */
