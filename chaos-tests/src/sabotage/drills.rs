@@ -72,7 +72,7 @@ pub const DRILLS: &[Scenario] = &[
     },
     Scenario {
         name: "flushes",
-        about: "kill -9 of one node, eight times, while large messages make it flush",
+        about: "kill -9 of the owner, eight times, while large messages make the nodes flush",
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
@@ -84,7 +84,8 @@ pub const DRILLS: &[Scenario] = &[
             retry_every: 60,
             ..Plan::new("r", 1).with_relaxed_clients()
         },
-        steps: |_, _| (0..8).map(|_| Step::new(Kill(Target::Node(1)), ms(1_000))).collect(),
+        // Only an owner reads its old messages, so the killed nodes must own the room again.
+        steps: |_, _| (0..8).map(|_| Step::new(Kill(Target::Owner), ms(1_000))).collect(),
         at_least: &[("faults.kill", 8)],
         at_most: &[],
     },
