@@ -55,11 +55,7 @@ impl Client {
         if seeds.iter().any(|seed| seed.path() != "/") {
             config.route = Route::Proxy;
         }
-        let builder = crate::http_builder();
-        // The default ends an upload whose node reads nothing for 30 s, as it does while it waits for memory.
-        #[cfg(any(target_os = "android", target_os = "linux"))]
-        let builder = builder.tcp_user_timeout(None);
-        let http = builder
+        let http = crate::http_builder()
             .connect_timeout(config.connect_timeout)
             .tls_backend_preconfigured(config.roots.client_config())
             .https_only(are_encrypted(&seeds))
