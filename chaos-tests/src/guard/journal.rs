@@ -114,10 +114,18 @@ fn clean_run(path: &Path, said: &mut Vec<String>) -> Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error).with_context(|| format!("cannot open {}", path.display())),
     };
+    clean_opened(&file, path, said)
+}
+
+fn clean_opened(file: &File, path: &Path, said: &mut Vec<String>) -> Result<()> {
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => return Ok(()),
         Err(TryLockError::Error(error)) => return Err(error.into()),
+    }
+    // Another run may have cleaned up between the open and the lock. Only the lock's holder removes a journal.
+    if !path.try_exists()? {
+        return Ok(());
     }
     let marker = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let mut left = read(path)?;
@@ -145,7 +153,7 @@ fn clean_run(path: &Path, said: &mut Vec<String>) -> Result<()> {
 /// What a journal says is still there, newest first. A last line that was cut off names something that was
 /// not made.
 fn read(path: &Path) -> Result<Vec<Made>> {
-    let text = fs::read_to_string(path)?;
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let mut left = BTreeMap::new();
     for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         let line: Line =
@@ -156,4 +164,23 @@ fn read(path: &Path) -> Result<Vec<Made>> {
         };
     }
     Ok(left.into_values().rev().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn journal_that_another_run_removes_before_the_lock_is_not_undone_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("gone.journal");
+        let line = Line { id: 0, made: Some(Made::File(dir.path().join("left"))) };
+        write_line(&mut File::create(&path).unwrap(), &line).unwrap();
+        let opened = File::open(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+
+        let mut said = Vec::new();
+        clean_opened(&opened, &path, &mut said).unwrap();
+        assert!(said.is_empty(), "{said:?}");
+    }
 }
