@@ -10,8 +10,8 @@ pub enum Timers {
     Production,
 }
 
-/// The detector of throttled nodes has no setting. It ignores single pauses and competing processes.
 const RELAXED: &[(&str, &str)] = &[
+    // Also how long a node may get too little CPU.
     ("ROOMKEEPER_FAILOVER_SUSPECT_AFTER", "60s"),
     ("ROOMKEEPER_FAILOVER_QUORUM_AGE_MAX", "60s"),
     ("ROOMKEEPER_DISK_STALL_MAX", "60s"),

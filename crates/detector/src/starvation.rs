@@ -25,9 +25,19 @@ pub(crate) struct Starvation {
     lost: f64,
     throttled: bool,
     short_sleeps_left: u32,
+    /// For how long `lost` has been at [`THROTTLED_FROM`] or above.
+    starved_for: Duration,
+    /// How much of that time is tolerated.
+    grace: Duration,
 }
 
 impl Starvation {
+    /// A node that may be silent for `silence_max` may also be slow for about that long.
+    pub(crate) fn new(silence_max: Duration) -> Self {
+        // `lost` needs about `MEMORY` to rise.
+        Self { grace: silence_max.saturating_sub(MEMORY), ..Self::default() }
+    }
+
     pub(crate) fn next_sleep(&self) -> Duration {
         if self.short_sleeps_left > 0 { SHORT_SLEEP } else { CALM_SLEEP }
     }
@@ -41,7 +51,10 @@ impl Starvation {
             if delay >= SHORT_SLEEP { SHORT_SLEEPS } else { self.short_sleeps_left.saturating_sub(1) };
         let weight = 1.0 - (-passed.div_duration_f64(MEMORY)).exp();
         self.lost += (delay.div_duration_f64(passed) - self.lost) * weight;
-        self.throttled = self.lost >= if self.throttled { THROTTLED_UNTIL } else { THROTTLED_FROM };
+        self.starved_for =
+            if self.lost >= THROTTLED_FROM { self.starved_for + passed } else { Duration::ZERO };
+        self.throttled =
+            if self.throttled { self.lost >= THROTTLED_UNTIL } else { self.starved_for > self.grace };
         self.throttled
     }
 }
@@ -70,7 +83,7 @@ mod tests {
     #[test]
     fn node_that_runs_an_eighth_of_the_time_is_throttled_until_it_runs_freely() {
         for cycle in [(20, 150), (10, 150), (12, 88), (30, 200)] {
-            let mut pace = Starvation::default();
+            let mut pace = Starvation::new(Duration::from_millis(500));
             let noticed = changes(&mut pace, 10, cycle).unwrap();
             assert!(pace.throttled && noticed < 4_000, "{cycle:?}: after {noticed} ms");
             let forgotten = changes(&mut pace, 10, (1_000, 0)).unwrap();
@@ -80,6 +93,15 @@ mod tests {
                 "{cycle:?}: after {forgotten} ms"
             );
         }
+    }
+
+    #[test]
+    fn node_may_be_slow_for_as_long_as_it_may_be_silent() {
+        let mut pace = Starvation::new(Duration::from_secs(60));
+        assert_eq!(changes(&mut pace, 50, (20, 150)), None);
+        assert_eq!(changes(&mut pace, 5, (1_000, 0)), None);
+        let noticed = changes(&mut pace, 70, (20, 150)).unwrap();
+        assert!((58_000..62_000).contains(&noticed), "after {noticed} ms");
     }
 
     #[test]

@@ -62,7 +62,7 @@ async fn run(pings: Pings, around: ThreadContext, mut arrivals: mpsc::Receiver<G
     let mut others = around.others.clone();
     let mut answers = JoinSet::new();
     let mut dials = Dials::default();
-    let mut pace = Starvation::default();
+    let mut pace = Starvation::new(inner.timing.silence_max);
     let mut pace_checked = Instant::now();
     let mut tick_due = Instant::now();
     dials.follow(&inner, &around, &others.borrow_and_update().clone());
