@@ -72,8 +72,12 @@ impl Shared {
 
     /// Tells all other nodes what is revoked, once this one knows of a change. Returns those that have not confirmed it.
     async fn tell_revocations(&self, is_there: impl Fn(&Arc<Revocations>) -> bool) -> Vec<NodeId> {
-        let (mut known, others) = (self.published.revocations.subscribe(), self.meta.other_nodes());
-        if !matches!(tokio::time::timeout(ASK_TIMEOUT, known.wait_for(is_there)).await, Ok(Ok(_))) {
+        let mut known = self.published.revocations.subscribe();
+        let is_known = matches!(tokio::time::timeout(ASK_TIMEOUT, known.wait_for(is_there)).await, Ok(Ok(_)));
+        // A node that has just joined may learn of the others during that wait, or later.
+        let can_tell = is_known && self.members().is_some();
+        let others = self.meta.other_nodes();
+        if !can_tell {
             return [self.identity.node].into_iter().chain(others).collect();
         }
         let request = Request::Revoked(known.borrow().clone()).encode();

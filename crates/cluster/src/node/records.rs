@@ -72,6 +72,12 @@ impl RecordWatch {
 }
 
 impl Shared {
+    /// See [`Node::members`].
+    pub(crate) fn members(&self) -> Option<Vec<NodeId>> {
+        let state = self.meta.state();
+        state.nodes.contains_key(&self.identity.node).then(|| state.nodes.keys().copied().collect())
+    }
+
     /// Shows the leader's records until this node has applied as much of meta's log.
     pub(crate) fn adopt_records(&self, leader: LeaderRecords, format: Format) {
         let applied = leader.applied;
@@ -163,11 +169,21 @@ impl Node {
         self.shared.progress.0.lock().insert(table, Arc::new(describe));
     }
 
+    /// All nodes, in order. `None` until this node's copy of meta lists the node itself: it may lack others too, although
+    /// [`Node::records`] already shows the leader's records.
+    #[must_use]
+    pub fn members(&self) -> Option<Vec<NodeId>> {
+        self.shared.members()
+    }
+
     /// Asks every node for its progress with a table's records, for two seconds at most. Call it only if the table has a record:
     /// nodes of format 2 do not know the question.
     pub async fn progress_of_all(&self, table: RecordTable) -> Vec<(NodeId, Result<Bytes, String>)> {
-        let nodes = self.map().nodes.into_iter().map(|entry| entry.node);
-        join_all(nodes.map(|node| async move { (node, self.progress_of(node, table).await) })).await
+        let Some(nodes) = self.members() else {
+            return vec![(self.identity().node, Err("it does not know the other nodes yet".to_owned()))];
+        };
+        join_all(nodes.into_iter().map(|node| async move { (node, self.progress_of(node, table).await) }))
+            .await
     }
 
     /// The same for one node.

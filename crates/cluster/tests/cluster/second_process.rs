@@ -1,7 +1,7 @@
 //! A copy of a data directory is started beside the original. The cluster never counts both: the copy ends before it has
 //! opened a replica, and the original goes on.
 
-use roomkeeper_cluster::{EventKind, Node, Start, StartError};
+use roomkeeper_cluster::{EventKind, Node, RecordTable, Start, StartError};
 use roomkeeper_types::Offset;
 
 use crate::common::*;
@@ -80,6 +80,11 @@ async fn copy_that_does_not_reach_the_original_is_refused_by_the_other_nodes() {
     assert!(reason.contains(&found), "{reason}");
     let held = copy.node().counts().shards_held;
     assert_eq!((held, copy.node().map().nodes.len()), (0, 0), "it has opened replicas");
+    let progress = copy.node().progress_of_all(RecordTable::Webhooks).await;
+    assert!(
+        matches!(&progress[..], [(_, Err(_))]),
+        "an empty map passes for a complete answer: {progress:?}"
+    );
     copy.stop().await;
     assert_untouched(&sites).await;
     stop_all(sites).await;

@@ -146,7 +146,9 @@ impl Follower {
             return Err(Refused::conflict("the token keys have just been changed: try again"));
         }
         self.learn(&ring);
-        let nodes: Vec<NodeId> = self.node.map().nodes.iter().map(|entry| entry.node).collect();
+        let Some(nodes) = self.node.members() else {
+            return Ok(self.listing(vec![self.node.identity().node]));
+        };
         let answers = join_all(nodes.iter().map(|node| self.is_confirmed_by(*node, &ring))).await;
         let unconfirmed = nodes.into_iter().zip(answers).filter(|(_, is_confirmed)| !is_confirmed);
         Ok(self.listing(unconfirmed.map(|(node, _)| node).collect()))
