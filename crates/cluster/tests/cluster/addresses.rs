@@ -59,7 +59,8 @@ async fn node_that_nobody_reaches_any_more_says_so_and_is_not_ready() {
             other => Err(format!("{other:?}")),
         })
         .await;
-        assert!(site.node().events(0).iter().any(|it| says(&it.event.reason)), "no event");
+        let is_told = || site.node().events(0).iter().any(|it| says(&it.event.reason));
+        until(|| if is_told() { Ok(()) } else { Err("no event".to_owned()) }).await;
 
         site.stop().await;
         site.advertised = None;

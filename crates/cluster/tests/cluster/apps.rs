@@ -70,8 +70,8 @@ async fn app_deployed_at_one_node_is_at_all_of_them_and_at_those_that_come_later
     let mut later = Site::new().await;
     later.start(b.join()).await;
     until_runs(later.node(), 3, "one").await;
-    // Sessions that the founder's key has sealed go on.
-    for site in [&a, &b, &c, &later] {
+    // Sessions that the founder's key has sealed go on. The others are compared with `b`, so it is awaited first.
+    for site in [&b, &a, &c, &later] {
         let secrets = site.node().session_secrets();
         until(|| match secrets.borrow().len() {
             2 => Ok(()),
@@ -93,10 +93,17 @@ async fn app_deployed_at_one_node_is_at_all_of_them_and_at_those_that_come_later
 
     let line = AppLine { app: clock(), room: None, level: "info".into(), text: "it runs".into() };
     later.node().app_log().push(line.clone());
-    let told = c.node().app_lines_of_all(Some(&clock()), &BTreeMap::new()).await;
-    let lines: Vec<&AppLine> =
-        told.iter().flat_map(|told| &told.events).map(|recorded| &recorded.event).collect();
-    assert_eq!((told.len(), lines), (4, vec![&line]));
+    until_async(async || {
+        let told = c.node().app_lines_of_all(Some(&clock()), &BTreeMap::new()).await;
+        let lines: Vec<&AppLine> =
+            told.iter().flat_map(|told| &told.events).map(|recorded| &recorded.event).collect();
+        if told.len() == 4 && lines == [&line] {
+            Ok(())
+        } else {
+            Err(format!("{} nodes tell {lines:?}", told.len()))
+        }
+    })
+    .await;
     later.stop().await;
     stop_all([a, b, c]).await;
 }

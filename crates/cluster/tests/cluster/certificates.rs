@@ -81,15 +81,6 @@ fn showing(certificate: &NodeCertificate) -> Credentials {
     Credentials { secret: None, certificate: Some(certificate.clone()) }
 }
 
-async fn until_told(site: &Site, words: &str) {
-    until(|| {
-        let events = site.node().events(0);
-        let told = events.iter().any(|event| event.event.reason.contains(words));
-        if told { Ok(()) } else { Err(format!("no event about {words:?}: {events:?}")) }
-    })
-    .await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_valid_certificates_of_the_nodes_authority_make_a_node() {
     trace();

@@ -41,10 +41,12 @@ impl Observer for Seen {
 }
 
 /// Reserves a TCP port by its UDP twin, which no node uses: other tests find it taken also while its node is down. It is below
-/// Linux's ephemeral ports, which outgoing connections are given.
+/// Linux's ephemeral ports, which outgoing connections are given. Other suites claim 50 ports by the first one's twin, so this
+/// takes only such first ports.
 fn reserve_port() -> UdpSocket {
     let free = (0..200).find_map(|_| {
-        let twin = UdpSocket::bind(("127.0.0.1", rand::random_range(12_000..31_000))).ok()?;
+        let port = rand::random_range(12_000..31_000_u16) / 50 * 50;
+        let twin = UdpSocket::bind(("127.0.0.1", port)).ok()?;
         std::net::TcpListener::bind(twin.local_addr().unwrap()).is_ok().then_some(twin)
     });
     free.expect("no port is free")
@@ -204,14 +206,29 @@ pub(crate) fn bootstrap(shards: u32, initial_nodes: u32) -> Start {
 
 /// Waits until a condition holds; the last reason why not is told when it never does.
 pub(crate) async fn until(mut condition: impl FnMut() -> Result<(), String>) {
+    until_async(async move || condition()).await;
+}
+
+/// The same for a condition that asks other nodes, which may miss the question's time limit.
+pub(crate) async fn until_async(mut condition: impl AsyncFnMut() -> Result<(), String>) {
     let begun = Instant::now();
     loop {
-        match condition() {
+        match condition().await {
             Ok(()) => return,
             Err(why) if begun.elapsed() > PATIENCE => panic!("still not: {why}"),
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
+}
+
+/// Waits for an event with these words. A node records an event after the change that it describes.
+pub(crate) async fn until_told(site: &Site, words: &str) {
+    until(|| {
+        let events = site.node().events(0);
+        let told = events.iter().any(|event| event.event.reason.contains(words));
+        if told { Ok(()) } else { Err(format!("no event about {words:?}: {events:?}")) }
+    })
+    .await;
 }
 
 /// Shows the nodes' logs when debugging a test: `TRACE=1`.

@@ -43,10 +43,7 @@ async fn run_short_of_files() {
     let refused = submit(&ownership, publish(&room, message("second"))).await;
     assert_eq!(refused.unwrap_err(), SubmitError::DiskFull);
     assert!(read::room(&ownership.read().await.unwrap(), &room).unwrap().is_some());
-    let events = node.events(0);
-    let reason =
-        &events.iter().find(|recorded| recorded.event.reason.contains("files")).unwrap().event.reason;
-    assert!(reason.contains("raise its limit"), "{reason}");
+    until_told(&site, "raise its limit").await;
 
     setrlimit(Resource::RLIMIT_NOFILE, limit, hard).unwrap();
     until(|| match node.counts().disk_full {

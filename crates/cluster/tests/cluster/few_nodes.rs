@@ -93,7 +93,11 @@ async fn route_to_an_owner_of_a_higher_epoch_waits_or_goes_there() {
 async fn second_node_learns_and_has_a_copy() {
     let (mut a, mut b) = (Site::new().await, Site::new().await);
     a.start(bootstrap(2, 2)).await;
-    assert!(a.node().ready().is_err_and(|why| why.contains("1 of 2 nodes")));
+    until(|| match a.node().ready() {
+        Err(why) if why.contains("1 of 2 nodes") => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await;
     assert_eq!(a.node().routable(), a.node().ready());
     b.start(a.join()).await;
     let nodes = [a.node(), b.node()];

@@ -39,7 +39,7 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     let busy = owned(&nodes[0]);
     assert!(!busy.is_empty());
     let room = rooms(200).into_iter().find(|room| busy.contains(&nodes[0].shard_of(room))).unwrap();
-    let publishing = async {
+    let keep_busy = async || {
         let text = "x".repeat(500);
         loop {
             futures::future::join_all((0..32).map(|_| publish_for_sure(&all, &room, &text))).await;
@@ -66,7 +66,7 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     };
     tokio::select! {
         () = noticed => {}
-        never = publishing => never,
+        never = keep_busy() => never,
     }
     assert_eq!(nodes[1].map().nodes[0].load.map(|load| load.messages_per_s > 0), Some(true));
 
@@ -74,16 +74,23 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     sites[2].stop().await;
     let rest = [sites[0].node(), sites[1].node()];
     until_owned(&rest).await;
-    for node in rest {
-        until(|| {
-            let (chosen, owned) = (picked(node, 12), owned(&nodes[1]));
-            if chosen.is_subset(&owned) && !chosen.is_empty() {
-                Ok(())
-            } else {
-                Err(format!("chosen {chosen:?} of {owned:?}"))
-            }
-        })
-        .await;
+    let avoided = async {
+        for node in rest {
+            until(|| {
+                let (chosen, owned) = (picked(node, 12), owned(&nodes[1]));
+                if chosen.is_subset(&owned) && !chosen.is_empty() {
+                    Ok(())
+                } else {
+                    Err(format!("chosen {chosen:?} of {owned:?}"))
+                }
+            })
+            .await;
+        }
+    };
+    // The first node's load would otherwise fade during a slow failover.
+    tokio::select! {
+        () = avoided => {}
+        never = keep_busy() => never,
     }
     stop_all(sites).await;
 }

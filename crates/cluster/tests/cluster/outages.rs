@@ -169,6 +169,15 @@ async fn node_that_was_not_lost_takes_part_in_the_recovered_meta_after_a_restart
     })
     .await;
     publish_to_all(&[sites[0].node(), sites[1].node(), sites[2].node(), fourth.node()], &rooms, 1).await;
+    // The two nodes that will be lost may have acked a message alone.
+    for room in &rooms {
+        let has_it = |site: &Site| copy_of(site.node(), room).is_some_and(|(next, _)| next == Offset(2));
+        until(|| match has_it(&sites[0]) || has_it(&fourth) {
+            true => Ok(()),
+            false => Err(format!("no survivor has the message of {room}")),
+        })
+        .await;
+    }
     let lost = [1, 2].map(|k: usize| sites[k].node().identity().node);
     for site in &mut sites {
         site.stop().await;

@@ -36,10 +36,18 @@ async fn record_set_at_any_node_reaches_all_of_them() {
     }
 
     c.node().serve_progress(Erasures, || Bytes::from("done"));
-    let answers = later.node().progress_of_all(Erasures).await;
-    let served: Vec<_> =
-        answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect();
-    assert_eq!(served, [(c.node().identity().node, Bytes::from("done"))]);
+    // The new node has the leader's records before its own copy of meta lists any node.
+    until_async(async || {
+        let answers = later.node().progress_of_all(Erasures).await;
+        let served: Vec<_> =
+            answers.iter().filter_map(|(node, answer)| Some((*node, answer.clone().ok()?))).collect();
+        if served == [(c.node().identity().node, Bytes::from("done"))] {
+            Ok(())
+        } else {
+            Err(format!("{answers:?}"))
+        }
+    })
+    .await;
     later.stop().await;
     stop_all([a, b, c]).await;
 }

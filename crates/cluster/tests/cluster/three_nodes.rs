@@ -17,6 +17,12 @@ async fn cluster_of_three_starts_with_the_preferred_owners() {
             None => Ok(()),
         })
         .await;
+        // Two replicas elect an owner, so the third may open later.
+        until(|| match node.counts().shards_held {
+            8 => Ok(()),
+            held => Err(format!("it holds {held} shards")),
+        })
+        .await;
     }
     let counts: Vec<_> = nodes.iter().map(|node| node.counts()).collect();
     assert_eq!(counts.iter().map(|counts| counts.shards_owned).sum::<usize>(), 8);
