@@ -4,6 +4,7 @@
 
 mod catch_up;
 mod checkpoints;
+mod damage;
 mod floods;
 mod groups;
 mod inherit;
