@@ -1,7 +1,7 @@
 /** Follows docs/quickstart.md and docs/marketplace.md as printed, on other ports. It needs the registries of npm and PyPI. */
 import { join } from "node:path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from "vitest";
 
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { picture } from "../../console/test/chromium.js";
@@ -20,6 +20,13 @@ async function open(address: string, options: BrowserContextOptions = {}): Promi
   page.setDefaultTimeout(PATIENCE_MS);
   page.on("pageerror", (error) => expect.soft(error).toBeUndefined());
   onTestFinished(() => page.close());
+  // A module that does not load raises no page error.
+  const failures: string[] = [];
+  page.on("requestfailed", (request) => failures.push(`${request.url()}: ${request.failure()?.errorText}`));
+  page.on("response", (response) => {
+    if (response.status() >= 400) failures.push(`${response.url()}: ${response.status()}`);
+  });
+  onTestFailed(() => console.error("Failed requests:", failures));
   await page.goto(address);
   return page;
 }
