@@ -22,6 +22,16 @@ const WINDOW_MAX: usize = 1 << 16;
 /// A [`Window`](crate::Window) that falls further behind the marks of threads is loaded again.
 const THREAD_MARKS_MAX: usize = 16;
 
+/// Stands in on the systems where reqwest has neither this timeout nor its method.
+#[allow(dead_code, reason = "reqwest's own method takes precedence")]
+trait TcpUserTimeout: Sized {
+    fn tcp_user_timeout(self, _: Option<Duration>) -> Self {
+        self
+    }
+}
+
+impl TcpUserTimeout for reqwest::ClientBuilder {}
+
 /// A client of a cluster. Cheap to clone.
 ///
 /// [`Client::room`] opens rooms. The other calls are requests over plain HTTP, each by itself, to whichever
@@ -57,6 +67,8 @@ impl Client {
         }
         let http = crate::http_builder()
             .connect_timeout(config.connect_timeout)
+            // The default ends an upload after 30 s in which its node reads nothing, as it does while it waits for memory.
+            .tcp_user_timeout(None::<Duration>)
             .tls_backend_preconfigured(config.roots.client_config())
             .https_only(are_encrypted(&seeds))
             .redirect(redirects())

@@ -20,7 +20,7 @@ const NODE_MEMORY_BYTES: u32 = 512 << 20;
 const PERMIT_BYTES_MIN: u32 = 256 << 10;
 /// The permits that one user holds or waits for.
 const USER_PERMITS_MAX: u32 = 512;
-/// A wait ends after this time, or a multiple of it while S3 moves. Below the minute after which balancers give a request up.
+/// A wait ends after this time, or a multiple of it while S3 moves.
 const WAIT_PERIOD: Duration = Duration::from_secs(50);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
