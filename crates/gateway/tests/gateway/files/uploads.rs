@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::ready;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream;
+use futures::{future, poll, stream};
 use http::Method;
 use roomkeeper_auth::Identity;
 use roomkeeper_client_node::Upload;
@@ -180,7 +181,7 @@ async fn shard_has_one_full_piece_in_its_log_at_a_time() {
     }
     let before = cluster.submissions(shard);
     cluster.set_log(shard, Log::Stalls);
-    let patching = futures::future::join_all(uploads.iter().map(|(user, id)| user.patch(id, 0, &bytes)));
+    let patching = future::join_all(uploads.iter().map(|(user, id)| user.patch(id, 0, &bytes)));
     let watching = async {
         cluster.submitted(shard, before + 1).await;
         sleep(Duration::from_millis(200)).await;
@@ -370,20 +371,17 @@ async fn piece_that_is_repeated_while_it_waits_goes_to_s3_once() {
         id: uuid().parse().unwrap(),
         meter: None,
     };
-    let append = async || {
-        let body = stream::iter([Ok::<_, Infallible>(Bytes::from("abc"))]);
-        upload.append(upload.status().await.unwrap(), body, None).await.is_ok()
-    };
-    upload.begin(3).await.unwrap();
+    let append = |state| upload.append(state, stream::iter([Ok::<_, Infallible>(Bytes::from("abc"))]), None);
+    let first = append(upload.begin(3).await.unwrap());
+    let second = append(upload.status().await.unwrap());
     let turn = node.rooms.limiter().admit_object(upload.identity.user(), upload.id).await;
-    let slow_line = async {
-        sleep(Duration::from_millis(100)).await;
-        tokio::time::advance(Duration::from_secs(2)).await;
-        drop(turn);
-    };
     let shard = cluster.shard_of("team");
     let before = cluster.submissions(shard);
-    let (first, second, ()) = tokio::join!(append(), append(), slow_line);
-    assert_ne!(first, second);
+    let mut both = pin!(future::join(first, second));
+    assert!(poll!(both.as_mut()).is_pending());
+    tokio::time::advance(Duration::from_secs(2)).await;
+    drop(turn);
+    let (first, second) = both.await;
+    assert_ne!(first.is_ok(), second.is_ok());
     assert_eq!(cluster.submissions(shard), before + 1);
 }
