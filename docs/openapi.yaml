@@ -1009,8 +1009,11 @@ paths:
       tags: [cluster]
       summary: Answers if the process runs.
       security: [{}]
+      parameters:
+        - {name: waited_ms, in: query, description: "How long another request of this client has been waiting. The answer is `409` if it may be at a frozen node.", schema: {type: integer, minimum: 0}}
       responses:
         "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Refused"}
   /readyz:
     get:
       operationId: readyz

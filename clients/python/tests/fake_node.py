@@ -56,7 +56,7 @@ class FakeNodes:
                 headers = {name.lower(): value for name, value in self.headers.items()}
                 path = urlsplit(self.path).path
                 if path == "/healthz":
-                    answer = fake.probe()
+                    answer = fake.probe(**query)
                 else:
                     fake.received.append(
                         Received(self.server.server_port, query, self.headers["authorization"], body, self.command, path, headers)

@@ -87,7 +87,7 @@ def test_transfer_leaves_a_frozen_node_and_waits_for_a_live_one(fake, monkeypatc
     ready = threading.Event()
     probes = []
 
-    def probe():
+    def probe(waited_ms):
         probes.append(methods(fake).count(method))
         if probes.count(2) == 4:
             ready.set()
@@ -107,6 +107,24 @@ def test_transfer_leaves_a_frozen_node_and_waits_for_a_live_one(fake, monkeypatc
             next(client.iter_file("room", "id")) if method == "GET" else client.upload("room", DIGITS)
     frozen, live = (each.port for each in fake.received[1:] if each.method == method)
     assert frozen != live
+
+
+def test_transfer_repeats_beyond_its_timeout_while_probes_report_a_frozen_node(fake, client, monkeypatch):
+    monkeypatch.setattr("roomkeeper._nodes.PROBE_SECONDS", 600)
+    monkeypatch.setattr("roomkeeper._nodes.PROBE_PAUSE_SECONDS", 0.05)
+    reported = set()
+    monkeypatch.setattr("roomkeeper._call.time", SimpleNamespace(monotonic=lambda: 300.0 * len(reported)))
+
+    def probe(waited_ms):
+        attempt = len(fake.received) - 1
+        if attempt not in {1, 2, 3} - reported or int(waited_ms) < 50:
+            return ok()
+        reported.add(attempt)
+        return Answer(409)
+
+    fake.probe = probe
+    fake.answers = [FORMAT_5, SILENT, SILENT, SILENT, whole("0123456789")]
+    assert b"".join(client.iter_file("room", "id")) == b"0123456789"
 
 
 def test_download_that_has_waited_beyond_its_timeout_still_retries(fake, client, monkeypatch):

@@ -145,7 +145,12 @@ it("a download whose body falls silent is repeated, and a slow one is not", asyn
   expect([await blob.text(), blob.type]).toEqual(["ababab", "image/png"]);
 });
 
-it.each(["GET", "PATCH"])("a %s waits ten minutes for a node that is alive", async (method) => {
+it.each([
+  { method: "GET", hasFrozenNode: false, waitMs: 600_000 },
+  { method: "PATCH", hasFrozenNode: false, waitMs: 600_000 },
+  { method: "GET", hasFrozenNode: true, waitMs: 90_000 },
+  { method: "PATCH", hasFrozenNode: true, waitMs: 90_000 },
+])("a $method waits ten minutes, or until another node freezes: $hasFrozenNode", async ({ method, hasFrozenNode, waitMs }) => {
   const id = post();
   const { client, room } = await page();
   const calls = () => server.files.calls.filter((call) => call.method === method);
@@ -153,7 +158,8 @@ it.each(["GET", "PATCH"])("a %s waits ten minutes for a node that is alive", asy
   if (method === "PATCH") room.send("look", { files: [note()] });
   const transfer = method === "GET" ? room.download(id) : client.outbox.drained();
   while (calls().length === 0) await vi.advanceTimersByTimeAsync(1);
-  await vi.advanceTimersByTimeAsync(599_000);
+  await vi.advanceTimersByTimeAsync(waitMs - 1_000);
+  server.files.hasFrozenNode = hasFrozenNode;
   expect(calls()[0]!.signal.aborted).toBe(false);
   await vi.advanceTimersByTimeAsync(1_000);
   expect(calls()[0]!.signal.aborted).toBe(true);

@@ -99,6 +99,8 @@ pub struct PingTiming {
 
 struct Peer {
     heard: Instant,
+    /// Unlike `heard`, a pause of this node does not reset it.
+    spoke: Option<Instant>,
     /// None before the first word.
     incarnation: Option<Incarnation>,
     suspected: Option<(Cause, Instant)>,
@@ -128,6 +130,7 @@ impl Detector {
         for node in nodes {
             let new = || Peer {
                 heard: now,
+                spoke: None,
                 incarnation: None,
                 suspected: None,
                 leaving: false,
@@ -153,6 +156,7 @@ impl Detector {
         let was_leaving = std::mem::replace(&mut peer.leaving, leaving);
         let former = peer.suspected.map(|(cause, _)| cause);
         peer.heard = now;
+        peer.spoke = Some(now);
         let restarted = peer.incarnation.replace(incarnation).is_some_and(|known| known != incarnation);
         let lasting = |(cause, since): &(Cause, Instant)| match cause {
             Cause::Restarted => now.duration_since(*since) < RESTARTED_FOR,
@@ -262,6 +266,12 @@ impl Detector {
             Some(peer) if now.duration_since(peer.heard) < self.timing.interval * 2 => Opinion::Alive,
             _ => Opinion::Unsure,
         }
+    }
+
+    /// The time since each node last spoke, unless its process is known to be gone.
+    pub(crate) fn silences(&self, now: Instant) -> Vec<Duration> {
+        let peers = self.peers.values().filter(|peer| !matches!(peer.suspected, Some((Cause::Refused, _))));
+        peers.filter_map(|peer| peer.spoke).map(|spoke| now.duration_since(spoke)).collect()
     }
 
     /// When the node last spoke; `None`: never, since this node started.

@@ -45,6 +45,15 @@ fn node_silent_for_too_long_is_suspected() {
 }
 
 #[test]
+fn silence_outlasts_a_pause_of_this_node_and_ends_with_a_refusal() {
+    let (mut detector, begun) = detector();
+    let now = begun + ms(9_000);
+    assert!(detector.tick(now).slept.is_some());
+    detector.refused(B, now);
+    assert_eq!(detector.silences(now), [ms(9_000)]);
+}
+
+#[test]
 fn node_heard_again_is_not_suspected_any_more() {
     let (mut detector, begun) = detector();
     run(&mut detector, begun, 600);

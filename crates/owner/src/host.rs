@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 pub use cluster::{
@@ -54,6 +55,11 @@ pub trait Host: Send + Sync + 'static {
     /// Whether another node is known to answer this one's pings.
     fn hears(&self, _node: NodeId) -> bool {
         false
+    }
+
+    /// The time since each other node last spoke, unless its process is known to be gone.
+    fn silences(&self) -> Vec<Duration> {
+        Vec::new()
     }
 
     /// Whether the cluster has format 6.
@@ -292,6 +298,10 @@ impl Host for cluster::Node {
 
     fn hears(&self, node: NodeId) -> bool {
         self.hears(node)
+    }
+
+    fn silences(&self) -> Vec<Duration> {
+        self.silences()
     }
 
     fn has_format_6(&self) -> bool {

@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 
 from ._errors import RefusedError, UnavailableError, UnknownOutcomeError
-from ._nodes import Nodes
+from ._nodes import FrozenNodeError, Nodes
 from ._wire import AttemptError, Request
 
 log = logging.getLogger("roomkeeper")
@@ -133,6 +133,10 @@ class Call:
         self._nodes.avoid(self.url)
         self._failures += 1
         self._has_new_token = False
+        if isinstance(error, FrozenNodeError):
+            # The cluster answers, so the transfer begins its wait again.
+            self._has_queued = False
+            self._deadline = time.monotonic() + self._nodes.timeout
         if "CERTIFICATE_VERIFY_FAILED" in reason:
             self._untrusted.add(self.url)
             if len(self._untrusted) == len(self._nodes.urls):

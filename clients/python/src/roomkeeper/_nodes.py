@@ -3,6 +3,7 @@
 import random
 import re
 import ssl
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from os import PathLike
 from typing import Any
@@ -22,6 +23,10 @@ PROBE_PAUSE_SECONDS = 25.0
 PROBE_SECONDS = 10.0
 # Ends the wait at a live node, because the request's connection alone may have died.
 QUEUED_SECONDS_MAX = 600.0
+
+
+class FrozenNodeError(AttemptError):
+    """A live node reports a frozen one, to which a balancer may have sent the request."""
 
 
 class Nodes:
@@ -89,10 +94,15 @@ class Nodes:
         return reply
 
     async def _send_queued(self, url: str, encoded: httpx.Request) -> Response:
+        sent = time.monotonic()
+
         async def probe() -> None:
+            waited_ms = int((time.monotonic() - sent) * 1000)
             extensions = {"timeout": httpx.Timeout(PROBE_SECONDS).as_dict()}
-            health = await self.io.send(httpx.Request("GET", f"{url}/healthz", extensions=extensions))
+            health = await self.io.send(httpx.Request("GET", f"{url}/healthz?waited_ms={waited_ms}", extensions=extensions))
             await health.close()
+            if health.status == 409:
+                raise FrozenNodeError("a node has fallen silent")
             if health.status >= 500:
                 raise AttemptError(f"/healthz answers with status {health.status}")
 

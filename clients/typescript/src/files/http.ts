@@ -7,8 +7,9 @@ import { type Frame, ServerError, type Target } from "../wire.js";
 const ANSWER_MS = 60_000;
 /** The same once the connection has found the node silent. A transfer that still advances continues. */
 const SILENT_NODE_MS = 1_000;
-/** A piece may be queued for a slow line to S3. Its response gets this many periods of `ANSWER_MS`, while the connection lasts. */
-const QUEUED_PERIODS = 10;
+/** A piece may be queued for a slow line to S3. Its response gets this long, while the connection lasts and no node freezes. */
+const QUEUED_MS = 600_000;
+const PROBE_MS = 30_000;
 
 export interface FileRequest extends Omit<RequestInit, "headers" | "signal"> {
   readonly headers?: Record<string, string>;
@@ -47,14 +48,18 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
   const headers = { ...init.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const attempt = new AbortController();
   const abort = () => attempt.abort();
-  let periods = init.method === undefined || init.method === "PATCH" ? QUEUED_PERIODS : 1;
-  const waitWhileAlive = (): void => {
+  const mayQueue = init.method === undefined || init.method === "PATCH";
+  const sent = performance.now();
+  let probes = 0;
+  let isWaiting = true;
+  const waitWhileAlive = async (): Promise<void> => {
     const isSameSocket = connection.credentials?.onSilence === onSilence;
-    periods--;
-    if (isSameSocket && periods > 0) timer = setTimeout(waitWhileAlive, ANSWER_MS);
-    else abort();
+    probes++;
+    if (probes * PROBE_MS >= (mayQueue && isSameSocket ? QUEUED_MS : ANSWER_MS)) return abort();
+    timer = setTimeout(waitWhileAlive, PROBE_MS);
+    if ((await hasFrozenNode(url, performance.now() - sent)) && isWaiting) abort();
   };
-  let timer = setTimeout(waitWhileAlive, ANSWER_MS);
+  let timer = setTimeout(waitWhileAlive, PROBE_MS);
   const abortIn = (ms: number) => {
     clearTimeout(timer);
     timer = setTimeout(abort, ms);
@@ -67,6 +72,7 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
     // A redirect would pass the token to another host, and the browser's cache would keep a file after its redaction.
     const options = { ...rest, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
     const response = await fetch(`${url}/v1/rooms/${encodeURIComponent(room)}/${path}${query && `?${query}`}`, options);
+    isWaiting = false;
     const content = await readBody(response, () => abortIn(ANSWER_MS));
     return { ok: response.ok, status: response.status, headers: response.headers, ...content };
   } catch (cause) {
@@ -75,6 +81,17 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
     clearTimeout(timer);
     onSilence.delete(hurry);
     signal?.removeEventListener("abort", abort);
+  }
+}
+
+/** Whether a balancer may have sent a request of this age to a node that has frozen. The connection watches only its own node. */
+async function hasFrozenNode(url: string, waitedMs: number): Promise<boolean> {
+  const options = { method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(PROBE_MS) } as const;
+  try {
+    return (await fetch(`${url}/healthz?waited_ms=${Math.round(waitedMs)}`, options)).status === 409;
+  } catch {
+    // This proves nothing: slow transfers may occupy all of the browser's connections.
+    return false;
   }
 }
 

@@ -17,6 +17,7 @@ export class FakeFiles {
   readonly uploads = new Map<string, { readonly length: number; content: Buffer }>();
   readonly calls: FileCall[] = [];
   bytesMax = 25 << 20;
+  hasFrozenNode = false;
   /** Replaces the usual response, unless it returns `undefined`. */
   intercept: (call: FileCall) => Response | undefined | Promise<Response | undefined> = () => undefined;
 
@@ -24,6 +25,8 @@ export class FakeFiles {
 
   readonly fetch: typeof fetch = async (address, init) => {
     const url = new URL(String(address));
+    if (url.pathname === "/healthz" && url.searchParams.has("waited_ms"))
+      return new Response(null, { status: this.hasFrozenNode ? 409 : 200 });
     if (!url.pathname.startsWith("/v1/rooms/a/")) throw new Error(`${url.pathname} is not served`);
     const { method = "GET", headers, body, signal } = init!;
     signal!.throwIfAborted();

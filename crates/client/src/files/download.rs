@@ -1,5 +1,7 @@
 //! Downloads, which resume by range on any node.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use bytes::Bytes;
 use futures::FutureExt;
 use percent_encoding::percent_decode_str;
@@ -7,9 +9,9 @@ use reqwest::header::RANGE;
 use reqwest::{Response, StatusCode, Url};
 use roomkeeper_protocol::FILES_FEATURE;
 use roomkeeper_types::{FileId, RoomName, clean_file_name};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use super::{RetryPolicy, header, silence_max, wait_while_alive};
+use super::{EXTENSIONS_MAX, RetryPolicy, SILENCE_MAX, header, silence_max, wait_while_alive};
 use crate::dial::origin;
 use crate::rest::{Purpose, at, late, unreachable, unreadable};
 use crate::{Client, Error};
@@ -132,12 +134,16 @@ impl Download {
 impl Answer {
     /// Asks for the file from `start` on. The answer may begin earlier, because a proxy can ignore the range.
     async fn request(client: &Client, path: &str, start: u64) -> Result<Self, Error> {
+        let has_waited = &AtomicBool::new(false);
         let ask = move |node: Url| async move {
             // As an attachment, every file comes with its name.
             let url = at(&node, path, &[("download", "1".to_owned())]);
             let request = client.http.get(url.clone());
             let request = if start > 0 { request.header(RANGE, format!("bytes={start}-")) } else { request };
-            let response = client.respond(&url, request, wait_while_alive(client, &node)).await?;
+            let sent = Instant::now();
+            let response = client.respond(&url, request, wait_while_alive(client, &node, sent)).await;
+            has_waited.fetch_or(sent.elapsed() >= SILENCE_MAX, Ordering::Relaxed);
+            let response = response?;
             let is_range = response.status() == StatusCode::PARTIAL_CONTENT;
             let range = header(&response, "content-range");
             if is_range && !range.is_some_and(|range| range.starts_with(&format!("bytes {start}-"))) {
@@ -145,6 +151,14 @@ impl Answer {
             }
             Ok::<Self, Error>(Self { url, response, offset: if is_range { start } else { 0 } })
         };
+        for _ in 0..EXTENSIONS_MAX {
+            match client.until_answered(Purpose::Read, |node, _| ask(node).boxed()).await {
+                // A long wait has used up the deadline. It begins again if the cluster still answers.
+                Err(Error::Deadline { .. }) if has_waited.swap(false, Ordering::Relaxed) => {}
+                result => return result,
+            }
+            client.live_seed().await?;
+        }
         client.until_answered(Purpose::Read, |node, _| ask(node).boxed()).await
     }
 

@@ -29,6 +29,8 @@ const REUPLOADS_MAX: u32 = 2;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Ends that wait, because its connection alone may have died.
 const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(600);
+/// How often the deadline of one piece begins again, because a request had waited for [`SILENCE_MAX`] when it failed.
+const EXTENSIONS_MAX: u32 = 4;
 
 impl Room {
     /// Uploads up to 10 files, and then publishes a message with them. If the room has lost an upload by then, for example by a
@@ -113,9 +115,14 @@ fn silence_max(client: &Client) -> Duration {
 
 /// Resolves when a request for a piece should be given up. The piece may be queued for a slow line to S3, and a new request would
 /// lose its place. The node itself reports a silent S3.
-async fn wait_while_alive(client: &Client, node: &Url) {
-    let url = &at(node, "/healthz", &[]);
-    wait_while(silence_max(client), || async move { client.get(url).await.is_ok() }).await;
+///
+/// Behind a balancer, any node may get the probe. It refuses if another one has frozen that may have the request.
+async fn wait_while_alive(client: &Client, node: &Url, sent: Instant) {
+    let probe = || async move {
+        let url = at(node, "/healthz", &[("waited_ms", sent.elapsed().as_millis().to_string())]);
+        client.get(&url).await.is_ok()
+    };
+    wait_while(silence_max(client), probe).await;
 }
 
 /// Resolves at most `silence` after the last successful probe.
@@ -140,22 +147,35 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
 struct RetryPolicy {
     /// The highest offset at which the transfer has failed, and when it first did so.
     stall: Option<(u64, Instant)>,
+    extensions: u32,
     backoff: Backoff,
 }
 
 impl Default for RetryPolicy {
     fn default() -> Self {
-        Self { stall: None, backoff: BACKOFF }
+        Self { stall: None, extensions: 0, backoff: BACKOFF }
     }
 }
 
 impl RetryPolicy {
+    /// Keeps a long wait in a node's queue from using up the deadline.
+    fn note_wait(&mut self, waited: Duration) {
+        if let Some((_, since)) = &mut self.stall
+            && waited >= SILENCE_MAX
+            && self.extensions < EXTENSIONS_MAX
+        {
+            *since = Instant::now();
+            self.extensions += 1;
+        }
+    }
+
     /// Waits before the next attempt, after a failure at this offset.
     async fn pause(&mut self, client: &Client, offset: u64, error: Error) -> Result<(), Error> {
         let since = match self.stall {
             Some((highest, since)) if offset <= highest => since,
             Some(_) | None => {
                 self.backoff.reset();
+                self.extensions = 0;
                 self.stall.insert((offset, Instant::now())).1
             }
         };
@@ -185,6 +205,17 @@ mod tests {
         }
         let error = policy.pause(&client, 2, Error::Stopped).await.unwrap_err();
         assert!(matches!(error, Error::Deadline { last: Some(_), .. }), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_waits_extend_the_deadline_a_few_times() {
+        let client = Client::new(ClientConfig::new(["http://127.0.0.1:7700"])).unwrap();
+        let mut policy = RetryPolicy::default();
+        for failures in 0..EXTENSIONS_MAX + 2 {
+            sleep(RESPONSE_WAIT_MAX).await;
+            policy.note_wait(RESPONSE_WAIT_MAX);
+            assert_eq!(policy.pause(&client, 0, Error::Stopped).await.is_ok(), failures <= EXTENSIONS_MAX);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use reqwest::{Body, Method, RequestBuilder, Response, Url};
 use roomkeeper_protocol::{ErrorCode, FILES_FEATURE};
 use roomkeeper_types::{Attachment, FileId, LifeId, RoomName};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::new_file::OnProgress;
 use super::{NewFile, RetryPolicy, header, wait_while_alive};
@@ -62,10 +62,12 @@ pub(super) async fn send_file(
     let mut policy = RetryPolicy::default();
     while position.offset < upload.size {
         let piece = file.read_at(position.offset, PIECE_BYTES_MAX).await?;
-        match upload.append(&position, piece).await {
+        let sent = Instant::now();
+        match upload.append(&position, piece, sent).await {
             Ok(offset) => position.offset = offset,
             Err(error) if may_resume(&error) => {
                 tracing::debug!(%room, %error, "an upload is interrupted");
+                policy.note_wait(sent.elapsed());
                 policy.pause(client, position.offset, error).await?;
                 position =
                     client.until_answered(Purpose::Write, |node, _| upload.locate(node).boxed()).await?;
@@ -128,7 +130,7 @@ impl Upload<'_> {
     }
 
     /// Sends a piece, and returns the new offset.
-    async fn append(&self, position: &Position, piece: Bytes) -> Result<u64, Error> {
+    async fn append(&self, position: &Position, piece: Bytes, sent: Instant) -> Result<u64, Error> {
         let url = self.url_at(&position.node);
         let activity = Arc::new(Notify::new());
         let request = self
@@ -141,7 +143,7 @@ impl Upload<'_> {
             loop {
                 tokio::select! {
                     () = activity.notified() => {}
-                    () = wait_while_alive(self.client, &position.node) => break,
+                    () = wait_while_alive(self.client, &position.node, sent) => break,
                 }
             }
         };

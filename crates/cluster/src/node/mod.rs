@@ -178,6 +178,12 @@ impl Node {
         self.shared.meta.state().nodes.get(&node).map(|record| record.spec.client_url.clone())
     }
 
+    /// The time since each other node last spoke, unless its process is known to be gone.
+    #[must_use]
+    pub fn silences(&self) -> Vec<Duration> {
+        self.shared.pings.silences()
+    }
+
     /// Whether another node answers this one's pings.
     #[must_use]
     pub fn hears(&self, node: NodeId) -> bool {

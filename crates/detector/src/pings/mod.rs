@@ -148,6 +148,11 @@ impl Pings {
         !refused && detector.last_heard(node).is_some_and(|heard| heard.elapsed() < SILENCE_SHOWN)
     }
 
+    /// The time since each other node last spoke, unless its process is known to be gone.
+    pub fn silences(&self) -> Vec<Duration> {
+        self.inner.detector.lock().silences(Instant::now())
+    }
+
     /// Those of these members' nodes that are not alive, for people.
     pub fn silent(&self, members: &[Member]) -> String {
         let silent = members.iter().map(|member| member.node).filter(|node| !self.is_alive(*node));

@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode, Uri};
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_cluster::{ClusterMap, process_id};
 use roomkeeper_identity::check;
@@ -33,6 +33,10 @@ use crate::edge::Edge;
 const RELAY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Reasons of failed requests among a node's warnings. `doctor` has all.
 const FAILURES_SHOWN: usize = 3;
+/// A node that is silent for this long counts as frozen.
+const FROZEN_AFTER: Duration = Duration::from_secs(10);
+/// How long a balancer may go on sending requests to a frozen node.
+const BALANCER_LAG_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Serialize)]
 struct Health {
@@ -129,11 +133,29 @@ struct Alive<'a> {
     process: &'a str,
 }
 
-/// `GET /healthz`: the process runs.
-pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
+#[derive(Deserialize)]
+struct AliveQuery {
+    /// How long another request of the client has been waiting, at a node that a balancer chose.
+    waited_ms: Option<u64>,
+}
+
+/// `GET /healthz`: the process runs. With `?waited_ms=`, also: no frozen node can have the client's waiting request.
+pub(crate) async fn alive(State(edge): State<Arc<Edge>>, uri: Uri) -> Result<Response, Rejection> {
+    let AliveQuery { waited_ms } = query(&uri)?;
+    if let Some(waited) = waited_ms.map(Duration::from_millis) {
+        let suspect = FROZEN_AFTER..waited + BALANCER_LAG_MAX;
+        if edge.rooms.host().silences().iter().any(|silence| suspect.contains(silence)) {
+            // No 5xx, which a balancer may count against this node.
+            return Err(Error::new(
+                ErrorCode::Conflict,
+                "a node has fallen silent: repeat the waiting request",
+            )
+            .into());
+        }
+    }
     let identity = edge.rooms.host().identity();
     let process = process_id();
-    json(StatusCode::OK, &Alive { status: "ok", cluster: identity.cluster, node: identity.node, process })
+    Ok(json(StatusCode::OK, &Alive { status: "ok", cluster: identity.cluster, node: identity.node, process }))
 }
 
 /// `GET /readyz`: there is a quorum, the owners of all shards are known, and the node is not about to stop.

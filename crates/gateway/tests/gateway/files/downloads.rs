@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 use http::Method;
 use roomkeeper_auth::Identity;
 use roomkeeper_client_node::{Credential, Download};
@@ -10,10 +10,10 @@ use roomkeeper_objects::FileStore;
 use roomkeeper_owner::metrics::Direction;
 use roomkeeper_protocol::ErrorCode;
 use serde_json::json;
-use tokio::time::{Instant, advance, sleep};
+use tokio::time::{Instant, advance, sleep, timeout};
 
 use super::{User, assert_refused, content, link, photo};
-use crate::common::{one_node, one_node_with, two_nodes, uuid};
+use crate::common::{PATIENCE, one_node, one_node_with, two_nodes, uuid};
 use crate::grants::{create, grant, revoke};
 
 #[tokio::test(start_paused = true)]
@@ -189,21 +189,36 @@ async fn if_match_refuses_another_file() {
 async fn download_counts_as_failed_if_its_client_leaves_after_a_long_wait() {
     let (_cluster, node) = one_node().await;
     let ann = User::named(&node.url, "ann");
-    let id = ann.send("x1").await;
+    let id = ann.send(&content(300_000)).await;
     let user = "ann".parse().unwrap();
-    let _memory =
-        node.rooms.limiter().admit_transfer(&user, Direction::Down, u64::MAX, || false).await.unwrap();
-    let moment = Duration::from_millis(100);
+    let admit = |bytes| node.rooms.limiter().admit_transfer(&user, Direction::Down, bytes, || false);
+    let _memory = admit((64 << 20) - (256 << 10)).await.unwrap();
+    // The rest is too little for the download, which blocks it while it waits.
+    let until_queued = async |is_queued: bool| {
+        while admit(1).now_or_never().is_none() != is_queued {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
     for (seconds, failed) in [(5, 0.0), (25, 1.0)] {
         let waiting = async {
-            sleep(moment).await;
+            timeout(PATIENCE, until_queued(true)).await.unwrap();
             advance(Duration::from_secs(seconds)).await;
         };
         tokio::select! {
             answer = ann.download(&id) => panic!("{answer:?}"),
             () = waiting => {}
         }
-        sleep(moment).await;
+        timeout(PATIENCE, until_queued(false)).await.unwrap();
         assert_eq!(node.scrape().value(r#"failed_requests_total{command="download"}"#), failed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn probe_fails_only_if_a_frozen_node_may_have_the_waiting_request() {
+    let (_cluster, node) = one_node().await;
+    for (silence_s, status) in [(9, 200), (10, 409), (89, 409), (90, 200)] {
+        *node.node.silences.lock() = vec![Duration::ZERO, Duration::from_secs(silence_s)];
+        assert_eq!(node.rest().get("/healthz?waited_ms=30000").await.status.as_u16(), status, "{silence_s}");
+        assert_eq!(node.rest().get("/healthz").await.status, 200);
     }
 }

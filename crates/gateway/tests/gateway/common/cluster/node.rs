@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -38,13 +39,23 @@ pub(crate) struct FakeNode {
     pub(crate) outbox_pause: Arc<tokio::sync::RwLock<()>>,
     pub(crate) full_replica: Arc<Mutex<Option<NodeId>>>,
     pub(crate) is_isolated: Arc<AtomicBool>,
+    pub(crate) silences: Arc<Mutex<Vec<Duration>>>,
 }
 
 impl FakeNode {
     /// A node that believes the truth.
     pub(super) fn new(cluster: Cluster, identity: Identity) -> Self {
         let (believes, sparse, outbox_pause, full_replica) = Default::default();
-        Self { cluster, identity, believes, sparse, outbox_pause, full_replica, is_isolated: Arc::default() }
+        Self {
+            cluster,
+            identity,
+            believes,
+            sparse,
+            outbox_pause,
+            full_replica,
+            is_isolated: Arc::default(),
+            silences: Arc::default(),
+        }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -85,6 +96,10 @@ impl Host for FakeNode {
         *self.full_replica.lock()
     }
 
+    fn silences(&self) -> Vec<Duration> {
+        self.silences.lock().clone()
+    }
+
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { drop(self.outbox_pause.read().await) })
     }
@@ -100,7 +115,7 @@ impl Host for FakeNode {
     fn wait_for_stream<'a>(&'a self, id: MessageId, cancelled: &'a CancellationToken) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             while self.open_streams().find(id, cancelled.is_cancelled()) {
-                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
             }
         })
     }
