@@ -3,7 +3,7 @@
 //! Deletion (here), export (`transfer/read.rs`), restore (`restore.rs`) and erasure (`walk.rs` in its crate) each match [`Table`]
 //! exhaustively, so a new table does not compile until all four handle it.
 
-use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE, PIECE_TABLE};
+use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE, NAME_TABLE, PIECE_TABLE};
 use roomkeeper_types::{LifeId, Offset};
 
 use crate::garbage::KeyRange;
@@ -29,7 +29,7 @@ macro_rules! tables {
 
 tables! {
     /// Room name → life, or the shard that holds it.
-    Name = 0x01,
+    Name = NAME_TABLE,
     /// Life → the room's counters and hash.
     Room = 0x02,
     /// The message log's messages.

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use roomkeeper_types::{LifeId, Offset};
 
+/// The first byte of the keys of rooms' names, which the store caches when they are read.
+pub const NAME_TABLE: u8 = 0x01;
 /// The first byte of the keys of messages, which the store packs into blocks.
 pub const MESSAGE_TABLE: u8 = 0x03;
 /// The first byte of the keys of the id index.

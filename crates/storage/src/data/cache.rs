@@ -10,9 +10,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_rows::Write;
+use roomkeeper_rows::keys::NAME_TABLE;
 use smallvec::SmallVec;
 
 use super::block::Block;
+
+/// Further names are read from RocksDB each time, until the next write-back.
+const NAMES_MAX: usize = 256;
 
 /// Keys of messages and ids need no allocation.
 pub(super) type Key = SmallVec<[u8; 40]>;
@@ -101,7 +105,9 @@ pub(super) struct Cache {
     /// They never get a [`Write::DeleteRange`], which readers would miss.
     pub changes: RwLock<Changes>,
     /// The stored block that was read last. Retention reads all its messages, one at a time.
-    pub last_block: Mutex<Option<Block>>,
+    last_block: Mutex<Option<Block>>,
+    /// Stored names that were read. Each entry looks up its rooms' names, and hardly ever changes one.
+    names: Mutex<BTreeMap<Key, Bytes>>,
 }
 
 impl Cache {
@@ -109,8 +115,24 @@ impl Cache {
     pub(super) fn get(&self, key: &[u8]) -> Option<Change> {
         let changed = self.changes.read().get(key).cloned();
         changed.or_else(|| {
-            Some(Change { value: Some(self.last_block.lock().as_ref()?.get(key)?), is_new: false })
+            let stored = match key {
+                [NAME_TABLE, ..] => self.names.lock().get(key)?.clone(),
+                _ => self.last_block.lock().as_ref()?.get(key)?,
+            };
+            Some(Change { value: Some(stored), is_new: false })
         })
+    }
+
+    /// Keeps a row that was read from RocksDB since this cache began, or its block, if it is likely to be read again.
+    pub(super) fn note_read(&self, key: &[u8], value: &Bytes, block: Option<Block>) {
+        if block.is_some() {
+            *self.last_block.lock() = block;
+        } else if let [NAME_TABLE, ..] = key {
+            let mut names = self.names.lock();
+            if names.len() < NAMES_MAX {
+                names.insert(Key::from_slice(key), value.clone());
+            }
+        }
     }
 }
 

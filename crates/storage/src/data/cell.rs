@@ -145,7 +145,7 @@ impl Cell {
 
     /// The latest value of a row.
     pub(super) fn get(&self, database: &Database, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        // If the block changes meanwhile, this cache is replaced too.
+        // If the stored row changes meanwhile, this cache is replaced too.
         let cache = self.cache()?;
         if let Some(change) = cache.get(key) {
             return Ok(change.value);
@@ -158,9 +158,7 @@ impl Cell {
         let Some((value, block)) = stored.get(key)? else {
             return Ok(None);
         };
-        if block.is_some() {
-            *cache.last_block.lock() = block;
-        }
+        cache.note_read(key, &value, block);
         Ok(Some(value))
     }
 
@@ -198,7 +196,7 @@ impl Cell {
         if changes.bytes() > 0 { self.store(database, (&[], &changes)) } else { Ok(()) }
     }
 
-    /// Writes to RocksDB, and begins a new cache: the old one's last block may be outdated.
+    /// Writes to RocksDB, and begins a new cache: the rows that the old one has read may be outdated.
     fn store(&self, database: &Database, changes: (&[Range<&[u8]>], &Changes)) -> Result<(), Error> {
         let families = self.families(database)?;
         let bytes = changes.1.bytes();

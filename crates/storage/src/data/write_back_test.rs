@@ -59,6 +59,30 @@ fn view_reads_a_block_once_for_all_its_messages_and_keeps_its_moment() {
 }
 
 #[test]
+fn name_is_read_once_until_it_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    let name = Bytes::from_static(&[keys::NAME_TABLE, b'a']);
+    let changes = [
+        (Write::Put(name.clone(), "new".into()), Some(Bytes::from("new"))),
+        (Write::Delete(name.clone()), None),
+        (Write::DeleteRange(name.clone(), Bytes::from_static(&[keys::NAME_TABLE, b'b'])), None),
+    ];
+    for (change, value) in changes {
+        store.write(&[Write::Put(name.clone(), "old".into())]).unwrap();
+        store.flush().unwrap();
+        let first = store.get(&name).unwrap().unwrap();
+        assert_eq!(store.get(&name).unwrap().unwrap().as_ptr(), first.as_ptr());
+
+        store.write(&[change]).unwrap();
+        assert_eq!(store.get(&name).unwrap(), value);
+        store.flush().unwrap();
+        assert_eq!(store.get(&name).unwrap(), value);
+    }
+}
+
+#[test]
 fn cache_never_exceeds_its_size_and_is_smaller_on_a_node_with_many_replicas() {
     let dir = tempfile::tempdir().unwrap();
     let options = DataOptions { write_cache_bytes: 10_000, ..DataOptions::default() };
