@@ -3,7 +3,7 @@
 //! A mirrored room is one subscription here, with the number of its subscribers and the members among them. All of that ends with the stream,
 //! but the members of another node stay for a moment, because that node may open a new stream.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use futures::{FutureExt, StreamExt};
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
 use roomkeeper_relay::link::frames::BATCH_BYTES;
-use roomkeeper_types::{Access, LifeId, RoomName};
+use roomkeeper_types::{Access, IdMap, LifeId, RoomName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
@@ -104,8 +104,8 @@ struct Feeder {
     /// Each has the number of its feed.
     subscriptions: Subscriptions,
     ready: Arc<Ready>,
-    feeds: HashMap<FeedId, Feed>,
-    lives: HashMap<LifeId, FeedId>,
+    feeds: IdMap<FeedId, Feed>,
+    lives: IdMap<LifeId, FeedId>,
     /// The results of one input. No further one is taken before they are sent.
     reports: VecDeque<Report>,
 }
@@ -142,7 +142,7 @@ struct Feed {
     subscribers: u64,
     /// How many joins to it this stream has answered.
     joins: u64,
-    members: HashMap<JoinId, Membership>,
+    members: IdMap<JoinId, Membership>,
 }
 
 impl Inputs {
@@ -166,14 +166,14 @@ impl Feeder {
             inputs: Inputs { requests, reads: JoinSet::new() },
             subscriptions: Subscriptions::new(ready.clone()),
             ready,
-            feeds: HashMap::new(),
-            lives: HashMap::new(),
+            feeds: IdMap::default(),
+            lives: IdMap::default(),
             reports: VecDeque::new(),
         }
     }
 
     /// Keeps only the feeds with members. Their subscriptions stay too, because the hub forgets the members of a room without any.
-    fn into_members(mut self) -> (HashMap<FeedId, Feed>, Subscriptions) {
+    fn into_members(mut self) -> (IdMap<FeedId, Feed>, Subscriptions) {
         for id in self.feeds.keys().copied().collect::<Vec<_>>() {
             match self.feeds[&id].members.is_empty() {
                 true => self.end(id, End::Dropped),
@@ -395,7 +395,7 @@ impl Feed {
             presence: opened.presence(),
             subscribers: 0,
             joins: 0,
-            members: HashMap::new(),
+            members: IdMap::default(),
         }
     }
 }

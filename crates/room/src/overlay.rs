@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use bytes::Bytes;
-use roomkeeper_types::{Epoch, LifeId, RoomName, ShardId, Timestamp, UserId, Via};
+use roomkeeper_types::{Epoch, IdMap, LifeId, RoomName, ShardId, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
 use crate::garbage::KeyRange;
@@ -26,7 +26,7 @@ pub(crate) struct Overlay<'r, R> {
     /// Looked up only, never iterated, as all maps here: their order is another on each replica.
     places: HashMap<RoomName, Place>,
     /// Where each life that the run has met stands, or stood before it ended.
-    lives: HashMap<LifeId, Slot>,
+    lives: IdMap<LifeId, Slot>,
     /// In the order in which the run met them; `None`: no room of that name now.
     rooms: Vec<Option<OpenRoom>>,
     /// How many rooms of the shard users have created, as far as the run has looked.
@@ -99,8 +99,13 @@ impl<'r, R: Rows> Overlay<'r, R> {
             discarded: Vec::new(),
             parked: HashMap::new(),
         };
-        let (places, lives) = (HashMap::new(), HashMap::new());
-        Self { places, lives, rooms: Vec::new(), created: HashMap::new(), run }
+        Self {
+            places: HashMap::new(),
+            lives: IdMap::default(),
+            rooms: Vec::new(),
+            created: HashMap::new(),
+            run,
+        }
     }
 
     /// Where the room of this name is; read from the rows the first time.

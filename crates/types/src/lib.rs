@@ -46,3 +46,6 @@ pub use reserved::ReservedName;
 pub use token::Token;
 pub use transfer::{Transfer, TransferObstacle, TransferPhase};
 pub use unread::{DirectAnswer, ReadMark, UnreadCounts, UnreadThread};
+
+/// A map with a quick hash, for the path of each message. Only for keys that nodes choose: a client could make its own keys collide.
+pub type IdMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;

@@ -12,7 +12,7 @@ use prometheus_client::metrics::counter::Counter;
 use roomkeeper_owner::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes};
 use roomkeeper_owner::mirror_wire::{Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
 use roomkeeper_protocol::{JoinOk, Push};
-use roomkeeper_types::{Action, LifeId, Offset, RoomName, UserId};
+use roomkeeper_types::{Action, IdMap, LifeId, Offset, RoomName, UserId};
 
 use super::pages::{PageRequest, Pages};
 
@@ -67,7 +67,7 @@ pub(super) enum Answer {
 pub(super) struct MirroredRooms {
     hub: Arc<Hub>,
     failures: Counter,
-    rooms: HashMap<FeedId, Room>,
+    rooms: IdMap<FeedId, Room>,
     /// `None` between two streams.
     is_current: Option<IsCurrent>,
     streams: u64,
@@ -124,7 +124,7 @@ impl MirroredRooms {
         Self {
             hub,
             failures,
-            rooms: HashMap::new(),
+            rooms: IdMap::default(),
             is_current: None,
             streams: 0,
             unresumed: Vec::new(),

@@ -22,7 +22,6 @@ mod rows;
 mod tests;
 mod wakes;
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -31,7 +30,7 @@ use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::{Audience, Clock, Observer};
 use roomkeeper_protocol::Push;
 use roomkeeper_room::{Effect, Item};
-use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
+use roomkeeper_types::{IdMap, LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -65,9 +64,9 @@ const SWEEP_EVERY: Duration = Duration::from_secs(2);
 /// Is shown the effects of each applied run.
 type EffectListener = Box<dyn Fn(ShardId, &[Effect]) + Send + Sync>;
 
-type Feeds = HashMap<LifeId, Arc<Feed>>;
+type Feeds = IdMap<LifeId, Arc<Feed>>;
 /// What one call appends to each room; `None`: it has no subscribers.
-type Appends = HashMap<LifeId, Option<(Arc<Feed>, Vec<Item>)>>;
+type Appends = IdMap<LifeId, Option<(Arc<Feed>, Vec<Item>)>>;
 
 /// The feeds of all rooms that have subscribers on this node. Rooms without subscribers cost nothing.
 #[derive(Default)]
@@ -277,7 +276,7 @@ impl Observer for Hub {
 
     fn applied(&self, shard: ShardId, effects: Vec<Effect>) {
         self.effect_listeners.read().iter().for_each(|listener| listener(shard, &effects));
-        let mut runs = Appends::new();
+        let mut runs = Appends::default();
         for effect in effects {
             match effect {
                 Effect::Appended { life, items, .. } => {

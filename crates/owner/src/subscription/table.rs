@@ -1,9 +1,10 @@
 //! The subscriptions of one client or mirror, and the order of their turns.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_types::IdMap;
 use tokio::time::{Instant, sleep_until};
 
 use super::{LogGap, Subscription, Turn};
@@ -16,7 +17,7 @@ pub const SUSPENDED_CHECK: Duration = Duration::from_millis(100);
 pub struct Subscriptions {
     ready: Arc<Ready>,
     /// Boxed, because the table has spare slots.
-    all: HashMap<SubscriptionId, Box<Subscription>>,
+    all: IdMap<SubscriptionId, Box<Subscription>>,
     /// Subscriptions that have something to send, in order. Each is here or in `suspended`, at most once.
     due: VecDeque<SubscriptionId>,
     /// Turns until newly woken subscriptions are added to `due`.
@@ -32,7 +33,7 @@ impl Subscriptions {
     pub fn new(ready: Arc<Ready>) -> Self {
         Self {
             ready,
-            all: HashMap::new(),
+            all: IdMap::default(),
             due: VecDeque::new(),
             turns_left: 0,
             woken: Vec::new(),

@@ -1,9 +1,7 @@
 //! The rooms whose ids a filter has loaded. A room earns each load with searches, and never displaces another one, so no number of
 //! rooms makes a filter load the same ids again and again.
 
-use std::collections::HashMap;
-
-use roomkeeper_types::LifeId;
+use roomkeeper_types::{IdMap, LifeId};
 
 /// Rooms of a shard that are loaded, and as many that are counted. The ids of further rooms are searched in the store.
 const ROOMS_MAX: usize = 3_500;
@@ -12,13 +10,13 @@ pub(super) const SEARCHES_PER_LOAD: u32 = 64;
 
 /// `T` says which ids of a room are loaded.
 pub(super) struct BusyRooms<T> {
-    pub(super) loaded: HashMap<LifeId, T>,
-    searches: HashMap<LifeId, u32>,
+    pub(super) loaded: IdMap<LifeId, T>,
+    searches: IdMap<LifeId, u32>,
 }
 
 impl<T> Default for BusyRooms<T> {
     fn default() -> Self {
-        Self { loaded: HashMap::new(), searches: HashMap::new() }
+        Self { loaded: IdMap::default(), searches: IdMap::default() }
     }
 }
 
