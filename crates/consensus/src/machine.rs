@@ -102,7 +102,8 @@ pub trait Machine: Send + 'static {
 #[derive(Clone, Default)]
 struct Applied {
     last: Option<LogId>,
-    membership: StoredMembership,
+    /// Shared, because each run of entries works on a copy of this.
+    membership: Arc<StoredMembership>,
 }
 
 /// openraft's state machine: a [`Machine`] and the applied row.
@@ -191,7 +192,7 @@ impl MachineAdapter {
                 EntryPayload::Blank => None,
                 EntryPayload::Normal(payload) => Some(payload.into_bytes()?),
                 EntryPayload::Membership(membership) => {
-                    applied.membership = StoredMembership::new(Some(entry.log_id), membership);
+                    applied.membership = Arc::new(StoredMembership::new(Some(entry.log_id), membership));
                     None
                 }
             };
@@ -249,7 +250,7 @@ impl Applied {
     }
 
     fn meta(&self) -> SnapshotMeta {
-        SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() }
+        SnapshotMeta { last_log_id: self.last, last_membership: StoredMembership::clone(&self.membership) }
     }
 }
 
@@ -257,7 +258,7 @@ fn read_applied<R: Rows>(rows: &R) -> io::Result<Applied> {
     match rows.get(APPLIED_KEY).map_err(io::Error::other)? {
         Some(bytes) => {
             let (last, membership) = format::decode_applied(bytes)?;
-            Ok(Applied { last, membership })
+            Ok(Applied { last, membership: Arc::new(membership) })
         }
         None => Ok(Applied::default()),
     }
@@ -265,7 +266,7 @@ fn read_applied<R: Rows>(rows: &R) -> io::Result<Applied> {
 
 /// The last entry that a store's rows hold, and the group's members then.
 pub(crate) fn applied_in<R: Rows>(rows: &R) -> io::Result<(Option<LogId>, StoredMembership)> {
-    read_applied(rows).map(|applied| (applied.last, applied.membership))
+    read_applied(rows).map(|applied| (applied.last, Arc::unwrap_or_clone(applied.membership)))
 }
 
 /// What a view of a store holds, for the snapshot made of it.
@@ -278,7 +279,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
     type SnapshotBuilder = Flusher;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok((self.applied.last, self.applied.membership.clone()))
+        Ok((self.applied.last, StoredMembership::clone(&self.applied.membership)))
     }
 
     async fn apply<S>(&mut self, entries: S) -> io::Result<()>
