@@ -31,7 +31,7 @@ fn token() -> String {
 fn start_nginx(cluster: &Cluster, listen: &str, folder: &Scratch) -> Process {
     let shipped = fs::read_to_string("../deploy/nginx/roomkeeper.conf").unwrap();
     let lines: Vec<_> = shipped.lines().filter(|line| !line.contains("ssl_")).collect();
-    let mut config = lines.join("\n").replace("443 ssl", listen).replace("https://", "http://");
+    let mut config = lines.join("\n").replace("443 ssl http2", listen).replace("https://", "http://");
     for k in 0..cluster.size() {
         config = config.replace(&format!("10.0.0.{}:7700", k + 1), &cluster.addresses(k).client.to_string());
         config = config.replace(&format!("10.0.0.{}:7702", k + 1), &cluster.addresses(k).admin.to_string());
