@@ -274,11 +274,6 @@ impl Client {
         self.check_rates(bytes, now).inspect_err(|exceeded| self.note_error(&(*exceeded).into()))
     }
 
-    /// See [`Peer::earlier_connections`].
-    pub(crate) fn earlier_connections(&self) -> u32 {
-        self.peer.as_ref().map_or(0, Peer::earlier_connections)
-    }
-
     /// Names the client to the operator if a limit has refused it.
     pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
         self.rooms.customers().note_error(&self.user(), error);

@@ -60,8 +60,7 @@ impl<'c> Inbox<'c> {
 
     fn park(&mut self, received: Received) {
         let messages = received.request.as_ref().map_or(0, |request| request.command.properties().messages);
-        let cost = roomkeeper_fair::cost(messages, received.bytes);
-        self.step.count(cost, self.client.earlier_connections(), Instant::now());
+        self.step.count(messages, received.bytes, Instant::now());
         self.parked = Some(received);
     }
 

@@ -13,10 +13,6 @@ use tokio::time::Instant;
 const STEP_UNITS: u32 = 32;
 /// A connection that needs longer for a step takes no turn.
 const STEP_TIME_MAX: Duration = Duration::from_secs(1);
-/// That exemption is for this many connections of a user. A thousand slow ones that send at once would fill a round.
-const EXEMPT_CONNECTIONS: u32 = 16;
-/// The step of each further connection ends after this time, and is charged in full.
-const FURTHER_STEP_TIME_MAX: Duration = Duration::from_millis(10);
 /// The units that one round of the runtime lets pass, for each core.
 const ROUND_UNITS: u32 = 128;
 
@@ -31,18 +27,11 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    fn begin(now: Instant) -> Self {
-        Self { units: 0, began: Some(now) }
-    }
-
-    pub(crate) fn count(&mut self, units: u32, earlier_connections: u32, now: Instant) {
-        let age = self.began.map_or(Duration::MAX, |began| now - began);
-        if earlier_connections >= EXEMPT_CONNECTIONS && age > FURTHER_STEP_TIME_MAX {
-            self.units = STEP_UNITS;
-        } else if age > STEP_TIME_MAX {
-            *self = Self::begin(now);
+    pub(crate) fn count(&mut self, messages: usize, bytes: usize, now: Instant) {
+        if self.began.is_none_or(|began| now - began > STEP_TIME_MAX) {
+            *self = Self { units: 0, began: Some(now) };
         }
-        self.units = self.units.saturating_add(units);
+        self.units = self.units.saturating_add(roomkeeper_fair::cost(messages, bytes));
     }
 
     pub(crate) fn is_over(&self) -> bool {
@@ -61,7 +50,7 @@ impl SocketTurns {
     /// Charges a user for a step, and waits until the connection may complete it. Cancel-safe.
     pub(crate) async fn take(&self, user: UserId, step: &mut Step) {
         let _turn = self.0.acquire(&user, step.units).await;
-        *step = Step::begin(Instant::now());
+        *step = Step::default();
         // The turn lasts while the runtime polls the network and the other tasks. It never waits for a client.
         tokio::task::yield_now().await;
     }
@@ -90,23 +79,11 @@ mod tests {
     }
 
     #[test]
-    fn further_connection_takes_a_turn_after_each_pause_and_pipelines_between() {
-        let start = Instant::now();
-        for (earlier, pause_ms, takes_turn) in
-            [(15, 250, false), (16, 250, true), (16, 5_000, true), (16, 1, false)]
-        {
-            let mut step = Step::begin(start);
-            step.count(1, earlier, start + Duration::from_millis(pause_ms));
-            assert_eq!(step.is_over(), takes_turn, "{earlier} connections, {pause_ms} ms");
-        }
-    }
-
-    #[test]
     fn only_a_busy_connection_takes_turns() {
         let start = Instant::now();
         for (pause_ms, takes_turns) in [(1, true), (100, false)] {
             let mut step = Step::default();
-            (0..100).for_each(|n| step.count(1, 0, start + Duration::from_millis(n * pause_ms)));
+            (0..100).for_each(|n| step.count(1, 100, start + Duration::from_millis(n * pause_ms)));
             assert_eq!(step.is_over(), takes_turns);
         }
     }

@@ -93,12 +93,6 @@ impl Peer {
         Ok(())
     }
 
-    /// How many connections its user already had at this node, when it was counted.
-    #[must_use]
-    pub fn earlier_connections(&self) -> u32 {
-        self.counted.lock().as_ref().map_or(0, |counted| counted.earlier)
-    }
-
     /// Whether the connection counts as a user's, although nobody has authenticated as that user over it for this long.
     #[must_use]
     pub fn is_unproven_for(&self, time: Duration) -> bool {
@@ -120,7 +114,6 @@ pub(super) struct UserConnections {
 pub(super) struct UserConnection {
     of: Arc<UserConnections>,
     user: UserId,
-    earlier: u32,
     /// When the user last authenticated over it.
     proved: Instant,
 }
@@ -136,13 +129,16 @@ impl UserConnections {
     /// The user has too many.
     pub(super) fn open(self: &Arc<Self>, user: &UserId) -> Result<UserConnection, Exceeded> {
         let (most, mut users) = (self.most.load(Ordering::Relaxed), self.users.lock());
-        let open = users.entry(user.clone()).or_default();
-        let earlier = *open;
-        if most > 0 && earlier >= most {
-            return Err(Exceeded { bound: CONNECTIONS, most, wait: None });
+        match users.entry(user.clone()) {
+            Entry::Occupied(open) if most > 0 && *open.get() >= most => {
+                return Err(Exceeded { bound: CONNECTIONS, most, wait: None });
+            }
+            Entry::Occupied(mut open) => *open.get_mut() += 1,
+            Entry::Vacant(none) => {
+                none.insert(1);
+            }
         }
-        *open += 1;
-        Ok(UserConnection { of: self.clone(), user: user.clone(), earlier, proved: Instant::now() })
+        Ok(UserConnection { of: self.clone(), user: user.clone(), proved: Instant::now() })
     }
 }
 
@@ -174,7 +170,6 @@ mod tests {
         drop(first);
         let third = connections.open(&ann).unwrap();
         assert!(connections.open(&ann).is_err());
-        assert_eq!([second.earlier, third.earlier, of_bob.earlier], [1, 1, 0]);
         drop((second, third, of_bob));
         assert!(connections.users.lock().is_empty(), "users without a connection are forgotten");
     }
