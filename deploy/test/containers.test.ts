@@ -92,9 +92,11 @@ async function install(...values: string[]) {
     const volume = volumes.find((volume: { name: string }) => volume.name === name);
     if (volume?.hostPath) return volume.hostPath.path;
     if (volume === undefined) mkdirSync(join(path, "lost+found"), { recursive: true, mode: 0o700 });
-    for (const { key, path: file } of volume?.secret?.items ?? []) {
-      const secret = objects.find(({ kind, metadata }) => kind === "Secret" && metadata.name === volume.secret.secretName);
-      writeFileSync(join(path, file), atob(secret.data[key]), { mode: volume.secret.defaultMode });
+    for (const { secret } of volume?.projected?.sources ?? []) {
+      const { data } = objects.find(({ kind, metadata }) => kind === "Secret" && metadata.name === secret.name);
+      for (const { key, path: file } of secret.items) {
+        writeFileSync(join(path, file), atob(data[key]), { mode: volume.projected.defaultMode });
+      }
     }
     for (const [file, text] of Object.entries(volume?.configMap ? configMap(volume.configMap.name) : {})) {
       writeFileSync(join(path, file), text);
@@ -156,6 +158,7 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
   const restarted = await startPod(secondName);
   await passProbes(restarted);
   await expectHealthy(restarted, 3);
+  expect(await restarted.exec("cat", "/run/roomkeeper/node/roomkeeper.toml")).toContain("pause_after_restore = true");
 
   await first.stop();
   await run("rm", "-r", join(root, firstName));
@@ -214,7 +217,8 @@ test("the chart renders as a subchart, for IPv6, with a service account and a pa
 test("the chart uses an existing authority instead of creating one", async () => {
   const objects = await render("authority.existingSecret=ours");
   expect(objects.map(({ kind }) => kind).sort()).toEqual(["ConfigMap", "Job", "PodDisruptionBudget", "Service", "Service", "StatefulSet"]);
-  expect(objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.volumes[0].secret.secretName).toBe("ours");
+  const { sources } = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.volumes[0].projected;
+  expect(sources).toMatchObject([{ secret: { name: "ours" } }, { secret: { name: "ours", optional: true } }]);
 });
 
 test.each([

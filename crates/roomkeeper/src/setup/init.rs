@@ -14,7 +14,7 @@ use super::backups;
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::former_keys::FormerKeys;
 use super::join::{command, lifetime, terms};
-use super::keys::Keys;
+use super::keys::{Keys, SAFE_DEFAULTS};
 use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
 use super::restore::restore;
@@ -187,7 +187,7 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
     Ok(keys)
 }
 
-/// Overrides the defaults that only existing clusters need. Not for `--peers`, which rewrites an existing cluster's set-up at each start.
+/// Overrides the defaults that only existing clusters need.
 fn set_safe_values(settings: &mut Table) -> Result<()> {
     set(settings, "centrifuge.visitor_scopes", Value::Array(Vec::new()))?;
     set(settings, "outbound.pause_after_restore", true.into())?;
@@ -209,14 +209,14 @@ fn issue(keys: &Keys, machine: &Machine) -> Result<roomkeeper_tls::Issued> {
 }
 
 /// Writes the whole set-up again from the flags and the shared keys.
-async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<()> {
+async fn set_up_peer(args: &InitArgs, machine: &Machine, keys_dir: &Path) -> Result<()> {
     let with_port =
         |(host, port): &(String, u16)| address(host, if *port == 0 { machine.port + 1 } else { *port });
     let peers: Vec<String> = args.peers.iter().map(with_port).collect();
     if let Some(twice) = peers.iter().find(|&peer| peers.iter().filter(|&other| other == peer).count() > 1) {
         bail!("--peers names {twice} twice");
     }
-    let keys = Keys::read_shared_folder(keys, peers.first() == Some(&machine.peer_address())).await?;
+    let keys = Keys::read_shared_folder(keys_dir, peers.first() == Some(&machine.peer_address())).await?;
     let folder = &machine.folder;
     if let Some(file) = folder.earlier_file() {
         let former = Keys::read(&folder.path(CA_CERTIFICATE), &folder.path(CA_KEY));
@@ -234,6 +234,9 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
     let mut settings = machine.new_settings(&args.token_keys)?;
     let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
     set_size(&mut settings, nodes, args.expected_nodes)?;
+    if keys_dir.join(SAFE_DEFAULTS).exists() {
+        set_safe_values(&mut settings)?;
+    }
     backups::schedule(&mut settings, args.backup_place.clone())?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;

@@ -151,13 +151,20 @@ spec:
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: authority
-          secret:
-            secretName: {{ include "roomkeeper.authority" . }}
+          projected:
             # 0440
             defaultMode: 288
-            items:
-              - { key: tls.crt, path: ca.crt }
-              - { key: tls.key, path: ca.key }
+            sources:
+              - secret:
+                  name: {{ include "roomkeeper.authority" . }}
+                  items:
+                    - { key: tls.crt, path: ca.crt }
+                    - { key: tls.key, path: ca.key }
+              - secret:
+                  name: {{ include "roomkeeper.authority" . }}
+                  optional: true
+                  items:
+                    - { key: safe-defaults, path: safe-defaults }
         - name: peers
           configMap: { name: {{ $name }}-peers }
         # `init` rewrites the keys and the configuration at each start, so they stay out of volume snapshots.
