@@ -103,7 +103,7 @@ async fn restored_room_keeps_later_removals_in_place_as_a_copy_and_after_its_del
     restore(&["team", "--as", "copy"]).await;
     assert_eq!(members(&cluster, "copy").await, ["bob", "kim"]);
     connect(&cluster, "bob").await.ok("delete", json!({ "room": "team" })).await.unwrap();
-    restore(&["team"]).await;
+    assert!(restore(&["team"]).await.contains("has the backup's restrictions"));
     assert_eq!(members(&cluster, "team").await, ["bob"]);
     restore(&["team", "--replace", "--grants", "saved"]).await;
     assert_eq!(members(&cluster, "team").await, ["bob", "eve"]);

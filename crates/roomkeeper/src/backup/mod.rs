@@ -238,6 +238,10 @@ async fn restore(
         }
     };
     println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
+    // Only a missing room can be restored under its own name without --replace.
+    if !replace && *name == room {
+        eprintln!("warning: {room} has the backup's restrictions and mutes: repeat any later ones");
+    }
     Ok(FINE)
 }
 

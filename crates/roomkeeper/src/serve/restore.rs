@@ -20,8 +20,11 @@ use crate::config::{Config, ConfigError};
 use crate::token_keys;
 
 /// What the operator must do after a restore.
-const UNDONE: &str = "redactions, revoked grants and erasures after the newest backup are undone: repeat them before \
+const UNDONE: &str = "redactions, erasures, and revocations of grants and tokens after the newest backup are undone: repeat them before \
                                  you let clients in, erasures with `roomkeeper user erase`";
+/// Newer backups do not record these changes as removals.
+const REVERTED: &str = "rooms that were deleted after the restored backup are back, and later restrictions and mutes are \
+                        lifted: repeat those changes before you let clients in";
 
 /// The flags of a restore.
 #[derive(Debug, Args)]
@@ -163,7 +166,7 @@ impl RestoreArgs {
         let about_files = about_files.unwrap_or(Err(Error::Interrupted)).unwrap_or_else(|error| {
             vec![format!("cannot tell whether the backup names files in S3: {error}")]
         });
-        let general = [UNDONE].into_iter().chain(is_paused.then_some(pause::NOTICE));
+        let general = [UNDONE, REVERTED].into_iter().chain(is_paused.then_some(pause::NOTICE));
         let warnings: Vec<String> = general.map(str::to_owned).chain(about_files).collect();
         for warning in &warnings {
             tracing::warn!("{warning}");
