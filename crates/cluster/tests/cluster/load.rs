@@ -77,7 +77,8 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     let avoided = async {
         for node in rest {
             until(|| {
-                let (chosen, owned) = (picked(node, 12), owned(&nodes[1]));
+                let chosen = picked(node, 12);
+                let owned = owned(&nodes[1]);
                 if chosen.is_subset(&owned) && !chosen.is_empty() {
                     Ok(())
                 } else {
