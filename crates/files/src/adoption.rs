@@ -42,9 +42,8 @@ impl Adoption {
 /// A request to adopt a cluster.
 pub(crate) struct Candidate {
     pub(crate) cluster: ClusterId,
-    pub(crate) adopter: ClusterId,
-    /// Whether the adopter is known to be restored from it.
-    pub(crate) is_former: bool,
+    /// The clusters that the adopter is known to be restored from.
+    pub(crate) former: Vec<ClusterId>,
 }
 
 impl Candidate {
@@ -52,7 +51,7 @@ impl Candidate {
     pub(crate) async fn refusal(&self, store: &FileStore, now: SystemTime) -> Result<Option<String>, Error> {
         let cluster = self.cluster;
         let folder = store.cluster_folder(&cluster.to_string()).await?;
-        if folder.is_empty && !self.is_former {
+        if folder.is_empty && !self.former.contains(&cluster) {
             let place = store.place();
             return Ok(Some(format!(
                 "cluster {cluster} is unknown in {place}: `roomkeeper files status` shows the former clusters"
@@ -64,12 +63,15 @@ impl Candidate {
                 "cluster {cluster} still runs. If it has just stopped for good, try again in {seconds} s"
             )));
         }
-        let Some(other) = folder.adopter.filter(|other| *other != self.adopter.to_string()) else {
-            return Ok(None);
-        };
-        let wait =
-            store.cluster_folder(&other).await?.heartbeat.and_then(|heartbeat| heartbeat.remaining(now));
-        Ok(wait.map(|_| format!("cluster {other} has adopted {cluster}, and still runs")))
+        // Any other reader may be a drill, so it only delays the deletions.
+        for other in &self.former {
+            let folder = store.cluster_folder(&other.to_string()).await?;
+            let is_running = folder.heartbeat.is_some_and(|heartbeat| heartbeat.remaining(now).is_some());
+            if is_running && folder.former.contains(&cluster.to_string()) {
+                return Ok(Some(format!("cluster {other} uses the files of {cluster}, and still runs")));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -119,28 +121,33 @@ fn record_of(node: &Node, cluster: ClusterId) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_objects::Lease;
+
     use super::*;
 
-    const LEASE: Duration = Duration::from_secs(180);
+    const MINUTE: Duration = Duration::from_secs(60);
+    const LEASE: Lease = Lease { length: MINUTE, is_provisional: false };
 
     #[tokio::test]
-    async fn only_a_known_cluster_whose_files_nobody_serves_is_adopted() {
-        let [cluster, adopter, other] = [1, 2, 3].map(|byte| ClusterId([byte; 16]));
+    async fn only_a_known_cluster_whose_files_no_former_cluster_serves_is_adopted() {
+        let [cluster, other] = [1, 2].map(|byte| ClusterId([byte; 16]));
         let store = FileStore::in_memory();
-        let refusal = async |is_former: bool, now: SystemTime| {
-            Candidate { cluster, adopter, is_former }.refusal(&store, now).await.unwrap()
+        let refusal = async |former: Vec<ClusterId>, now: SystemTime| {
+            Candidate { cluster, former }.refusal(&store, now).await.unwrap()
         };
-        assert!(refusal(false, UNIX_EPOCH).await.unwrap().contains("is unknown"));
-        assert_eq!(refusal(true, UNIX_EPOCH).await, None);
+        assert!(refusal(vec![], UNIX_EPOCH).await.unwrap().contains("is unknown"));
+        assert_eq!(refusal(vec![cluster], UNIX_EPOCH).await, None);
 
         let time = store.write_heartbeat(&cluster.to_string(), LEASE).await.unwrap();
-        assert!(refusal(true, time).await.unwrap().contains("still runs"));
-        assert_eq!(refusal(false, time + 2 * LEASE).await, None);
+        assert!(refusal(vec![cluster], time).await.unwrap().contains("still runs"));
+        assert_eq!(refusal(vec![], time + 2 * MINUTE).await, None);
 
-        let time = store.write_heartbeat(&other.to_string(), 3 * LEASE).await.unwrap();
-        store.set_adopter(&cluster.to_string(), Some(&other.to_string())).await.unwrap();
-        assert!(refusal(true, time + 2 * LEASE).await.unwrap().contains("has adopted"));
-        assert_eq!(refusal(true, time + 4 * LEASE).await, None);
+        let longer = Lease { length: 3 * MINUTE, ..LEASE };
+        let time = store.write_heartbeat(&other.to_string(), longer).await.unwrap();
+        store.add_former(&other.to_string(), [cluster.to_string()].into()).await.unwrap();
+        assert!(refusal(vec![other, cluster], time + 2 * MINUTE).await.unwrap().contains("uses the files"));
+        assert_eq!(refusal(vec![cluster], time + 2 * MINUTE).await, None);
+        assert_eq!(refusal(vec![other, cluster], time + 4 * MINUTE).await, None);
     }
 
     #[tokio::test]

@@ -7,6 +7,7 @@ mod routes;
 mod sweeper;
 
 mod adoption;
+mod readers;
 mod schedule;
 mod usage;
 
@@ -16,9 +17,11 @@ use prometheus_client::registry::Registry;
 use roomkeeper_admin::Routes;
 use roomkeeper_cluster::Node;
 use roomkeeper_owner::Rooms;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub use place::{OpenPlace, PlaceSetting};
+pub use readers::Reader;
 pub use routes::{NodeUsage, PATH, Status, adoption_path};
 pub use usage::{FixedSettings, ShardUsage, Usage};
 
@@ -33,9 +36,10 @@ pub fn start(
 ) -> Routes {
     let keeper = place::PlaceKeeper::new(node.clone(), rooms.clone(), place);
     tokio::spawn(stop.clone().run_until_cancelled_owned(keeper.run()));
-    let sweeper = sweeper::Sweeper::new(node.clone(), rooms.clone());
+    let (found, readers) = watch::channel(Vec::new());
+    let sweeper = sweeper::Sweeper::new(node.clone(), rooms.clone(), found);
     tokio::spawn(stop.clone().run_until_cancelled_owned(sweeper.run()));
-    let meter = usage::Meter::new(node.clone(), rooms.clone(), fixed, registry);
+    let meter = usage::Meter::new(node.clone(), rooms.clone(), fixed, readers, registry);
     tokio::spawn(stop.run_until_cancelled_owned(meter.run()));
     routes::routes(node, rooms)
 }

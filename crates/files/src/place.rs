@@ -1,13 +1,14 @@
 //! Keeps this node at the cluster's place of files.
 //!
 //! A node with `files.place` uses that place, and records it for the cluster once after its start. Other nodes follow the record, each
-//! with its own credentials. A heartbeat in the place keeps other clusters from adopting this one.
+//! with its own credentials. A heartbeat in the place keeps other clusters from adopting this one, and from deleting the objects
+//! of its former clusters.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use roomkeeper_cluster::{Job, JobKind, Node, file_place};
-use roomkeeper_objects::{Error, FileStore};
+use roomkeeper_objects::{Error, FileStore, Lease};
 use roomkeeper_owner::Rooms;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -113,6 +114,7 @@ impl PlaceKeeper {
             && (must_record || self.writes_heartbeats())
         {
             write_heartbeat(&self.node, &self.rooms, store).await.map_err(|error| error.to_string())?;
+            announce_former(&self.node, store).await?;
         }
         let patience = heartbeat_interval(&self.rooms);
         if must_record && timeout(patience, self.node.wait_for_records()).await.is_ok() {
@@ -136,6 +138,13 @@ impl PlaceKeeper {
     }
 }
 
+async fn announce_former(node: &Node, store: &FileStore) -> Result<(), String> {
+    let records = node.records().borrow().clone();
+    let former = file_place::former_clusters(&records).map_err(|error| error.to_string())?;
+    let names = former.iter().map(ToString::to_string).collect();
+    store.add_former(&node.identity().cluster.to_string(), names).await.map_err(|error| error.to_string())
+}
+
 fn heartbeat_interval(rooms: &Rooms) -> Duration {
     rooms.config().files.sweep_every.min(HEARTBEAT_INTERVAL_MAX)
 }
@@ -146,6 +155,7 @@ pub(crate) async fn write_heartbeat(
     rooms: &Rooms,
     store: &FileStore,
 ) -> Result<SystemTime, Error> {
-    let lease = heartbeat_interval(rooms) * MISSED_HEARTBEATS;
+    let length = heartbeat_interval(rooms) * MISSED_HEARTBEATS;
+    let lease = Lease { length, is_provisional: !node.has_format_6() };
     store.write_heartbeat(&node.identity().cluster.to_string(), lease).await
 }

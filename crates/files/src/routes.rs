@@ -10,7 +10,6 @@ use roomkeeper_admin::Method::{Delete, Get, Put};
 use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Node, NodeEntry, file_place};
-use roomkeeper_objects::Error;
 use roomkeeper_owner::Rooms;
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -117,14 +116,12 @@ async fn adopt(
     let cluster = other_cluster(&node, &id)?;
     let records = node.records().borrow().clone();
     if let Some(store) = rooms.file_store() {
-        let adopter = node.identity().cluster;
-        let is_former = file_place::former_clusters(&records).map_err(unavailable)?.contains(&cluster);
-        let candidate = Candidate { cluster, adopter, is_former };
+        let former = file_place::former_clusters(&records).map_err(unavailable)?;
+        let candidate = Candidate { cluster, former };
         let now = write_heartbeat(&node, &rooms, &store).await.map_err(unavailable)?;
         if let Some(why) = candidate.refusal(&store, now).await.map_err(unavailable)? {
             return Err(Refused::conflict(why));
         }
-        store.set_adopter(&cluster.to_string(), Some(&adopter.to_string())).await.map_err(unavailable)?;
     } else if let Some(place) = file_place::read(&records).map_err(unavailable)? {
         return Err(unavailable(format!("this node cannot open {place}: `roomkeeper doctor` says why")));
     }
@@ -133,24 +130,11 @@ async fn adopt(
 
 /// Succeeds while S3 is down too.
 async fn disown(
-    State(Adopter { node, rooms }): State<Adopter>,
+    State(Adopter { node, .. }): State<Adopter>,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Refused> {
     let cluster = other_cluster(&node, &id)?;
-    let status = changed(adoption::remove(&node, cluster).await?)?;
-    if let Err(error) = remove_adopter(&node, &rooms, &cluster.to_string()).await {
-        tracing::warn!(%cluster, %error, "other clusters cannot adopt it until `files disown` is repeated");
-    }
-    Ok(status)
-}
-
-async fn remove_adopter(node: &Node, rooms: &Rooms, cluster: &str) -> Result<(), Error> {
-    if let Some(store) = rooms.file_store()
-        && store.cluster_folder(cluster).await?.adopter == Some(node.identity().cluster.to_string())
-    {
-        store.set_adopter(cluster, None).await?;
-    }
-    Ok(())
+    changed(adoption::remove(&node, cluster).await?)
 }
 
 fn unavailable(reason: impl ToString) -> Refused {

@@ -3,17 +3,20 @@
 //! A folder's name has the shard that holds its row: rooms never change shards, a restore keeps each shard's number, and an import makes
 //! new folders. So a shard's rows alone decide about the folders below its prefix.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route};
+use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route, file_place};
 use roomkeeper_objects::{Error, FileStore, Swept};
 use roomkeeper_owner::{Rooms, folder_prefix};
 use roomkeeper_room::read;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::adoption::{self, Adoption};
+use crate::place::write_heartbeat;
+use crate::readers::{Reader, Search};
 use crate::schedule::Schedule;
 
 /// A node that has just started or taken over a shard has more urgent work.
@@ -29,13 +32,15 @@ pub(crate) struct Sweeper {
     rooms: Arc<Rooms>,
     schedule: Schedule,
     job: Job,
+    /// What the latest sweep has found.
+    readers: watch::Sender<Vec<Reader>>,
 }
 
 impl Sweeper {
-    pub(crate) fn new(node: Node, rooms: Arc<Rooms>) -> Self {
+    pub(crate) fn new(node: Node, rooms: Arc<Rooms>, readers: watch::Sender<Vec<Reader>>) -> Self {
         let schedule = Schedule::new(node.shards());
         let job = node.jobs().job(JobKind::FileSweep, "");
-        Self { node, rooms, schedule, job }
+        Self { node, rooms, schedule, job, readers }
     }
 
     pub(crate) async fn run(mut self) {
@@ -86,30 +91,43 @@ impl Sweeper {
     }
 
     async fn sweep(&self, store: &FileStore, ownership: &Ownership) -> Result<(), Error> {
-        let shard = ownership.shard();
-        let mut adoptions: Vec<Option<Adoption>> = vec![None];
-        adoptions.extend(adoption::adopted(&self.node).into_iter().map(Some));
+        let keep_removed = self.rooms.config().files.keep_removed;
+        let lookup = Lookup {
+            node: self.node.clone(),
+            reads: self.rooms.reads().clone(),
+            ownership: ownership.clone(),
+            adoption: None,
+        };
+        let former = lookup.find_former().await.map_err(Error::Rows)?;
+        store.add_former(&self.node.identity().cluster.to_string(), former).await?;
+        sweep_cluster(store, lookup.clone(), keep_removed).await?;
+
+        let adoptions = adoption::adopted(&self.node);
+        let readers = self.find_readers(store, &adoptions).await?;
+        self.readers.send_replace(readers.clone());
         for adoption in adoptions {
-            let cluster = adoption.map_or(self.node.identity().cluster, |adoption| adoption.cluster);
-            if let Some(adoption) = adoption {
-                adoption.check_silence(store).await?;
-            }
-            let keep_removed = self.rooms.config().files.keep_removed;
-            let prefix = folder_prefix(cluster, shard);
-            let lookup = Lookup {
-                node: self.node.clone(),
-                reads: self.rooms.reads().clone(),
-                ownership: ownership.clone(),
-                adoption,
-            };
-            let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
-            let Swept { marked, unmarked, deleted, .. } =
-                store.sweep(&prefix, keep_removed, adoption.map(Adoption::system_time), find_named).await?;
-            if marked + unmarked + deleted > 0 {
-                tracing::info!(%shard, %cluster, marked, unmarked, deleted, "swept removed files");
-            }
+            adoption.check_silence(store).await?;
+            // It still marks folders, so that the wait for a reader and `keep_removed` overlap.
+            let has_reader = readers.iter().any(|reader| reader.adopted == adoption.cluster);
+            let keep = if has_reader { Duration::MAX } else { keep_removed };
+            sweep_cluster(store, Lookup { adoption: Some(adoption), ..lookup.clone() }, keep).await?;
         }
         Ok(())
+    }
+
+    async fn find_readers(&self, store: &FileStore, adoptions: &[Adoption]) -> Result<Vec<Reader>, Error> {
+        if adoptions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let records = self.node.records().borrow().clone();
+        let search = Search {
+            own: self.node.identity().cluster,
+            former: file_place::former_clusters(&records).map_err(|error| Error::Rows(error.to_string()))?,
+            adopted: adoptions.iter().map(|adoption| adoption.cluster).collect(),
+            keep_removed: self.rooms.config().files.keep_removed,
+        };
+        let now = write_heartbeat(&self.node, &self.rooms, store).await?;
+        search.find_readers(store, now).await
     }
 
     /// The job fails while the last sweep of any owned shard has.
@@ -120,6 +138,20 @@ impl Sweeper {
             None => self.job.clear_error(),
         }
     }
+}
+
+async fn sweep_cluster(store: &FileStore, lookup: Lookup, keep_removed: Duration) -> Result<(), Error> {
+    let shard = lookup.ownership.shard();
+    let cluster = lookup.adoption.map_or(lookup.node.identity().cluster, |adoption| adoption.cluster);
+    let adopted = lookup.adoption.map(Adoption::system_time);
+    let prefix = folder_prefix(cluster, shard);
+    let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
+    let Swept { marked, unmarked, deleted, .. } =
+        store.sweep(&prefix, keep_removed, adopted, find_named).await?;
+    if marked + unmarked + deleted > 0 {
+        tracing::info!(%shard, %cluster, marked, unmarked, deleted, "swept removed files");
+    }
+    Ok(())
 }
 
 pub(crate) fn owned_shards(node: &Node) -> Vec<Ownership> {
@@ -143,22 +175,35 @@ struct Lookup {
 impl Lookup {
     /// The listed folders that rows name. The sweep removes all others, so any doubt is an error.
     async fn find_named(self, listed: Vec<String>) -> Result<HashSet<String>, String> {
-        let store = self.ownership.read().await.map_err(|error| error.to_string())?;
         let listed: HashSet<String> = listed.into_iter().collect();
-        let mut named = HashSet::new();
+        let named = self.scan(move |folder: String| listed.contains(&folder).then_some(folder)).await?;
+        if let Some(ended) = self.adoption.filter(|it| !adoption::adopted(&self.node).contains(it)) {
+            return Err(format!("cluster {} is no longer adopted", ended.cluster));
+        }
+        Ok(named)
+    }
+
+    /// The other clusters whose folders rows name. A restore before format 6 has left no other record of them.
+    async fn find_former(&self) -> Result<BTreeSet<String>, String> {
+        let mut clusters = self.scan(|folder: String| folder.split('/').next().map(str::to_owned)).await?;
+        clusters.remove(&self.node.identity().cluster.to_string());
+        Ok(clusters.into_iter().collect())
+    }
+
+    /// Collects what `select` returns for the folder of each row.
+    async fn scan(&self, select: impl Fn(String) -> Option<String>) -> Result<HashSet<String>, String> {
+        let store = self.ownership.read().await.map_err(|error| error.to_string())?;
+        let mut selected = HashSet::new();
         let mut next = Some(Vec::new());
         while let Some(from) = next.take() {
             let store = store.clone();
             let read_page = move || read::folders(&store.view().uncached(), &from, PAGE_FILES);
             let page = self.reads.wait(read_page).await.map_err(|error| error.to_string())?;
-            named.extend(page.names.into_iter().filter(|name| listed.contains(name)));
+            selected.extend(page.names.into_iter().filter_map(&select));
             next = page.next;
         }
         // A node that had lost the shard might have read pages of a replica that is being replaced.
         self.ownership.read().await.map_err(|error| error.to_string())?;
-        if let Some(ended) = self.adoption.filter(|it| !adoption::adopted(&self.node).contains(it)) {
-            return Err(format!("cluster {} is no longer adopted", ended.cluster));
-        }
-        Ok(named)
+        Ok(selected)
     }
 }

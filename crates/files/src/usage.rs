@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::adoption::TABLE;
+use crate::readers::Reader;
 use crate::sweeper::owned_shards;
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -42,6 +43,8 @@ pub struct Usage {
     pub backups_kept_s: Option<u64>,
     /// The shards that it owns.
     pub shards: Vec<ShardUsage>,
+    /// The clusters for which its latest sweep has kept adopted objects.
+    pub readers: Vec<Reader>,
 }
 
 /// The embedded files of one shard.
@@ -57,6 +60,7 @@ pub(crate) struct Meter {
     node: Node,
     rooms: Arc<Rooms>,
     fixed: FixedSettings,
+    readers: watch::Receiver<Vec<Reader>>,
     /// The latest [`Usage`] as JSON.
     published: watch::Sender<Bytes>,
     embedded: Gauge,
@@ -66,7 +70,13 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    pub(crate) fn new(node: Node, rooms: Arc<Rooms>, fixed: FixedSettings, registry: &mut Registry) -> Self {
+    pub(crate) fn new(
+        node: Node,
+        rooms: Arc<Rooms>,
+        fixed: FixedSettings,
+        readers: watch::Receiver<Vec<Reader>>,
+        registry: &mut Registry,
+    ) -> Self {
         let registry = registry.sub_registry_with_prefix("roomkeeper_files");
         let mut register = |name: &str, help: &str| -> Gauge {
             let gauge: Gauge = Gauge::default();
@@ -84,7 +94,8 @@ impl Meter {
         );
         let (published, shown) = watch::channel(Bytes::new());
         node.serve_progress(TABLE, move || shown.borrow().clone());
-        let meter = Self { node, rooms, fixed, published, embedded, fullest_shard, shard_max, disk_reserve };
+        let meter =
+            Self { node, rooms, fixed, readers, published, embedded, fullest_shard, shard_max, disk_reserve };
         meter.publish(Vec::new());
         meter
     }
@@ -124,6 +135,8 @@ impl Meter {
             shard_max_bytes: settings.shard_max_bytes,
             keep_removed_s: settings.keep_removed.as_secs(),
             backups_kept_s: self.fixed.backups_kept.map(|time| time.as_secs()),
+            // A node without shards no longer sweeps.
+            readers: if shards.is_empty() { Vec::new() } else { self.readers.borrow().clone() },
             shards,
         };
         self.published.send_replace(serde_json::json!(usage).to_string().into());

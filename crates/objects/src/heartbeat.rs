@@ -1,33 +1,60 @@
 //! What clusters that share a place can learn about each other. Stored formats:
 //!
 //! ```text
-//! CLUSTER/heartbeat    decimal seconds: for how long after this write the cluster counts as running
-//! CLUSTER/adopter      the id of the cluster that has adopted this one
+//! CLUSTER/heartbeat          decimal seconds: for how long after this write the cluster counts as running; then ` provisional`, if it is
+//! CLUSTER/former-OTHER       empty: the cluster reads objects of the cluster OTHER
+//! CLUSTER/0/probe/request    empty: another cluster asks whether this one runs
 //! ```
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use object_store::path::Path;
 
 use crate::error::Error;
 use crate::store::{FileStore, parse_name};
+use crate::sweep::{Listing, MARKER, PROBE};
 
 const HEARTBEAT: &str = "heartbeat";
-const ADOPTER: &str = "adopter";
+const PROVISIONAL: &str = " provisional";
+const FORMER: &str = "former-";
+
+/// What a heartbeat promises.
+#[derive(Debug, Clone, Copy)]
+pub struct Lease {
+    /// For how long the cluster counts as running.
+    pub length: Duration,
+    /// Whether it can still return to a release without heartbeats, so that their end proves nothing.
+    pub is_provisional: bool,
+}
+
+impl Lease {
+    fn encode(self) -> String {
+        let suffix = if self.is_provisional { PROVISIONAL } else { "" };
+        format!("{}{suffix}", self.length.as_secs())
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        let seconds = text.strip_suffix(PROVISIONAL).unwrap_or(text).parse().ok()?;
+        Some(Self { length: Duration::from_secs(seconds), is_provisional: text.ends_with(PROVISIONAL) })
+    }
+}
 
 /// A cluster's latest sign of life.
 #[derive(Debug, Clone, Copy)]
 pub struct Heartbeat {
     /// By the storage's clock.
     pub time: SystemTime,
-    lease: Duration,
+    /// It begins at that time.
+    pub lease: Lease,
 }
 
 impl Heartbeat {
     /// For how much longer the cluster counts as running, at this time of the storage's clock.
     #[must_use]
     pub fn remaining(self, now: SystemTime) -> Option<Duration> {
-        self.lease.checked_sub(now.duration_since(self.time).unwrap_or_default())
+        self.lease.length.checked_sub(now.duration_since(self.time).unwrap_or_default())
     }
 }
 
@@ -38,8 +65,8 @@ pub struct ClusterFolder {
     pub is_empty: bool,
     /// Releases before format 6 write none.
     pub heartbeat: Option<Heartbeat>,
-    /// The cluster that has adopted it last.
-    pub adopter: Option<String>,
+    /// The clusters whose objects it reads.
+    pub former: BTreeSet<String>,
 }
 
 impl FileStore {
@@ -47,22 +74,61 @@ impl FileStore {
     ///
     /// # Errors
     /// S3 fails.
-    pub async fn write_heartbeat(&self, cluster: &str, lease: Duration) -> Result<SystemTime, Error> {
+    pub async fn write_heartbeat(&self, cluster: &str, lease: Lease) -> Result<SystemTime, Error> {
         let path = parse_name(cluster)?.join(HEARTBEAT);
-        self.write(&path, lease.as_secs().to_string().into()).await?;
+        self.write(&path, lease.encode().into()).await?;
         Ok(self.head(&path).await?.last_modified.into())
     }
 
-    /// Sets or removes a cluster's adopter.
+    /// Shows that a cluster reads the objects of these others.
     ///
     /// # Errors
     /// S3 fails.
-    pub async fn set_adopter(&self, cluster: &str, adopter: Option<&str>) -> Result<(), Error> {
-        let path = parse_name(cluster)?.join(ADOPTER);
-        match adopter {
-            Some(adopter) => self.write(&path, adopter.to_owned().into()).await,
-            None => self.delete(&path).await,
+    pub async fn add_former(&self, cluster: &str, former: BTreeSet<String>) -> Result<(), Error> {
+        if former.is_empty() {
+            return Ok(());
         }
+        let known = self.cluster_folder(cluster).await?.former;
+        for other in former.difference(&known) {
+            let path = parse_name(&format!("{cluster}/{FORMER}{other}"))?;
+            self.write(&path, Bytes::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the storage's time since which a cluster is known not to have swept.
+    ///
+    /// The probe is a folder that no row names, so the sweeps of every release mark and then delete it. After either, it is renewed.
+    ///
+    /// # Errors
+    /// S3 fails.
+    pub async fn probe(&self, cluster: &str) -> Result<SystemTime, Error> {
+        let folder = parse_name(&format!("{cluster}/0/{PROBE}"))?;
+        let request = folder.clone().join("request");
+        let marker = folder.clone().join(MARKER);
+        let mut has_request = false;
+        let mut has_marker = false;
+        let mut listing = Listing::new(self, &folder);
+        while let Some(object) = listing.next_object().await? {
+            has_request |= object.location == request;
+            has_marker |= object.location == marker;
+        }
+        if has_marker || !has_request {
+            // In this order, an answered request never looks unanswered.
+            self.write(&request, Bytes::new()).await?;
+            self.delete(&marker).await?;
+        }
+        Ok(self.head(&request).await?.last_modified.into())
+    }
+
+    /// The names of the folders at the top of the place.
+    ///
+    /// # Errors
+    /// S3 fails.
+    pub async fn top_folders(&self) -> Result<Vec<String>, Error> {
+        let listed = self.bucket.objects.list_with_delimiter(None).await;
+        let listed = listed.map_err(|error| self.failed("list", &Path::default(), &error))?;
+        Ok(listed.common_prefixes.iter().map(ToString::to_string).collect())
     }
 
     /// Reads the top of a cluster's folder.
@@ -79,18 +145,15 @@ impl FileStore {
             let path = &object.location;
             match path.filename() {
                 Some(HEARTBEAT) => {
-                    let seconds = self.read_text(path).await?.parse::<u64>();
-                    let seconds = seconds.map_err(|_| Error::Damaged {
+                    let text = self.read_text(path).await?;
+                    let lease = Lease::decode(&text).ok_or_else(|| Error::Damaged {
                         object: self.show(path),
                         reason: "it is not a number",
                     })?;
-                    folder.heartbeat = Some(Heartbeat {
-                        time: object.last_modified.into(),
-                        lease: Duration::from_secs(seconds),
-                    });
+                    folder.heartbeat = Some(Heartbeat { time: object.last_modified.into(), lease });
                 }
-                Some(ADOPTER) => folder.adopter = Some(self.read_text(path).await?),
-                Some(_) | None => {}
+                Some(name) => folder.former.extend(name.strip_prefix(FORMER).map(str::to_owned)),
+                None => {}
             }
         }
         Ok(folder)

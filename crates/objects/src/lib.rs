@@ -22,7 +22,7 @@ mod sweep;
 mod sweep_test;
 
 pub use error::Error;
-pub use heartbeat::{ClusterFolder, Heartbeat};
+pub use heartbeat::{ClusterFolder, Heartbeat, Lease};
 pub use inventory::Inventory;
 pub use place::{Bucket, S3Place};
 pub use s3::{Credentials, Unavailable, Usage, demands_checksum, reason};

@@ -194,10 +194,9 @@ async fn cluster_runs_while_its_heartbeat_lasts() {
     assert!(!folder.is_empty && folder.heartbeat.is_none());
 
     let lease = Duration::from_secs(9);
-    let time = store.write_heartbeat("a", lease).await.unwrap();
-    store.set_adopter("a", Some("b")).await.unwrap();
+    let time =
+        store.write_heartbeat("a", crate::Lease { length: lease, is_provisional: false }).await.unwrap();
     let folder = store.cluster_folder("a").await.unwrap();
-    assert_eq!(folder.adopter.as_deref(), Some("b"));
     assert_eq!(folder.heartbeat.unwrap().remaining(time), Some(lease));
     assert_eq!(folder.heartbeat.unwrap().remaining(time + 2 * lease), None);
 }

@@ -21,7 +21,9 @@ use object_store::path::Path;
 use crate::error::Error;
 use crate::store::{FileStore, parse_name};
 
-const MARKER: &str = "removed";
+pub(crate) const MARKER: &str = "removed";
+/// The folder of [`FileStore::probe`]. An adopter skips it, or it would answer for the adopted cluster.
+pub(crate) const PROBE: &str = "probe";
 const CLOCK: &str = "clock";
 /// The caller scans all its rows for each batch, so batches are large. A full one takes about 15 MB.
 const BATCH_FOLDERS_MAX: usize = 50_000;
@@ -250,6 +252,9 @@ impl Listing {
         while let Some(object) = self.next_object().await? {
             let Some(folder) = object.location.parent() else { continue };
             if folder.parent().as_ref() != Some(&self.prefix) {
+                continue;
+            }
+            if adopted.is_some() && folder.filename() == Some(PROBE) {
                 continue;
             }
             if batch.len() == folders_max && !batch.contains_key(&folder) {

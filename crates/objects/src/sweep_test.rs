@@ -116,6 +116,22 @@ async fn piece_from_after_the_adoption_stops_the_sweep() {
 }
 
 #[tokio::test]
+async fn probe_is_renewed_after_a_sweep_by_its_cluster_but_not_by_an_adopter() {
+    let store = FileStore::in_memory();
+    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    let time = store.probe("c").await.unwrap();
+    let unanswered = list(&store).await;
+    store.sweep("c/0", DAY, Some(UNIX_EPOCH), find_named).await.unwrap();
+    assert_eq!(store.probe("c").await, Ok(time));
+    assert_eq!(list(&store).await, unanswered);
+
+    store.sweep("c/0", DAY, None, find_named).await.unwrap();
+    store.probe("c").await.unwrap();
+    assert_eq!(names(&store).await, ["c/0/probe/request"]);
+    assert_ne!(list(&store).await, unanswered);
+}
+
+#[tokio::test]
 async fn batches_are_bounded_and_split_no_folder() {
     let store = FileStore::in_memory();
     for folder in 0..4 {

@@ -117,11 +117,18 @@ async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_i
     assert!(run(&restored, &["files", "status"]).await.contains(&format!("Not adopted:  {production_id}")));
     after_backup.assert_whole(&production, 0).await;
 
+    // Either of two restored clusters may be the new production.
     drop(production);
-    restored.stop(0).await.unwrap();
-    restored.start_node(0).await.unwrap();
+    let sibling = Cluster::start_restored(Setup::plain(1), backups, &without_place(&seaweed)).await.unwrap();
+    let sibling_id = sibling.map(0).await.unwrap().cluster.to_string();
     until_said(&restored, &adopt, 0, &[]).await;
     assert!(run(&restored, &["files", "status"]).await.contains(&format!("Adopted:      {production_id}")));
+    let delay = format!("{sibling_id}, which may still use them, has been silent for 60 min");
+    until_output(&restored, &["files", "status"], |said| said.contains(&delay)).await;
+
+    drop(sibling);
+    restored.stop(0).await.unwrap();
+    restored.start_node(0).await.unwrap();
     until_only(&seaweed, &kept_objects).await;
     kept.assert_whole(&restored, 0).await;
 }

@@ -103,7 +103,8 @@ impl Seaweed {
         assert!(listing.contains("<ListBucketResult"), "{listing}");
         let names = listing.split("<Key>").skip(1).filter_map(|rest| rest.split('<').next());
         let mut objects: Vec<String> = names
-            .filter(|name| !["/clock", "/heartbeat", "/adopter", "/"].iter().any(|end| name.ends_with(end)))
+            .filter(|name| !["/clock", "/heartbeat", "/"].iter().any(|end| name.ends_with(end)))
+            .filter(|name| !name.contains("/former-") && !name.contains("/probe/"))
             .map(str::to_owned)
             .collect();
         objects.sort();

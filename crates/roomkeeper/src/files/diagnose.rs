@@ -4,7 +4,7 @@ use roomkeeper_files::{PATH, Status};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
 use roomkeeper_text::duration_text;
 
-use super::{owned_shards, unadopted, usages};
+use super::{delays, owned_shards, unadopted, usages};
 use crate::cli::ConnectArgs;
 use crate::cli::admin::AdminArgs;
 
@@ -23,6 +23,7 @@ fn diagnose(status: &Status) -> Vec<Finding> {
         .chain(short_retention(status))
         .chain(different_places(status))
         .chain(due_adoption(status))
+        .chain(delays(status).into_iter().map(delayed_deletion))
         .collect()
 }
 
@@ -44,6 +45,11 @@ fn due_adoption(status: &Status) -> Option<Finding> {
     );
     let advice = "Unless this is a drill, run `roomkeeper files adopt` with that id.";
     Some(Finding::problem(Topic::Files, &[], text, advice).into_note())
+}
+
+fn delayed_deletion(text: String) -> Finding {
+    let advice = "If that cluster is production, run `roomkeeper files disown` here. If it is a drill, stop it, and delete the folder with its id from the bucket. If it has stopped, wait.";
+    Finding::problem(Topic::Files, &[], text, advice).into_note()
 }
 
 /// A note, until a file of the largest size no longer fits.

@@ -2,14 +2,15 @@
 
 mod diagnose;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use reqwest::Method;
-use roomkeeper_files::{PATH, Status, Usage, adoption_path};
+use roomkeeper_files::{PATH, Reader, Status, Usage, adoption_path};
 use roomkeeper_objects::{Credentials, FileStore, S3Place};
+use roomkeeper_text::duration_text;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId, ShardId};
 
@@ -72,7 +73,7 @@ pub(crate) async fn run(command: FilesCommand) -> Result<u8> {
         FilesCommand::Adopt { id, yes, cluster: Cluster { admin, connect } } => {
             ensure!(
                 yes,
-                "adopting {id} deletes each of its files in S3 that this cluster does not have. Never do that in a restore drill. If \
+                "adopting {id} deletes each of its files in S3 that this cluster does not have. A restore drill does not need that. If \
                  that cluster will never run again, pass --yes"
             );
             let status: Status = admin.get(&connect, PATH).await?;
@@ -83,7 +84,8 @@ pub(crate) async fn run(command: FilesCommand) -> Result<u8> {
                 return Ok(NO);
             }
             let done = format!(
-                "Sweeps now include the objects of cluster {id}. Those that this cluster does not need are deleted after files.keep_removed."
+                "Sweeps now include the objects of cluster {id}. Those that this cluster does not need are deleted after files.keep_removed, \
+                 or later if another cluster may still use them. `roomkeeper files status` shows that after the next sweep."
             );
             (admin.ask(&connect, Method::PUT, &adoption_path(id)).await?, done)
         }
@@ -117,6 +119,21 @@ fn uses_s3(status: &Status) -> bool {
 /// The former clusters whose objects nobody sweeps, unless this is a drill.
 fn unadopted(status: &Status) -> impl Iterator<Item = &ClusterId> {
     status.former.iter().filter(|cluster| uses_s3(status) && !status.adopted.contains(cluster))
+}
+
+/// A sentence for each cluster that delays the deletion of adopted objects.
+fn delays(status: &Status) -> BTreeSet<String> {
+    let readers = usages(status).flat_map(|(_, usage)| &usage.readers);
+    readers.filter(|reader| status.adopted.contains(&reader.adopted)).map(delay_text).collect()
+}
+
+fn delay_text(reader: &Reader) -> String {
+    format!(
+        "The removed files of {} stay in S3 until cluster {}, which may still use them, has been silent for {}.",
+        reader.adopted,
+        reader.cluster,
+        duration_text(reader.silence_s as f64 * 1_000.0)
+    )
 }
 
 /// A shard, as its owner reports it.
@@ -188,6 +205,9 @@ fn show(status: &Status) {
     }
     for cluster in &status.adopted {
         println!("Adopted:      {cluster}");
+    }
+    for delay in delays(status) {
+        println!("{delay}");
     }
     for node in &status.nodes {
         if let Some(why) = &node.error {
