@@ -209,6 +209,7 @@ class Client:
     mark_read = _blocking(AsyncClient.mark_read)
     unread = _blocking(AsyncClient.unread)
     upload = _blocking(AsyncClient.upload)
+    may_keep_location = _blocking(AsyncClient.may_keep_location)
     download = _blocking(AsyncClient.download)
     links = _blocking(AsyncClient.links)
     start_session = _blocking(AsyncClient.start_session)

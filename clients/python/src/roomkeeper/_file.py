@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from typing import IO, cast
 
+from ._location import Scan
 from ._wire import omit_none
 from .types import Attachment
 
@@ -27,7 +28,7 @@ MEDIA_TYPE = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+/[a-z0-9!#$%&'*+.^_`|~-]+")
 
 @dataclass(frozen=True)
 class File:
-    """A file to upload. Its bytes are sent unchanged, including a photo's location data.
+    """A file to upload. A photo is sent without its coordinates, and all other bytes unchanged.
 
     Attributes:
         content: A path, bytes, or a seekable binary file, which is read from its start and stays open. A string is always a path.
@@ -35,6 +36,7 @@ class File:
         type: The media type. By default it follows from the name's extension.
         width: With `height`, a picture's size in pixels.
         thumbnail: A PNG, JPEG or WebP picture of at most 256 KiB.
+        original: Sends the file and its thumbnail byte for byte, with any location.
     """
 
     content: Content = field(repr=False)
@@ -44,6 +46,7 @@ class File:
     width: int | None = None
     height: int | None = None
     thumbnail: Content | None = field(default=None, repr=False)
+    original: bool = False
 
 
 NewFile = File | FilePath | IO[bytes]
@@ -52,8 +55,10 @@ NewFile = File | FilePath | IO[bytes]
 class Source:
     """Reads any part of a content. Its methods block. A path is open only during a read, so a batch needs few descriptors."""
 
-    def __init__(self, content: Content) -> None:
+    def __init__(self, content: Content, *, is_original: bool = False) -> None:
         self._content = content
+        self._is_original = is_original
+        self._scan: Scan | None = None
         if isinstance(content, str | os.PathLike):
             status = os.stat(content)
             if not stat.S_ISREG(status.st_mode):
@@ -72,6 +77,20 @@ class Source:
             self.size = content.tell()
 
     def read(self, start: int, end: int) -> bytes:
+        """Returns the bytes to send."""
+        if self._is_original:
+            return self._read_original(start, end)
+        return self._scan_once().apply(start, self._read_original(start, end))
+
+    def may_keep_location(self, media_type: str) -> bool:
+        return self._scan_once().may_keep_location(media_type, self._is_original)
+
+    def _scan_once(self) -> Scan:
+        if self._scan is None:
+            self._scan = Scan(self._read_original, self.size)
+        return self._scan
+
+    def _read_original(self, start: int, end: int) -> bytes:
         content = self._content
         if isinstance(content, str | os.PathLike):
             with open(content, "rb") as file:
@@ -98,8 +117,8 @@ class CheckedFile:
 
     def __init__(self, given: NewFile) -> None:
         file = given if isinstance(given, File) else File(given)
-        self.source = Source(file.content)
-        self.thumbnail = None if file.thumbnail is None else Source(file.thumbnail)
+        self.source = Source(file.content, is_original=file.original)
+        self.thumbnail = None if file.thumbnail is None else Source(file.thumbnail, is_original=file.original)
         if self.thumbnail is not None and self.thumbnail.size > THUMBNAIL_BYTES_MAX:
             raise ValueError(f"thumbnail: expected at most 256 KiB, got {self.thumbnail.size} bytes")
         for label, pixels in [("width", file.width), ("height", file.height)]:
@@ -108,6 +127,9 @@ class CheckedFile:
         name = clean_name(_find_name(file))
         media_type = _clean_type(file.type) if file.type else _guess_type(name)
         self._fields = {"name": name, "type": media_type, "size": self.source.size, "width": file.width, "height": file.height}
+
+    def may_keep_location(self) -> bool:
+        return any(source.may_keep_location(str(self._fields["type"])) for source in (self.source, self.thumbnail) if source)
 
     def describe(self, id: str, thumbnail: str | None) -> Attachment:
         return cast(Attachment, omit_none({"id": id, **self._fields, "thumbnail": thumbnail}))

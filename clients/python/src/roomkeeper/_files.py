@@ -28,6 +28,13 @@ class FileCommands:
         async with Uploads(self._nodes, room, life) as uploads:
             return await uploads.send(checked)
 
+    async def may_keep_location(self, file: NewFile) -> bool:
+        """Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a video or a raw photo.
+
+        It does not tell whether the file has any, and makes no request. Documents and archives are not examined.
+        """
+        return await self._nodes.io.run(lambda: CheckedFile(file).may_keep_location())
+
     async def download(self, room: str, id: str | UUID, to: FilePath | IO[bytes], *, life: str | None = None) -> int:
         """Streams a message's file or thumbnail to a path or into a binary file, and returns its size.
 

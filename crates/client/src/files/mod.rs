@@ -3,6 +3,7 @@
 
 mod download;
 mod links;
+mod location;
 mod new_file;
 mod upload;
 

@@ -10,6 +10,7 @@ use roomkeeper_types::{Attachment, FileId, MEDIA_TYPE_DEFAULT, MessageId, clean_
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::location::{HEAD_BYTES, Scan, WINDOW_BYTES};
 use crate::Error;
 
 /// Bytes that are hashed before other tasks get a turn.
@@ -23,13 +24,15 @@ impl<T: AsyncRead + AsyncSeek + Send + Unpin> Source for T {}
 
 /// A file for [`Room::publish_with_files`](crate::Room::publish_with_files) or [`Client::upload`](crate::Client::upload).
 ///
-/// Its name is made valid, and its media type follows from the name's extension. The bytes are sent as they are, including a photo's
-/// location, and must not change meanwhile.
+/// Its name is made valid, and its media type follows from the name's extension. A photo is sent without its coordinates, and all
+/// other bytes as they are. They must not change meanwhile.
 #[must_use]
 pub struct NewFile {
     pub(super) attachment: Attachment,
     pub(super) on_progress: OnProgress,
     source: Box<dyn Source>,
+    is_original: bool,
+    scan: Option<Scan>,
 }
 
 impl NewFile {
@@ -84,7 +87,7 @@ impl NewFile {
             height: None,
             thumbnail: None,
         };
-        Self { attachment, on_progress: Arc::new(|_: u64| {}), source }
+        Self { attachment, on_progress: Arc::new(|_: u64| {}), source, is_original: false, scan: None }
     }
 
     /// The same with this media type, for example `image/png`. Parameters such as `charset` are dropped.
@@ -92,6 +95,22 @@ impl NewFile {
         let essence = media_type.split_once(';').map_or(media_type, |(essence, _)| essence);
         self.attachment.media_type = essence.trim().to_ascii_lowercase();
         self
+    }
+
+    /// The same, sent byte for byte: a photo keeps its location.
+    pub fn original(self) -> Self {
+        Self { is_original: true, ..self }
+    }
+
+    /// Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a video or a raw photo. It does
+    /// not tell whether the file has any. Documents and archives are not examined.
+    ///
+    /// # Errors
+    /// [`Error::File`].
+    pub async fn may_keep_location(&mut self) -> Result<bool, Error> {
+        let media_type = self.attachment.media_type.clone();
+        let is_original = self.is_original;
+        Ok(self.scan_once().await?.may_keep_location(&media_type, is_original))
     }
 
     /// Tells `report` how many bytes have been sent. The count goes back after a failure that has lost some. It must not block.
@@ -120,8 +139,28 @@ impl NewFile {
         Ok(())
     }
 
-    /// Reads from `offset`, which is at most the size, to the end, but no more than `bytes_max`.
+    /// Reads what to send from `offset`, which is at most the size, to the end, but no more than `bytes_max`.
     pub(super) async fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, Error> {
+        let mut piece = self.read_original(offset, bytes_max).await?;
+        if !self.is_original {
+            self.scan_once().await?.apply(offset, &mut piece);
+        }
+        Ok(piece.into())
+    }
+
+    async fn scan_once(&mut self) -> Result<&Scan, Error> {
+        let mut scan = match self.scan.take() {
+            Some(finished) => finished,
+            None => Scan::new(&self.read_original(0, HEAD_BYTES).await?, self.attachment.size),
+        };
+        while let Some(offset) = scan.next_offset() {
+            scan.feed(self.read_original(offset, WINDOW_BYTES).await?);
+            tokio::task::yield_now().await;
+        }
+        Ok(self.scan.insert(scan))
+    }
+
+    async fn read_original(&mut self, offset: u64, bytes_max: usize) -> Result<Vec<u8>, Error> {
         let rest = usize::try_from(self.attachment.size - offset).unwrap_or(usize::MAX);
         let mut piece = vec![0_u8; rest.min(bytes_max)];
         let name = &self.attachment.name;
@@ -131,7 +170,7 @@ impl NewFile {
         };
         self.source.seek(SeekFrom::Start(offset)).await.map_err(failed)?;
         self.source.read_exact(&mut piece).await.map_err(failed)?;
-        Ok(piece.into())
+        Ok(piece)
     }
 }
 
@@ -162,6 +201,17 @@ mod tests {
         }
         let stated = NewFile::from_bytes("a", "").with_media_type("Text/Plain ; charset=utf-8");
         assert_eq!(stated.attachment.media_type, "text/plain");
+    }
+
+    #[tokio::test]
+    async fn only_an_original_photo_keeps_its_location() {
+        let mut file = NewFile::from_bytes("a", &b"\xff\xd8\xff a:Latitude='48'/>"[..]);
+        assert_eq!(file.read_at(15, 10).await.unwrap(), "    />");
+        assert!(!file.may_keep_location().await.unwrap());
+        let mut file = file.original();
+        assert_eq!(file.read_at(15, 10).await.unwrap(), "'48'/>");
+        assert!(file.may_keep_location().await.unwrap());
+        assert!(NewFile::from_bytes("a.mpeg", "?").may_keep_location().await.unwrap());
     }
 
     #[tokio::test]

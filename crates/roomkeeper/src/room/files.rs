@@ -11,13 +11,24 @@ use roomkeeper_client::{Draft, LogItem, NewFile, Room};
 use super::full_disk::unless_full;
 
 /// Opens all files before it uploads any, and then publishes the message.
-pub(super) async fn publish_files(room: &Room, draft: Draft, paths: &[PathBuf]) -> Result<PublishOk> {
+pub(super) async fn publish_files(
+    room: &Room,
+    draft: Draft,
+    paths: &[PathBuf],
+    is_original: bool,
+) -> Result<PublishOk> {
     ensure!(paths.len() <= FILES_MAX, "--file: a message has at most {FILES_MAX} files, not {}", paths.len());
     let bar = progress_bar();
     let mut files = Vec::new();
     let mut total: u64 = 0;
     for path in paths {
-        let file = NewFile::open(path).await?;
+        let mut file = NewFile::open(path).await?;
+        if is_original {
+            file = file.original();
+        } else if file.may_keep_location().await? {
+            let name = &file.attachment().name;
+            eprintln!("warning: {name} may show where it was taken: not all of its metadata can be cleaned");
+        }
         let before = total;
         total += file.attachment().size;
         let bar = bar.clone();

@@ -45,9 +45,12 @@ pub(super) struct PublishArgs {
     /// Mention everyone. Requires the manage action in a room with more than 100 grants
     #[arg(long, conflicts_with = "hold")]
     mention_all: bool,
-    /// Attach this file; repeat it for up to 10
+    /// Attach this file; repeat it for up to 10. A photo is sent without its coordinates
     #[arg(long = "file", value_name = "PATH", value_parser = input::path(), conflicts_with_all = ["hold", "stream"])]
     files: Vec<PathBuf>,
+    /// Send the files byte for byte, so a photo keeps its location
+    #[arg(long, requires = "files")]
+    original: bool,
 }
 
 /// Whom the messages of one `room publish` address.
@@ -147,7 +150,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
             let ok = if args.files.is_empty() {
                 unless_full(&room, room.submit(alone(draft))).await?
             } else {
-                publish_files(&room, draft, &args.files).await?
+                publish_files(&room, draft, &args.files, args.original).await?
             };
             show_stored(&ok.offsets, &ok.answers);
             audience.mark_read(&room, ok.offsets.last()).await;
