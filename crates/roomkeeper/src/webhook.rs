@@ -45,8 +45,7 @@ enum WebhookCommand {
         /// Sign with the whsec_ secret in this file instead of a new one
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         secret_file: Option<PathBuf>,
-        /// Change the URL, secret, batch size and notification options of an existing webhook, and keep its undelivered messages.
-        /// The former secret signs too, until `webhook rotate`
+        /// Change the URL, secret, batch size and notification options of an existing webhook, and keep its undelivered messages
         #[arg(long)]
         replace: bool,
         /// Most items in a request [default: no limit]

@@ -40,7 +40,7 @@ pub struct AddWebhook {
     pub url: Endpoint,
     /// The caller chooses it, so that a repeated request is harmless and no response contains it.
     pub secret: Secret,
-    /// Whether an existing webhook gets this URL and secret, and keeps its position. Its former secret signs too.
+    /// Whether an existing webhook gets this URL and secret, and keeps its position.
     #[serde(default)]
     pub replace: bool,
     /// The size of its requests. An existing webhook keeps the limits that are not given.
@@ -204,8 +204,11 @@ async fn add(
         )));
     }
     let former = webhook.clone();
+    if secret != former.secret {
+        webhook.former_secrets.clear();
+    }
     webhook.url = url;
-    webhook.replace_secret(secret);
+    webhook.secret = secret;
     webhook.notify = notify;
     webhook.batch =
         BatchLimits { items: batch.items.or(former.batch.items), bytes: batch.bytes.or(former.batch.bytes) };

@@ -15,8 +15,6 @@ use serde::{Deserialize, Serialize};
 const VERSION: u8 = 1;
 const NAME_LEN_MAX: usize = 64;
 const FORMER_SECRETS_MAX: usize = 4;
-/// The end of a replaced secret's overlap, until a rotation sets one.
-const UNTIL_ROTATION: Timestamp = Timestamp(u64::MAX);
 /// An older skip has long been passed by its room's cursor.
 const SKIPS_MAX: usize = 256;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -43,7 +41,7 @@ pub struct Webhook {
     pub notify: Option<NotifyOptions>,
     /// Secrets that sign too, each until its time. Newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    former_secrets: Vec<(Secret, Timestamp)>,
+    pub(crate) former_secrets: Vec<(Secret, Timestamp)>,
     /// Items that are reported as missed instead of sent. Newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     skips: Vec<(LifeId, Offset)>,
@@ -125,26 +123,11 @@ impl Webhook {
         format!("{:032x}", self.id).parse().expect("it is a valid consumer name")
     }
 
-    /// Signs with a new secret, and with the present one too until the next rotation.
-    pub(crate) fn replace_secret(&mut self, secret: Secret) {
-        if secret == self.secret {
-            return;
-        }
-        self.former_secrets.insert(0, (std::mem::replace(&mut self.secret, secret), UNTIL_ROTATION));
-        // A receiver that was given none of the replacements still has the oldest secret.
-        if self.former_secrets.get(FORMER_SECRETS_MAX).is_some_and(|(_, until)| *until == UNTIL_ROTATION) {
-            self.former_secrets.remove(FORMER_SECRETS_MAX - 1);
-        }
-        self.former_secrets.truncate(FORMER_SECRETS_MAX);
-    }
-
-    /// Signs with a new secret, and with the present and the replaced ones too until a time.
+    /// Signs with a new secret, and with the present one too until a time.
     pub fn rotate(&mut self, secret: Secret, overlap_until: Timestamp) {
-        self.replace_secret(secret);
-        for (_, until) in &mut self.former_secrets {
-            if *until == UNTIL_ROTATION {
-                *until = overlap_until;
-            }
+        if secret != self.secret {
+            self.former_secrets.insert(0, (std::mem::replace(&mut self.secret, secret), overlap_until));
+            self.former_secrets.truncate(FORMER_SECRETS_MAX);
         }
     }
 
@@ -225,34 +208,5 @@ impl FromStr for WebhookName {
 impl fmt::Display for WebhookName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn first_secret_signs_through_all_replacements_until_a_rotation_ends() {
-        let first = Secret::generate();
-        let url = "https://example.com/hooks".parse().unwrap();
-        let mut webhook = Webhook::new(Timestamp(0), Vec::new(), url, first.clone());
-        let now = Timestamp(1_000 * DAY_MS);
-        for _ in 0..2 * FORMER_SECRETS_MAX {
-            let previous = webhook.secret.clone();
-            let new = Secret::generate();
-            webhook.replace_secret(new.clone());
-            webhook = Webhook::decode(&webhook.encode()).unwrap();
-            for expected in [&first, &previous, &new] {
-                assert!(webhook.secrets(now).any(|secret| secret == expected));
-            }
-        }
-        assert_eq!(webhook.secrets(now).count(), 1 + FORMER_SECRETS_MAX);
-
-        let last = Secret::generate();
-        let end = Timestamp(1_001 * DAY_MS);
-        webhook.rotate(last.clone(), end);
-        assert!(webhook.secrets(now).any(|secret| *secret == first));
-        assert_eq!(webhook.secrets(end).collect::<Vec<_>>(), [&last]);
     }
 }
