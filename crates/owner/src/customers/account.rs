@@ -19,6 +19,8 @@ const MEASURE_EVERY: Duration = Duration::from_secs(60);
 const FAILOVER_WAIT: Duration = Duration::from_secs(10);
 /// Longest wait that a client is told, so that it soon notices a higher limit.
 const WAIT_MAX: Duration = Duration::from_secs(3);
+/// How long a [`WaitingBatch`] keeps its place. The SDKs retry sooner.
+const BATCH_REMEMBERED: Duration = Duration::from_secs(10);
 /// From this limit on, a node writes a thousandth of it without a measurement. So ordinary use of a generous limit never waits.
 const SLACK_FROM: u64 = 64 << 20;
 
@@ -37,6 +39,15 @@ pub(crate) struct Load {
 pub(super) struct Advance {
     pub(super) load: Load,
     tokens: f64,
+}
+
+/// The largest batch that the rate has refused. It would starve while smaller writes take each new token.
+#[derive(Debug)]
+struct WaitingBatch {
+    sender: UserId,
+    /// At most a second's worth.
+    messages: u64,
+    since: Instant,
 }
 
 /// Whether bytes fit into an account.
@@ -122,8 +133,9 @@ pub(super) struct Account {
     asked: Option<Instant>,
 
     recent: Recent,
-    /// Messages that may be sent now. Negative after a batch above a second's worth.
+    /// Messages that may be sent now. Negative after a batch that was admitted on credit.
     tokens: f64,
+    waiting: Option<WaitingBatch>,
     /// Until when this node wants more than its share.
     throttled_until: Instant,
     /// The other nodes' demands that are not zero, ascending.
@@ -147,6 +159,7 @@ impl Account {
             asked: None,
             recent: Recent { began: now, current: 0.0, previous: 0.0 },
             tokens: f64::INFINITY,
+            waiting: None,
             throttled_until: now,
             demands: Vec::new(),
             refunded: HashMap::new(),
@@ -183,11 +196,28 @@ impl Account {
     }
 
     /// How long the messages have to wait, if at all. A full bucket admits a batch of any size.
-    pub(super) fn wait_for(&mut self, rate: NonZeroU32, messages: u64, now: Instant) -> Option<Duration> {
+    /// The [`WaitingBatch`] needs no tokens after a second without debt, in which an idle bucket would have filled.
+    pub(super) fn wait_for(
+        &mut self,
+        sender: &UserId,
+        rate: NonZeroU32,
+        messages: u64,
+        now: Instant,
+    ) -> Option<Duration> {
+        let messages = messages.min(u64::from(rate.get()));
+        let is_in_debt = self.tokens < 0.0;
+        self.waiting.take_if(|batch| is_in_debt || now >= batch.since + BATCH_REMEMBERED);
         let share = self.share(rate);
         let missing = (messages as f64).min(share.max(1.0)) - self.tokens;
-        if missing <= 0.0 {
+        let fits = missing <= 0.0;
+        let due = self.waiting.take_if(|batch| {
+            batch.sender == *sender && messages >= batch.messages && (fits || now >= batch.since + SECOND)
+        });
+        if fits || due.is_some() {
             return None;
+        }
+        if !is_in_debt && messages > self.waiting.as_ref().map_or(1, |batch| batch.messages) {
+            self.waiting = Some(WaitingBatch { sender: sender.clone(), messages, since: now });
         }
         let wait = Duration::from_secs_f64((missing / share).min(WAIT_MAX.as_secs_f64()));
         self.throttled_until = now + wait + SECOND;
@@ -356,6 +386,41 @@ mod tests {
             let mut account = Account::new(now);
             account.end_round(Findings { began: now, unmeasured: 0, stored: None, demands });
             assert_eq!(account.share(NonZeroU32::new(90).unwrap()), share);
+        }
+    }
+
+    /// For a minute, Eve and Ann try a batch every 10 and 700 ms, at a limit of 20 a second. Returns the messages that each has stored.
+    fn compete(eves_batch: u64, anns_batch: u64) -> [u64; 2] {
+        let began = Instant::now();
+        let rate = NonZeroU32::new(20).unwrap();
+        let mut account = Account::new(began);
+        let mut send = |sender: &str, messages: u64, now: Instant| {
+            account.refill(Limit { messages_per_second: Some(rate), bytes: None }, now);
+            if account.wait_for(&sender.parse().unwrap(), rate, messages, now).is_some() {
+                return 0;
+            }
+            let advance = account.admit(Load { messages, bytes: 0, arrived: now });
+            account.settle(advance, now);
+            messages
+        };
+        let mut stored = [0, 0];
+        for step in 0..6_000 {
+            let now = began + Duration::from_millis(10 * step);
+            stored[0] += send("eve", eves_batch, now);
+            if step % 70 == 0 {
+                stored[1] += send("ann", anns_batch, now);
+            }
+        }
+        stored
+    }
+
+    #[test]
+    fn flood_starves_no_batch_of_another_size_and_the_rate_holds() {
+        for (eves_batch, anns_batch) in [(1, 3), (1, 50), (2, 50), (50, 1), (50, 3)] {
+            let [eve, ann] = compete(eves_batch, anns_batch);
+            let case = format!("batches of {eves_batch} and {anns_batch} stored {eve} and {ann}");
+            assert!(eve >= 10 * eves_batch && ann >= 10 * anns_batch, "{case}");
+            assert!(eve + ann <= 20 * 61 + eves_batch.max(anns_batch), "{case}");
         }
     }
 

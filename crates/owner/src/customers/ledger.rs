@@ -317,7 +317,8 @@ fn check(
     bounds.iter().find_map(|bound| {
         let rate = bound.limit.messages_per_second.filter(|_| load.messages > 0)?;
         let account = state.account(&bound.account, now);
-        let wait = account.wait_of(sender, now).or_else(|| account.wait_for(rate, load.messages, now))?;
+        let wait =
+            account.wait_of(sender, now).or_else(|| account.wait_for(sender, rate, load.messages, now))?;
         deny(bound, Reason::Rate { limit: rate.get() }, Some(wait))
     })
 }
