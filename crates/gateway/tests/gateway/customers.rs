@@ -423,6 +423,17 @@ async fn forbidden_batch_costs_its_sender_and_a_stored_one_the_customer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn member_who_has_used_up_the_customers_rate_can_be_restricted() {
+    let nodes = Limited::start("prefix:a", json!({ "messages_per_second": 10 })).await;
+    let mut ann = nodes.client("ann").await;
+    ann.ok("create", json!({ "room": "a", "members": [{ "user": "eve" }] })).await;
+    sleep(SECOND).await;
+    nodes.client("eve").await.ok("publish", batch("a", 100)).await;
+    assert_eq!(ann.code("describe", json!({ "room": "a", "receipts": true })).await, "rate_limited");
+    ann.ok("restrict", json!({ "room": "a", "user": "eve", "until": 4_000_000_000_000_u64 })).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn stranger_does_not_learn_that_a_customer_is_full() {
     let nodes = Limited::start("prefix:a", json!({ "bytes": 2 * SIZE })).await;
     let mut ann = nodes.client("ann").await;

@@ -158,6 +158,16 @@ pub(crate) struct Bound {
     pub(super) limit: Limit,
 }
 
+impl Bound {
+    /// Whether other senders use its rate too.
+    pub(crate) fn is_shared(&self) -> bool {
+        match self.account {
+            AccountId::Prefix(_) => true,
+            AccountId::Sender(_) | AccountId::OwnRooms(_) => false,
+        }
+    }
+}
+
 /// All limits of the cluster.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Rules {

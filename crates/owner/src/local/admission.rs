@@ -48,7 +48,7 @@ impl LocalRoom {
             Command::Publish(_) => Ok(Admitted::default()),
             Command::Grant(_) | Command::Describe(_) | Command::Notify(_) | Command::Restrict(_) => {
                 let admitted = admit_messages()?;
-                Ok(Admitted { customers: self.admit_change(identity).await?, ..admitted })
+                Ok(Admitted { customers: self.admit_change(identity, command).await?, ..admitted })
             }
             _ => admit_messages(),
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Error, HoldRef, NewMessage, Publish};
+use roomkeeper_protocol::{Command, Error, HoldRef, NewMessage, Publish};
 use roomkeeper_room::{RowsError, is_notice_room, read};
 use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Via};
 use tokio::time::{Instant, timeout_at};
@@ -181,8 +181,16 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `rate_limited`.
-    pub(super) async fn admit_change(&self, identity: &Identity) -> Result<Reservation, Error> {
-        let bounds = self.bounds(identity);
+    pub(super) async fn admit_change(
+        &self,
+        identity: &Identity,
+        command: &Command,
+    ) -> Result<Reservation, Error> {
+        let mut bounds = self.bounds(identity);
+        if matches!(command, Command::Restrict(_)) {
+            // A flood must not use up the means to end it.
+            bounds.retain(|bound| !bound.is_shared());
+        }
         if bounds.is_empty() {
             return Ok(Reservation::default());
         }
