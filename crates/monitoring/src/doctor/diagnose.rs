@@ -145,7 +145,21 @@ fn unreported(examination: &Examination, reports: &Reports) -> Vec<Finding> {
         finding if *is_upgrading && finding.topic == Topic::NoReport => finding.into_note(),
         finding => finding,
     };
-    nodes.iter().filter(|it| it.report.is_none()).map(explain).collect()
+    let silent = nodes.iter().filter(|it| it.report.is_none());
+    silent.map(|node| replaced(node, nodes).unwrap_or_else(|| explain(node))).collect()
+}
+
+/// A machine that has lost its data joins as a new node, so its open port says nothing about the former one.
+fn replaced(silent: &NodeReport, nodes: &[NodeReport]) -> Option<Finding> {
+    let address = silent.peer.as_ref()?;
+    let successor = nodes.iter().find(|it| it.report.is_some() && it.peer == silent.peer)?.node;
+    let node = silent.node;
+    let text = format!("{node} is not running: {successor} now has its address, {address}.");
+    let advice = format!(
+        "If {successor} has replaced it, run `roomkeeper node remove {} --force`. Otherwise start {node} at another address.",
+        node.0
+    );
+    Some(Finding::problem(Topic::Stopped, &[node], text, advice))
 }
 
 fn no_report(silent: &NodeReport, asked: NodeId, reports: &Reports) -> Finding {

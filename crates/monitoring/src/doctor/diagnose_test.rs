@@ -116,6 +116,20 @@ fn silent_node_is_judged_by_its_port_and_by_other_nodes() {
 }
 
 #[test]
+fn node_whose_address_another_has_taken_is_not_called_frozen() {
+    let mut cluster = Cluster::new();
+    cluster.0.nodes[1].report = None;
+    cluster.0.nodes[1].port = Some(Port::Open);
+    cluster.0.nodes[1].peer = Some("b:7701".to_owned());
+    cluster.0.nodes[2].peer = Some("c:7701".to_owned());
+    cluster.assert_only(Topic::Frozen, &[2], "n2 seems frozen");
+
+    cluster.0.nodes[2].peer = Some("b:7701".to_owned());
+    cluster.assert_only(Topic::Stopped, &[2], "n3 now has its address, b:7701");
+    assert!(diagnose(&cluster.0)[0].advice.contains("node remove 2 --force"));
+}
+
+#[test]
 fn node_that_reaches_no_other_does_not_blame_them() {
     let mut cluster = Cluster::new();
     cluster.0.nodes[1..].iter_mut().for_each(|it| (it.report, it.port) = (None, Some(Port::Unreachable)));

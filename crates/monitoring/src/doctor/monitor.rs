@@ -185,7 +185,8 @@ impl Monitor {
                 None => None,
             };
             let (zone, error) = (entry.and_then(|entry| entry.zone.clone()), report.as_ref().err().cloned());
-            NodeReport { node, zone, report: report.ok(), error, port }
+            let peer = entry.and_then(|entry| entry.peer.clone());
+            NodeReport { node, zone, peer, report: report.ok(), error, port }
         };
         Examination {
             cluster: map.cluster,

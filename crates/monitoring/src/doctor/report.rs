@@ -36,6 +36,8 @@ pub struct NodeReport {
     pub node: NodeId,
     /// Its failure domain.
     pub zone: Option<String>,
+    /// Its peer address.
+    pub peer: Option<String>,
     /// Its report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub report: Option<Report>,
