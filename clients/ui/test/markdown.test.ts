@@ -12,6 +12,13 @@ const outline = (nodes: Markup["children"]): string =>
 test.each([
   ["Try `ls *` and **then**\n_this_", "p[Try code[ls *] and strong[then]\nem[this]]"],
   ["```\n<b>\n```\n- one\n- ~~two~~", "pre[<b>\n]ul[li[one]li[s[two]]]"],
+  ["```ls -l\ncd x```", "pre[ls -l\ncd x]"],
+  ["```sh\nls\n```", "pre[ls\n]"],
+  ["if x:\n    a()\n\n    b()", "p[if x:\n    a()]p[    b()]"],
+  ["__init__.py in src/*/a/*.py", "p[__init__.py in src/*/a/*.py]"],
+  ["rm *.js a/*", "p[rm *.js a/*]"],
+  ["+", "p[+]"],
+  [">_<", "p[>_<]"],
   ["# <img src=x onerror=alert(1)> &amp;", "p[# <img src=x onerror=alert(1)> &amp;]"],
   ["![cat](http://127.0.0.1/cat.png)", "p[!a http://127.0.0.1/cat.png[cat]]"],
   ["[run](javascript:alert(1)) setup.py", "p[[run](javascript:alert(1)) setup.py]"],

@@ -3,16 +3,22 @@ import MarkdownIt, { type Token } from "markdown-it";
 
 /** Deeper formatting is dropped, so that no message can overflow its readers' stacks. */
 const DEPTH_MAX = 20;
-/** Without images, which would tell their host who reads the message. Without headings, because `#` names a channel. */
-const RULES = ["emphasis", "strikethrough", "backticks", "fence", "blockquote", "list", "link", "autolink", "linkify", "newline", "escape"];
+/**
+ * Without images, which would tell their host who reads the message. Without headings, because `#` names a channel.
+ * Without the rule `newline`, which removes the indentation of pasted code.
+ */
+const RULES = ["emphasis", "strikethrough", "backticks", "fence", "blockquote", "list", "link", "autolink", "linkify", "escape"];
 
 const parser = new MarkdownIt("zero", { linkify: true }).enable(RULES);
 parser.validateLink = (url) => /^https?:\/\//i.test(url);
 
 /** What a backslash escapes. Any other backslash is text, as in `\(x\)`, a path or a shrug. */
 const ESCAPABLE = /[*`~]|_(?!\()|\](?=\()|:(?=\/\/)/g;
-/** Such a backslash, or the stars of a product such as `2*3*4`. */
-const LITERAL = new RegExp(String.raw`\\(?!${ESCAPABLE.source})_?|(?<=[\w)])\*+(?=[a-z\d(])`, "iy");
+/** Such a backslash, the stars of a product such as `2*3*4` or of a path, or a name such as `__init__`. */
+const LITERAL = new RegExp(
+  String.raw`\\(?!${ESCAPABLE.source})_?|(?<=[\w)])\*+(?=[a-z\d(])|(?<=/)\*+(?=/|\.\w)|(?<!\S)\*(?=\.\w)|__[a-z]\w*?__`,
+  "iy",
+);
 
 parser.inline.ruler.before("escape", "literal", (state, isSilent) => {
   LITERAL.lastIndex = state.pos;
@@ -22,6 +28,17 @@ parser.inline.ruler.before("escape", "literal", (state, isSilent) => {
   state.pos += literal.length;
   return true;
 });
+
+// The parser trims each paragraph, but pasted code continues after an empty line.
+parser.core.ruler.after("block", "indentation", ({ src, tokens }) => {
+  const lines = src.split("\n");
+  for (const token of tokens) {
+    if (token.type === "inline" && token.level === 1) token.content = /^[ \t]*/.exec(lines[token.map![0]]!)![0] + token.content;
+  }
+});
+
+/** A whole message such as `+` or `>_<` is neither a list nor a quote. */
+const ONLY_SIGNS = /^[-+*_~<>.:;=^()]+$/;
 
 export const escapeMarkup = (text: string): string => text.replace(ESCAPABLE, "\\$&");
 
@@ -33,13 +50,22 @@ export interface Markup {
   children: (Markup | string)[];
 }
 
-function leafOf({ type, content }: Token): Markup | string {
+/** People also start code right after the opening fence, where Markdown expects a language, and end it right before the closing one. */
+function codeOf({ info, content, markup }: Token): string {
+  const code = content.endsWith(markup) ? content.slice(0, -markup.length) : content;
+  const isLanguage = /^[\w+#-]*$/.test(info.trim()) && code !== "";
+  return isLanguage ? code : `${info}\n${code}`;
+}
+
+function leafOf(token: Token): Markup | string {
+  const { type, content } = token;
   if (type === "code_inline") return { tag: "code", children: [content] };
-  if (type === "fence") return { tag: "pre", children: [content] };
-  return type === "softbreak" || type === "hardbreak" ? "\n" : content;
+  if (type === "fence") return { tag: "pre", children: [codeOf(token)] };
+  return content;
 }
 
 export function parse(text: string): Markup["children"] {
+  if (ONLY_SIGNS.test(text)) return [{ tag: "p", children: [text] }];
   const open: Markup["children"][] = [[]];
   // The paragraphs of a compact list are hidden.
   for (const token of parser.parse(text, {}).flatMap((token) => token.children ?? (token.hidden ? [] : token))) {

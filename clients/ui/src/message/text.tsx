@@ -42,8 +42,8 @@ export const Text = memo(function Text({ text, mentions, tabIndex }: TextProps) 
     if (typeof node === "string") return splitAtMentions(node, names).map(markMention);
     const { tag, href, marker, children } = node;
     if (tag === "code" || tag === "pre") return createElement(tag, { key }, children.join(""));
-    // A browser would number the items itself.
-    if (marker && /^\d/.test(marker)) {
+    // A browser would number the items itself, and show the plus of `+ 49` as a bullet.
+    if (marker && /^[\d+]/.test(marker)) {
       return (
         <li key={key}>
           <span>{marker} </span>
