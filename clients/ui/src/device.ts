@@ -10,6 +10,11 @@ interface Tables {
   people: Person;
 }
 
+export interface ChosenFile {
+  key: number;
+  file: File;
+}
+
 type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
 
 /** A table keeps the rows that were written last. */
@@ -27,6 +32,8 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | undefi
 
 export class Device {
   readonly #user: string;
+  /** The drafts' files, which stay in memory. */
+  readonly #files = new Map<string, readonly ChosenFile[]>();
   #isWiped = false;
 
   constructor(user: string) {
@@ -48,6 +55,25 @@ export class Device {
     withStorage((storage) => storage.setItem(this.#keyOf(table), JSON.stringify([...rows].slice(-ROWS_MAX[table]))));
   }
 
+  /** Reports other tabs' changes, until the returned function is called. */
+  watch<Name extends keyof Tables>(table: Name, listener: (rows: Map<string, Tables[Name]>) => void): () => void {
+    const onStorage = ({ key }: StorageEvent): void => {
+      if (key === this.#keyOf(table)) listener(this.read(table));
+    };
+    addEventListener("storage", onStorage);
+    return () => removeEventListener("storage", onStorage);
+  }
+
+  filesOf(draft: string): readonly ChosenFile[] {
+    return this.#files.get(draft) ?? [];
+  }
+
+  keepFiles(draft: string, files: readonly ChosenFile[]): void {
+    this.#files.delete(draft);
+    if (files.length > 0) this.#files.set(draft, files);
+    for (const oldest of [...this.#files.keys()].slice(0, -ROWS_MAX.drafts)) this.#files.delete(oldest);
+  }
+
   /** Takes over the drafts that the team chat of ef52f7c stored under one key each. */
   migrate(): void {
     const prefix = `team-chat draft ${this.#user} `;
@@ -64,8 +90,10 @@ export class Device {
   forgetLostRooms(granted: ReadonlySet<string>): void {
     const lost = [...this.read("members").keys()].filter((room) => !granted.has(room));
     if (lost.length === 0) return;
+    const isLost = (key: string): boolean => lost.includes(key.split(" ")[0]!);
+    for (const draft of [...this.#files.keys()].filter(isLost)) this.#files.delete(draft);
     for (const table of ["drafts", "members"] as const) {
-      const keys = [...this.read(table).keys()].filter((key) => lost.includes(key.split(" ")[0]!));
+      const keys = [...this.read(table).keys()].filter(isLost);
       this.write(table, new Map(keys.map((key) => [key, undefined])));
     }
   }
@@ -73,6 +101,7 @@ export class Device {
   /** Deletes everything, and ignores the writes of requests that are still running. */
   wipe(): void {
     this.#isWiped = true;
+    this.#files.clear();
     for (const table of Object.keys(ROWS_MAX)) withStorage((storage) => storage.removeItem(this.#keyOf(table)));
   }
 

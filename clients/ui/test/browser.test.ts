@@ -4,7 +4,7 @@ import axe from "axe-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { isOnDisk, picture } from "../../../console/test/chromium.js";
-import { act, button, message, PHONE, react, say, thread } from "../../../examples/test/team-chat/pages.js";
+import { act, button, message, PHONE, react, say, scrollToStart, thread } from "../../../examples/test/team-chat/pages.js";
 import { takePhoto } from "../../../examples/test/team-chat/samples.js";
 import { startNodes } from "../../typescript/test/support/cluster.js";
 import { launchChromium, launchFirefox } from "../../typescript/test/support/launch.js";
@@ -166,6 +166,46 @@ test("offline, a reloaded conversation has its photo and its members; signing ou
   }
 });
 
+test("a draft keeps its file during a look at the inbox, and leaves the other tab when it is sent", async () => {
+  await create("class:5", { title: "Drafts" });
+  const ann = await open("ann", "class:5", { device: PHONE });
+  await ann.locator("input[type=file]").setInputFiles({ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.from("Notes") });
+  await ann.getByRole("textbox").pressSequentially("Two\nlines");
+  await button(ann, "All conversations").tap();
+  await button(ann, /^Drafts/).tap();
+  const [tab] = await Promise.all([ann.waitForEvent("popup"), ann.evaluate("void open(location.href)")]);
+  await expect.poll(() => tab.getByRole("textbox").inputValue()).toBe("Two\nlines");
+  await button(ann, "Send").tap();
+  await message(tab, "lines").getByText("notes.txt").waitFor();
+  await expect.poll(() => tab.getByRole("textbox").inputValue()).toBe("");
+});
+
+test("an unfinished edit survives a visit to a distant message", async () => {
+  await create("class:6", { title: "Edits" });
+  const messages = Array.from({ length: 90 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call("ann", "POST", "class:6/messages", { messages });
+  const ann = await open("ann", "class:6");
+  await act(ann, "Note 89.", "Edit");
+  await ann.getByLabel("Edit message").fill("Half a correction");
+  await scrollToStart(ann);
+  await message(ann, "Note 3.").click();
+  await button(ann, "Jump to latest").click();
+  expect(await ann.getByLabel("Edit message").inputValue()).toBe("Half a correction");
+});
+
+test("offline, a conversation that the device lacks shows what the user sends", async () => {
+  await create("class:7", { title: "Unopened" });
+  const ann = await open("ann", "");
+  await expect.poll(() => isOnDisk(ann, '"name":"class:7"')).toBe(true);
+  await ann.routeWebSocket(/./, (socket) => socket.close());
+  await ann.route(/\/v1\//, (route) => route.abort());
+  await ann.reload();
+  await button(ann, /^Unopened/).click();
+  await say(ann, "On my way");
+  await message(ann, "On my way").getByText("Waiting to be sent").waitFor();
+  expect(await ann.getByText("This is the start").count()).toBe(0);
+});
+
 test("replies to old messages count in the inbox, until a button has led to each of their threads", async () => {
   await create("class:4", { title: "Homework" });
   const roots = [await post("ann", "class:4", "First question"), await post("ann", "class:4", "Second question")];
@@ -188,11 +228,11 @@ test("a thread that is read on another device loses its mark, and its numbers st
   const ref = await post("ann", "dm:4", "Which ones?");
   const desk = await open("ann", "dm:4", { url: [1, 2].map(urlOf).join() });
   await message(desk, "Which ones?").waitFor();
-  await post(BOB, "dm:4", "3) x\n17) 2*3*4", { ref, thread: true });
+  await post(BOB, "dm:4", "3) x\n17) 2*3*4\n+ 5", { ref, thread: true });
   await button(desk, "1 reply 1 new").waitFor();
   await button(desk, "1 unread reply").waitFor();
   const laptop = await open("ann", `dm:4?thread=${ref}`);
-  await expect.poll(() => laptop.getByRole("listitem").allTextContents()).toEqual(["3) x", "17) 2*3*4"]);
+  await expect.poll(() => laptop.getByRole("listitem").allTextContents()).toEqual(["3) x", "17) 2*3*4", "+ 5"]);
   await picture(laptop, "ui-numbers");
   await button(desk, "1 reply").waitFor();
 });

@@ -4,6 +4,7 @@ import { useClient } from "@roomkeeper/react";
 import { type ClipboardEvent, type ReactNode, type RefObject, useEffect, useRef, useState } from "react";
 
 import { useChat } from "../context.js";
+import type { ChosenFile } from "../device.js";
 import { explain } from "../errors.js";
 import { isTouchScreen } from "../input.js";
 import { messageData } from "../message/content.js";
@@ -12,6 +13,7 @@ import { type Candidate, mentionsIn } from "../message/mentions.js";
 import { ConnectionNotice, Frame, Icon, IconButton, Problem } from "../parts.js";
 import { canWriteIn, useHeading, useRoomInfo } from "../rooms.js";
 import type { Styled } from "../types.js";
+import { useDraft } from "./draft.js";
 import { useDrop } from "./drop.js";
 import { Editor } from "./editor.js";
 import { useCandidates } from "./members.js";
@@ -20,11 +22,6 @@ import { UnsavedNotice } from "./unsaved.js";
 
 /** Roomkeeper's limit. */
 const FILES_MAX = 10;
-
-interface Chosen {
-  key: number;
-  file: File;
-}
 
 let nextKey = 0;
 
@@ -90,13 +87,12 @@ export function RoomComposer(props: ComposerProps) {
 
 function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
   const chat = useChat();
-  const { texts, device } = chat;
+  const { texts } = chat;
   const { send } = useClient()!.room(info.name);
   const { title } = useHeading(info);
   const candidates = useCandidates(info);
   const signalTyping = useTypingSignal(info.name);
-  const draftKey = thread ? `${info.name} ${thread}` : info.name;
-  const [chosen, setChosen] = useState<Chosen[]>([]);
+  const { text: draft, chosen, setText, setChosen } = useDraft(info.name, thread);
   const [problem, setProblem] = useState("");
   const picker = useRef<HTMLInputElement>(null);
   const isDragging = useDrop(picker, (files, hasFolder) => {
@@ -111,7 +107,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
     focusField();
   }
 
-  function remove(removed: Chosen): void {
+  function remove(removed: ChosenFile): void {
     setChosen(chosen.filter((one) => one !== removed));
     setProblem("");
     focusField();
@@ -130,7 +126,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
   }
 
   function keepDraft(text: string): void {
-    device.write("drafts", [[draftKey, text || undefined]]);
+    setText(text);
     signalTyping(text !== "");
   }
 
@@ -167,7 +163,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
       <Editor
         field={field}
         label={thread ? texts.reply : texts.writeTo(title)}
-        initial={() => device.read("drafts").get(draftKey) ?? ""}
+        text={draft}
         candidates={candidates}
         onInput={keepDraft}
         onUp={onUp}

@@ -3,7 +3,7 @@ import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject
 
 import { Avatar, Portrait } from "../avatar.js";
 import { useChat } from "../context.js";
-import { isComposing } from "../input.js";
+import { isComposing, isTouchScreen } from "../input.js";
 import { type Candidate, escapeName, suggest, typedName } from "../message/mentions.js";
 import { IconButton, Problem } from "../parts.js";
 
@@ -12,13 +12,13 @@ const TEXT_MAX = 4000;
 interface EditorProps {
   field: RefObject<HTMLTextAreaElement | null>;
   label: string;
-  initial: string | (() => string);
+  text: string;
   candidates: readonly Candidate[];
   mayBeEmpty?: boolean;
-  /** Returns whether the text was accepted, which clears the field. */
+  /** Returns whether the text was accepted. */
   onSubmit: (text: string, picked: readonly Candidate[]) => boolean;
   onPaste?: (event: ClipboardEvent) => void;
-  onInput?: (text: string) => void;
+  onInput: (text: string) => void;
   onCancel?: () => void;
   /** Called for the up arrow in an empty field. */
   onUp?: (() => void) | undefined;
@@ -26,21 +26,8 @@ interface EditorProps {
   children?: ReactNode;
 }
 
-export function Editor({
-  field,
-  label,
-  initial,
-  candidates,
-  mayBeEmpty,
-  onSubmit,
-  onPaste,
-  onInput,
-  onCancel,
-  onUp,
-  children,
-}: EditorProps) {
+export function Editor({ field, label, text, candidates, mayBeEmpty, onSubmit, onPaste, onInput, onCancel, onUp, children }: EditorProps) {
   const { texts } = useChat();
-  const [text, setText] = useState(initial);
   // The caret's position after the last input. It is 0 once the suggestions are dismissed.
   const [caret, setCaret] = useState(0);
   const [chosen, setChosen] = useState(0);
@@ -50,12 +37,13 @@ export function Editor({
   const suggestions = typed === undefined ? [] : suggest(typed, candidates);
   const suggestion = suggestions[chosen];
   const excess = text.trim().length - TEXT_MAX;
+  // A phone's keyboard has no Shift+Enter, so its Enter starts a new line.
+  const doesEnterSend = !isTouchScreen();
 
   function readField({ value, selectionStart }: HTMLTextAreaElement): void {
-    setText(value);
     setCaret(selectionStart);
     setChosen(0);
-    onInput?.(value);
+    onInput(value);
   }
 
   function complete(candidate: Candidate): void {
@@ -67,7 +55,6 @@ export function Editor({
   function submit(): void {
     if (!(text.trim() || mayBeEmpty) || excess > 0) return;
     if (!onSubmit(text.trim(), picked)) return;
-    setText("");
     setPicked([]);
   }
 
@@ -81,7 +68,7 @@ export function Editor({
           ArrowDown: () => setChosen((chosen + 1) % suggestions.length),
           ArrowUp: () => setChosen((chosen || suggestions.length) - 1),
         }
-      : { Enter: submit, Escape: onCancel, ArrowUp: text ? undefined : onUp };
+      : { Enter: doesEnterSend ? submit : undefined, Escape: onCancel, ArrowUp: text ? undefined : onUp };
     const action = actions[event.key];
     if (!action) return;
     event.preventDefault();
@@ -121,7 +108,7 @@ export function Editor({
           ref={field}
           rows={1}
           dir={text ? "auto" : undefined}
-          enterKeyHint="send"
+          enterKeyHint={doesEnterSend ? "send" : "enter"}
           aria-label={label}
           aria-invalid={excess > 0}
           aria-autocomplete="list"

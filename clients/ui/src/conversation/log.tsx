@@ -47,6 +47,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
   const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
   const [lineId, setLineId] = useState<string>();
   const [activeId, setActiveId] = useState<string>();
+  const [editedId, setEditedId] = useState<string>();
   const lastSeenId = useRef<string>(undefined);
   const openedAs = useRef<typeof view.status>(undefined);
   const lastRequest = useRef<string>(undefined);
@@ -58,6 +59,8 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     return index < 0 ? rows.length - 1 : index;
   };
   const active = indexOf(activeId);
+  // An unfinished edit must survive while the user copies from a distant message.
+  const mounted = rows.length === 0 ? [] : [...new Set([active, indexOf(editedId ?? activeId)])];
 
   /** The id of the first unread row, if the list has it. */
   function firstUnreadId(): string | undefined {
@@ -152,11 +155,14 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
   function onFocus({ target }: FocusEvent): void {
     // A row's menu is outside the list.
     const row = target.closest<HTMLElement>(".rk-row > [data-id]");
-    if (row) setActiveId(row.dataset["id"]);
+    if (!row) return;
+    setActiveId(row.dataset["id"]);
+    if (target.matches("textarea")) setEditedId(row.dataset["id"]);
   }
 
   const isFirstReply = (index: number) => scope.thread !== undefined && index === 0;
-  const beginning = !hasOlder && !root && <p className="rk-start">{scope.thread ? texts.threadStartMissing : texts.start}</p>;
+  const hasBeginning = !hasOlder && !root && view.status !== "loading";
+  const beginning = hasBeginning && <p className="rk-start">{scope.thread ? texts.threadStartMissing : texts.start}</p>;
   return (
     <div className="rk-messages">
       {/* Rows also appear during scrolling, when screen readers must not announce them. */}
@@ -170,7 +176,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
         onFocus={onFocus}
       >
         {rows.length === 0 && beginning}
-        <Virtualizer {...virtualizer} data={rows} keepMounted={active < 0 ? [] : [active]}>
+        <Virtualizer {...virtualizer} data={rows} keepMounted={mounted}>
           {(item, index) => (
             <div key={item.id} className={isFirstReply(index) ? "rk-row rk-first-reply" : "rk-row"}>
               {index === 0 && beginning}

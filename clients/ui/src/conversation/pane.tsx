@@ -39,7 +39,8 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
     () => ({ room, thread, isManager, canWrite, hasReceipts, isGroup, focusComposer: () => field.current?.focus() }),
     [room, thread, isManager, canWrite, hasReceipts, isGroup],
   );
-  const isShown = view.status === "live" || view.status === "stale";
+  // Offline, a conversation that the device lacks keeps loading, but has the user's unsent messages.
+  const isShown = view.status === "live" || view.status === "stale" || (view.status === "loading" && view.items.length > 0);
   const isLinkBroken = start.around !== undefined && view.error?.code === "not_found";
 
   useEffect(() => {

@@ -86,6 +86,7 @@ function Correction({ room, message, onDone }: { room: string; message: WindowMe
   const client = useClient()!;
   const field = useRef<HTMLTextAreaElement>(null);
   const text = textOf(message) ?? "";
+  const [draft, setDraft] = useState(text);
   useEffect(() => focusAtEnd(field.current), []);
 
   function save(edited: string): boolean {
@@ -97,7 +98,9 @@ function Correction({ room, message, onDone }: { room: string; message: WindowMe
     return true;
   }
   // An edit cannot change whom a message mentions, so it suggests nobody.
-  return <Editor field={field} label={texts.editMessage} initial={text} candidates={[]} onSubmit={save} onCancel={onDone} />;
+  return (
+    <Editor field={field} label={texts.editMessage} text={draft} candidates={[]} onInput={setDraft} onSubmit={save} onCancel={onDone} />
+  );
 }
 
 function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps & { hasHeading: boolean }) {
