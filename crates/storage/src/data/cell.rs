@@ -222,6 +222,7 @@ impl Cell {
         if self.has_heap_failed.load(Ordering::Relaxed) {
             return Ok(false);
         }
+        let Some(permit) = database.try_heap_permit() else { return Ok(false) };
         check_may_block()?;
         let Some(_no_flush) = self.flushing.try_write() else { return Ok(false) };
         // A manual compaction of any replica flushes all families, but lists them before it waits for its turn.
@@ -231,7 +232,7 @@ impl Cell {
         batch.put(heap::COUNTER, &(families.counter(ReadTier::All)? + 1).to_be_bytes());
         database.write_rows(batch.finish())?;
         let heap = Heap::new(keys::heap_family(self.replica, families.generation));
-        if let Err(error) = database.create_heap(&heap) {
+        if let Err(error) = database.create_heap(&heap, permit) {
             // RocksDB may have kept the family without giving us its handle, and would refuse every retry.
             tracing::warn!(replica = %self.replica, %error, "large values stay in their rows until the next start");
             self.has_heap_failed.store(true, Ordering::Relaxed);

@@ -44,7 +44,7 @@ impl Node {
     }
 
     fn open_with(dir: &Path, options: DataOptions) -> Self {
-        let data = DataStore::open_with(dir, options).unwrap();
+        let data = DataStore::open_with(dir, DataOptions { heap_pause_factor: 0, ..options }).unwrap();
         data.enable_heaps();
         Self { store: data.replica(ReplicaId(1)).unwrap(), data }
     }
@@ -162,7 +162,8 @@ fn stored_bytes_stay() {
 #[test]
 fn replica_has_a_heap_only_from_its_first_large_batch_until_its_rows_are_replaced() {
     let dir = tempfile::tempdir().unwrap();
-    let data = DataStore::open(&dir.path().join("data")).unwrap();
+    let options = DataOptions { heap_pause_factor: 0, ..DataOptions::default() };
+    let data = DataStore::open_with(&dir.path().join("data"), options).unwrap();
     let node = Node { store: data.replica(ReplicaId(1)).unwrap(), data };
     let families = || crate::rocks::families(node.data.path()).unwrap();
     node.data.enable_blocks();
@@ -202,6 +203,28 @@ fn tables_are_never_rewritten_despite_many_rooms_views_and_redactions() {
         assert!(now.is_superset(&before) && now.len() == before.len() + 1, "round {round}");
         before = now;
     }
+}
+
+#[test]
+fn replica_keeps_its_values_in_rows_during_and_after_the_creation_of_another_heap() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = DataOptions { heap_pause_factor: u32::MAX, ..DataOptions::default() };
+    let data = DataStore::open_with(dir.path(), options).unwrap();
+    data.enable_heaps();
+    let first = data.replica(ReplicaId(1)).unwrap();
+    let second = data.replica(ReplicaId(2)).unwrap();
+    let during = messages(0, 1..300, KIB);
+    let after = messages(1, 1..300, KIB);
+
+    let permit = data.database().try_heap_permit().unwrap();
+    second.write(&during).unwrap();
+    drop(permit);
+    first.write(&during).unwrap();
+    first.write(&after).unwrap();
+    second.write(&after).unwrap();
+
+    assert_eq!(crate::rocks::families(data.path()).unwrap(), ["default", ROWS, "r2.1", HEAP]);
+    assert!(contents(&first).unwrap() == contents(&second).unwrap());
 }
 
 #[test]

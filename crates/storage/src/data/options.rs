@@ -27,6 +27,9 @@ pub struct DataOptions {
     pub table_bytes: u64,
     /// Target size of the files of a snapshot.
     pub snapshot_file_bytes: u64,
+    /// After the creation of a heap, no other is created for this many times as long as that took. RocksDB writes and verifies the
+    /// options of all families each time, and the replica waits.
+    pub heap_pause_factor: u32,
 }
 
 impl Default for DataOptions {
@@ -40,6 +43,7 @@ impl Default for DataOptions {
             threads: 2,
             table_bytes: 16 << 20,
             snapshot_file_bytes: 64 << 20,
+            heap_pause_factor: 20,
         }
     }
 }

@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options, ReadOptions,
     WriteBatch, WriteOptions,
@@ -45,9 +45,14 @@ pub(super) struct Database {
     replica_count: AtomicUsize,
     makes_blocks: AtomicBool,
     uses_heaps: AtomicBool,
+    /// The earliest time for another heap. Locked while one is created.
+    next_heap: Mutex<Instant>,
     /// Held alone by what makes RocksDB hold up all writes while it waits for the disk, shared by writes from memory.
     held_up: RwLock<()>,
 }
+
+/// The right to create one heap.
+pub(super) struct HeapPermit<'db>(MutexGuard<'db, Instant>);
 
 impl fmt::Debug for DataStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -93,6 +98,7 @@ impl DataStore {
             replica_count: AtomicUsize::new(0),
             makes_blocks: AtomicBool::new(false),
             uses_heaps: AtomicBool::new(false),
+            next_heap: Mutex::new(Instant::now()),
             held_up: RwLock::default(),
         };
 
@@ -392,8 +398,17 @@ impl Database {
         self.create(name, &self.family_options())
     }
 
-    pub(super) fn create_heap(&self, heap: &Heap) -> Result<(), Error> {
-        self.create(&heap.name, &self.options.heap_family(&self.cache, heap))
+    /// `None` during the creation of a heap and the pause after it. Replicas with equal load all want their heaps at once, and must
+    /// not wait for each other.
+    pub(super) fn try_heap_permit(&self) -> Option<HeapPermit<'_>> {
+        self.next_heap.try_lock().filter(|next| **next <= Instant::now()).map(HeapPermit)
+    }
+
+    pub(super) fn create_heap(&self, heap: &Heap, mut permit: HeapPermit<'_>) -> Result<(), Error> {
+        let began = Instant::now();
+        let created = self.create(&heap.name, &self.options.heap_family(&self.cache, heap));
+        *permit.0 = Instant::now() + began.elapsed() * self.options.heap_pause_factor;
+        created
     }
 
     /// Creates an empty family. A leftover of that name goes first, from an attempt that failed.

@@ -133,7 +133,7 @@ fn answers(rows: &dyn Rows, (from, to, limit): &Query) -> Vec<(Vec<u8>, Option<B
 }
 
 fn open(dir: &Path, write_cache_bytes: usize) -> (DataStore, ReplicaStore) {
-    let options = DataOptions { write_cache_bytes, ..DataOptions::default() };
+    let options = DataOptions { write_cache_bytes, heap_pause_factor: 0, ..DataOptions::default() };
     let data = DataStore::open_with(&dir.join("data"), options).unwrap();
     let store = data.replica(ReplicaId(1)).unwrap();
     (data, store)

@@ -110,7 +110,7 @@ fn rows_refused_by_a_full_disk_are_taken_when_there_is_room() {
 #[ignore = "needs root"]
 fn flushes_asked_for_again_and_again_do_not_keep_a_database_from_going_on() {
     let disk = SmallDisk::mount();
-    let options = DataOptions { write_buffer_bytes: MIB, ..DataOptions::default() };
+    let options = DataOptions { write_buffer_bytes: MIB, heap_pause_factor: 0, ..DataOptions::default() };
     let data = DataStore::open_with(&disk.path().join("data"), options).unwrap();
     let stores: Vec<_> = (1..=8).map(|replica| data.replica(ReplicaId(replica)).unwrap()).collect();
     data.enable_heaps();
