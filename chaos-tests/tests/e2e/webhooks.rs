@@ -115,6 +115,8 @@ async fn webhook_shows_its_backlog_and_delivers_it_after_a_restore() {
     until("the backlog arrives", async || receiver.lock().accepted == [2, 3]).await;
     run(&restored, &["room", "delete", ROOM, "--yes"]).await;
     until("the deletion arrives", async || receiver.lock().accepted[2..] == ["deletion"]).await;
+    let replace = ["webhook", "add", "search", "--rooms", "chat:*", "--url", &url, "--replace"];
+    assert!(run(&restored, &replace).await.contains("former secret no longer signs"));
     run(&restored, &["webhook", "remove", "search"]).await;
     assert!(run(&restored, &["webhook", "list"]).await.contains("no webhooks"));
 }

@@ -167,6 +167,11 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             if reply == AdminReply::Done {
                 eprintln!("The webhook {name} now posts to {}", add.url);
                 if secret_file.is_none() {
+                    if replace {
+                        eprintln!(
+                            "warning: any former secret no longer signs. To keep the receiver's secret, repeat this with --secret-file"
+                        );
+                    }
                     show_secret(add.secret);
                 }
             }
