@@ -48,7 +48,7 @@ fn due_adoption(status: &Status) -> Option<Finding> {
 }
 
 fn delayed_deletion(text: String) -> Finding {
-    let advice = "If that cluster is production, run `roomkeeper files disown` here. If it is a drill, stop it, and delete the folder with its id from the bucket. If it has stopped, wait.";
+    let advice = "If that cluster is production, run `roomkeeper files disown` here. If it is a drill, stop it; if no cluster was restored from the drill, also delete the folder with its id from the bucket. If it has stopped, wait.";
     Finding::problem(Topic::Files, &[], text, advice).into_note()
 }
 
