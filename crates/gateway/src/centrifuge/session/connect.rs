@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use roomkeeper_auth::{CentrifugeToken, Unverified};
 use roomkeeper_centrifuge::channel;
 use roomkeeper_centrifuge::codes::Disconnect;
 use roomkeeper_centrifuge::wire::{
@@ -14,6 +15,9 @@ use super::{PING_INTERVAL_S, Session};
 use crate::centrifuge::commands::Waiter;
 use crate::centrifuge::rights::ttl;
 use crate::centrifuge::subscription::Origin;
+
+/// Longest refused token that is parsed for its expiry.
+const REFUSED_TOKEN_BYTES_MAX: usize = 16 << 10;
 
 pub(super) enum Phase {
     New,
@@ -109,10 +113,23 @@ impl Session {
             || self.subscriptions.iter().any(|(room, it)| it.origin == Origin::Token && !rooms.contains(room))
     }
 
+    /// Verifies a token. `None`: the SDK should fetch a new one.
+    ///
+    /// That includes an expired token that cannot be verified. Its key may have been retired while the client was offline, and any other
+    /// refusal stops the SDK for good.
+    pub(super) fn verify_token(&self, token: &str) -> Result<Option<CentrifugeToken>, Error> {
+        let access = self.access();
+        let is_expired = || matches!(CentrifugeToken::believe(token, access.now()), Err(Unverified::Expired));
+        match access.by_centrifuge_token(token, &self.shared.config.tokens) {
+            Err(_) if token.len() <= REFUSED_TOKEN_BYTES_MAX && is_expired() => Ok(None),
+            verified => verified,
+        }
+    }
+
     /// Takes a connection token, and returns the rooms of its channels. `None`: the socket closes.
     fn take_token(&mut self, token: &str) -> Result<Option<BTreeSet<RoomName>>, wire::Error> {
         let known = self.is_connected().then(|| self.rights.connection().user());
-        let error = match self.access().by_centrifuge_token(token, &self.shared.config.tokens) {
+        let error = match self.verify_token(token) {
             Ok(None) => return Err(wire::Error::token_expired()),
             Ok(Some(token)) if token.channel.is_some() => {
                 Error::new(ErrorCode::Unauthorized, "this is a subscription token")

@@ -108,7 +108,7 @@ impl Session {
 
     /// Returns the token's `ttl`.
     fn take_subscription_token(&mut self, room: &RoomName, token: &str) -> Result<u32, wire::Error> {
-        let token = self.access().by_centrifuge_token(token, &self.shared.config.tokens);
+        let token = self.verify_token(token);
         let token = token.map_err(|error| Error::new(ErrorCode::Forbidden, error.message))?;
         let token = token.ok_or_else(wire::Error::token_expired)?;
         let ttl = ttl(&token.identity, self.access().now());

@@ -40,6 +40,24 @@ async fn connection_needs_a_valid_connection_token_in_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn expired_token_of_a_former_key_asks_for_a_new_token() {
+    let (_cluster, node, _other) = nodes().await;
+    let former = jsonwebtoken::EncodingKey::from_secret(b"a key that the nodes no longer have");
+    for kid in [None, Some("former".to_owned())] {
+        let header = jsonwebtoken::Header { kid, ..jsonwebtoken::Header::default() };
+        let sign = |claims: Value| jsonwebtoken::encode(&header, &claims, &former).unwrap();
+        let mut client = Centrifuge::open(&node).await;
+        let expired = sign(json!({ "sub": "ann", "exp": 1 }));
+        assert_eq!(client.code("connect", json!({ "token": expired })).await, 109);
+        client.ok("connect", json!({ "token": master("ann") })).await;
+        for (exp, code) in [(1, 109), (now() + 3600, 103)] {
+            let token = sign(json!({ "sub": "ann", "channel": "a", "exp": exp }));
+            assert_eq!(client.code("subscribe", json!({ "channel": "a", "token": token })).await, code);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn subscription_token_opens_one_channel_until_it_expires_or_is_revoked() {
     let (cluster, _owner, other) = nodes().await;
     let mut ann = Centrifuge::connect(&other, "ann").await;
