@@ -1,7 +1,7 @@
 /** The Markdown of messages. */
 import { expect, test } from "vitest";
 
-import { escapeMarkup, type Markup, parse, plainSnippet, plainText } from "../src/message/markdown.js";
+import { escapeMarkup, type Markup, parse, plainSnippet, plainText, trimMessage } from "../src/message/markdown.js";
 
 /** Writes an element as `tag href[children]`. */
 const outline = (nodes: Markup["children"]): string =>
@@ -12,7 +12,14 @@ const outline = (nodes: Markup["children"]): string =>
 test.each([
   ["Try `ls *` and **then**\n_this_", "p[Try code[ls *] and strong[then]\nem[this]]"],
   ["```\n<b>\n```\n- one\n- ~~two~~", "pre[<b>\n]ul[li[one]li[s[two]]]"],
-  ["```ls -l\ncd x```", "pre[ls -l\ncd x]"],
+  ["```ls -l\ncd x```", "pre[ls -l\ncd x\n]"],
+  ["```make\nmake install```\nthanks", "pre[make\nmake install\n]p[thanks]"],
+  ["try ```if x:\n  b``` or ```c```", "p[try]pre[if x:\n  b\n]p[or code[c]]"],
+  ["try: ```sh\nls\n```", "p[try:]pre[ls\n]"],
+  ["```\nls\n``` ok", "pre[ls\n]p[ok]"],
+  ["```\na ``` b ``` c\n```", "pre[a ``` b ``` c\n]"],
+  ["> ```\n> a\n> ```", "blockquote[pre[a\n]]"],
+  ["type ``` first\n```\na\n```", "p[type ``` first]pre[a\n]"],
   ["```sh\nls\n```", "pre[ls\n]"],
   ["if x:\n    a()\n\n    b()", "p[if x:\n    a()]p[    b()]"],
   ["__init__.py in src/*/a/*.py", "p[__init__.py in src/*/a/*.py]"],
@@ -30,6 +37,10 @@ test.each([
 test("deep nesting keeps its text, and loses its formatting", () => {
   const stars = "*".repeat(1998);
   expect(outline(parse(`${stars}deep${stars}`))).toBe(`p[${"strong[".repeat(19)}deep${"]".repeat(20)}`);
+});
+
+test("trimming keeps the indentation of several lines", () => {
+  expect(["\n  a()\n  b()\n", " hi \n", " \n "].map(trimMessage)).toEqual(["  a()\n  b()", "hi", ""]);
 });
 
 test("a preview has no formatting", () => {

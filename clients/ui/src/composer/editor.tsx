@@ -4,6 +4,7 @@ import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject
 import { Avatar, Portrait } from "../avatar.js";
 import { useChat } from "../context.js";
 import { isComposing, isTouchScreen } from "../input.js";
+import { trimMessage } from "../message/markdown.js";
 import { type Candidate, escapeName, suggest, typedName } from "../message/mentions.js";
 import { IconButton, Problem } from "../parts.js";
 
@@ -36,7 +37,8 @@ export function Editor({ field, label, text, candidates, mayBeEmpty, onSubmit, o
   const typed = typedName(text.slice(0, caret));
   const suggestions = typed === undefined ? [] : suggest(typed, candidates);
   const suggestion = suggestions[chosen];
-  const excess = text.trim().length - TEXT_MAX;
+  const trimmed = trimMessage(text);
+  const excess = trimmed.length - TEXT_MAX;
   // A phone's keyboard has no Shift+Enter, so its Enter starts a new line.
   const doesEnterSend = !isTouchScreen();
 
@@ -53,8 +55,8 @@ export function Editor({ field, label, text, candidates, mayBeEmpty, onSubmit, o
   }
 
   function submit(): void {
-    if (!(text.trim() || mayBeEmpty) || excess > 0) return;
-    if (!onSubmit(text.trim(), picked)) return;
+    if (!(trimmed || mayBeEmpty) || excess > 0) return;
+    if (!onSubmit(trimmed, picked)) return;
     setPicked([]);
   }
 

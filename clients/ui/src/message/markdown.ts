@@ -42,6 +42,9 @@ const ONLY_SIGNS = /^[-+*_~<>.:;=^()]+$/;
 
 export const escapeMarkup = (text: string): string => text.replace(ESCAPABLE, "\\$&");
 
+/** Removes the space around a message. The first of several lines keeps its indentation, because they may be code. */
+export const trimMessage = (text: string): string => (text.trim().includes("\n") ? text.replace(/^\s*\n/, "").trimEnd() : text.trim());
+
 export interface Markup {
   tag: string;
   href?: string | undefined;
@@ -57,6 +60,30 @@ function codeOf({ info, content, markup }: Token): string {
   return isLanguage ? code : `${info}\n${code}`;
 }
 
+const FENCE = "```";
+/** What may precede a fence on its line: indentation, and the markers of quotes and lists. */
+const LINE_PREFIX = /^[\s>*+\d.)-]*$/;
+
+const endsAtLineStart = (text: string): boolean => LINE_PREFIX.test(text.slice(text.lastIndexOf("\n") + 1));
+const endsWithBlankLine = (text: string): boolean => /^\n[\s>]*$/.test(text.slice(text.lastIndexOf("\n")));
+
+/** Markdown needs each fence on a line of its own, but people put them anywhere. Regular and unpaired fences stay as they are. */
+function separateFences(text: string): string {
+  const parts = text.split(FENCE);
+  const isPaired = parts.length > 1 && parts.length % 2 === 1 && !/[`\\]```|~~~/.test(text);
+  if (!isPaired) return text;
+  const isRegular = endsAtLineStart(parts[0]!) && endsWithBlankLine(parts.at(-2)!) && !/^ *\S/.test(parts.at(-1)!);
+  if (isRegular) return text;
+  const separated = parts.map((part, index) => {
+    if (index % 2 === 0) return parts[index - 1]?.includes("\n") ? part.replace(/^ /, "") : part;
+    if (!part.includes("\n")) return FENCE + part + FENCE;
+    // If the code touches the closing fence, its first word may well be code too, and not a language.
+    const code = endsWithBlankLine(part) ? part : `\n${part.replace(/^\n/, "")}\n`;
+    return `\n${FENCE}${code}${FENCE}\n`;
+  });
+  return separated.join("");
+}
+
 function leafOf(token: Token): Markup | string {
   const { type, content } = token;
   if (type === "code_inline") return { tag: "code", children: [content] };
@@ -68,7 +95,7 @@ export function parse(text: string): Markup["children"] {
   if (ONLY_SIGNS.test(text)) return [{ tag: "p", children: [text] }];
   const open: Markup["children"][] = [[]];
   // The paragraphs of a compact list are hidden.
-  for (const token of parser.parse(text, {}).flatMap((token) => token.children ?? (token.hidden ? [] : token))) {
+  for (const token of parser.parse(separateFences(text), {}).flatMap((token) => token.children ?? (token.hidden ? [] : token))) {
     const siblings = open.at(-1)!;
     if (token.nesting < 0) open.pop();
     else if (token.nesting === 0) siblings.push(leafOf(token));
