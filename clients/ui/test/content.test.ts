@@ -46,6 +46,11 @@ test("the chosen suggestion decides between people of one name", () => {
   expect(mentionsIn("@Bob", PEOPLE, [PEOPLE[3]]).users).toEqual(["b2"]);
 });
 
+test.each(["jo", "mary-j", "neil", "O’N"])("%j suggests a compound name", (typed) => {
+  const mary = { id: "m", name: "Mary-Jo O'Neil" };
+  expect(suggest(typed, [...PEOPLE, mary])).toEqual([mary]);
+});
+
 test("suggestions ignore accents, and follow an input method's at sign", () => {
   expect(suggest(typedName("你好＠emi"), PEOPLE)).toEqual([PEOPLE[4]]);
 });

@@ -51,12 +51,15 @@ export function mentionsIn(text: string, candidates: readonly Candidate[], picke
 /** What follows the `@` that the user is completing at the end of `text`. Input methods may give its full-width form. */
 export const typedName = (text: string): string | undefined => /(?<![\w./-])[@＠]((?!\s)[^@＠\n]{0,40})$/.exec(text)?.[1];
 
+/** Puts a space before each word, also within `Mary-Jo` or `O'Neil`. Phones type a curly apostrophe. */
+const spaceWords = (name: string): string => ` ${fold(name).replace(/(?<=\p{L})['’-]/gu, " ")}`;
+
 /** Those with a word that starts with `typed`. A name that is typed in full needs no suggestion, so Enter sends. */
 export function suggest(typed: string, candidates: readonly Candidate[]): Candidate[] {
-  const start = ` ${fold(typed)}`;
+  const start = spaceWords(typed);
   const isTyped = ({ name }: Candidate) => name.toLowerCase() === typed.trimEnd().toLowerCase();
   if (candidates.filter(isTyped).length === 1) return [];
-  return candidates.filter(({ name }) => ` ${fold(name)}`.includes(start)).slice(0, SUGGESTIONS_MAX);
+  return candidates.filter(({ name }) => spaceWords(name).includes(start)).slice(0, SUGGESTIONS_MAX);
 }
 
 export function isMentioned(user: string, item: Item): boolean {
