@@ -7,6 +7,7 @@ import { launchChromium } from "../../clients/typescript/test/support/launch.js"
 import { picture } from "../../console/test/chromium.js";
 import { Guide } from "./support/guide.js";
 import { PATIENCE_MS, repository } from "./support/program.js";
+import { act, message } from "./team-chat/pages.js";
 
 let browser: Browser;
 
@@ -135,9 +136,23 @@ test("the marketplace", { timeout: 900_000 }, async () => {
   await button(mia, "Mute for 10 min").click();
   await ann.getByText("You cannot write here until").waitFor();
 
+  await say(bob, "It is sold.");
+  await ann.getByRole("article").getByText("It is sold.").waitFor();
   await button(bob, "Block").click();
   await button(bob, "Unblock").waitFor();
   await say(bob, "Goodbye");
   await bob.getByText("You cannot write to this person.").waitFor();
   await picture(ann, "market");
+
+  // A refused edit keeps its text.
+  await act(bob, "It is sold.", "Edit");
+  await bob.getByLabel("Edit message").fill("It is reserved.");
+  await button(bob, "Save").click();
+  await message(bob, "It is sold.").getByRole("alert").waitFor();
+  await act(bob, "It is sold.", "Edit");
+  expect(await bob.getByLabel("Edit message").inputValue()).toBe("It is reserved.");
+
+  // A phone's keyboard leaves this much of the screen.
+  await bob.setViewportSize({ width: 375, height: 370 });
+  await expect.poll(async () => (await bob.getByRole("log").boundingBox()).height).toBeGreaterThan(150);
 });

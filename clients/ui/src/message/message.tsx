@@ -86,7 +86,8 @@ function Correction({ room, message, onDone }: { room: string; message: WindowMe
   const client = useClient()!;
   const field = useRef<HTMLTextAreaElement>(null);
   const text = textOf(message) ?? "";
-  const [draft, setDraft] = useState(text);
+  // The message does not show a refused edit, but the user continues from it.
+  const [draft, setDraft] = useState(textOf(message.change ?? message) ?? text);
   useEffect(() => focusAtEnd(field.current), []);
 
   function save(edited: string): boolean {
