@@ -154,5 +154,5 @@ test("the marketplace", { timeout: 900_000 }, async () => {
 
   // A phone's keyboard leaves this much of the screen.
   await bob.setViewportSize({ width: 375, height: 370 });
-  await expect.poll(async () => (await bob.getByRole("log").boundingBox()).height).toBeGreaterThan(150);
+  await expect.poll(async () => (await bob.getByRole("log").boundingBox())!.height).toBeGreaterThan(150);
 });

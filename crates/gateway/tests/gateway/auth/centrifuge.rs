@@ -42,7 +42,7 @@ async fn connection_needs_a_valid_connection_token_in_time() {
 #[tokio::test(start_paused = true)]
 async fn expired_token_of_a_former_key_asks_for_a_new_token() {
     let (_cluster, node, _other) = nodes().await;
-    let former = jsonwebtoken::EncodingKey::from_secret(b"a key that the nodes no longer have");
+    let former = jsonwebtoken::EncodingKey::from_secret(b"a key that the nodes no longer have").unwrap();
     for kid in [None, Some("former".to_owned())] {
         let header = jsonwebtoken::Header { kid, ..jsonwebtoken::Header::default() };
         let sign = |claims: Value| jsonwebtoken::encode(&header, &claims, &former).unwrap();
