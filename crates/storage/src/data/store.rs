@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{
@@ -14,6 +14,7 @@ use rocksdb::{
     WriteBatch, WriteOptions,
 };
 use roomkeeper_types::ReplicaId;
+use tokio::time::Instant;
 
 use super::cell::Cell;
 use super::damage::{Damage, table_in};
