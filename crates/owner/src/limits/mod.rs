@@ -259,14 +259,14 @@ mod tests {
         error.message
     }
 
-    #[test]
-    fn default_limits_let_a_busy_client_through_and_stop_a_flood() {
+    #[tokio::test(start_paused = true)]
+    async fn default_limits_let_a_busy_client_through_and_stop_a_flood() {
         let (limiter, meter, now) = (limiter(|_| ()), Meter::default(), Instant::now());
         let (user, room) = ("ann".parse().unwrap(), "a".parse().unwrap());
         for _ in 0..10_000 {
             assert_eq!(limiter.command(&meter, 1 << 10, now), Ok(()));
             assert_eq!(limiter.charge_sender(Some(&meter), &user, 1, now), Ok(()));
-            assert!(limiter.charge_room(&room, &user, 1, now).is_ok());
+            limiter.charge_room(&room, &user, 1, now).unwrap().unwrap().commit();
         }
         assert!((0..100).any(|_| limiter.charge_sender(Some(&meter), &user, 1_000, now).is_err()));
         assert!((0..100).any(|_| limiter.command(&meter, 1 << 20, now).is_err()));
