@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { toInputs } from "../src/files/inputs.js";
 import { reduceExif } from "../src/files/metadata/exif.js";
 import { inspect, mayKeepLocation } from "../src/files/metadata/index.js";
-import { HEIC, hex, JPEG, MOVIE, PLACE, PNG, WEBP } from "./support/photos.js";
+import { frame, HEIC, hex, JPEG, MOVIE, MULTI_PICTURE, PLACE, PNG, WEBP, WITH_PLACE } from "./support/photos.js";
 
 async function send(bytes: Uint8Array<ArrayBuffer>) {
   const { blob, ...rest } = await inspect(new Blob([bytes]), false);
@@ -37,6 +37,31 @@ describe.each(Object.entries({ jpeg: JPEG, png: PNG, webp: WEBP, heic: HEIC }))(
   });
 });
 
+it("a WebP loses the chunk that ImageMagick 6 names XMP\\0", async () => {
+  const taken = Buffer.from(WEBP.taken.toString("latin1").replace("XMP ", "XMP\0"), "latin1");
+  expect(await send(taken)).toEqual({ type: "image/webp", location: "none", bytes: WEBP.cleaned });
+});
+
+it.each([
+  ["two frames", [frame(320), frame(320)]],
+  ["padding", [frame(320), hex("0000ff"), frame(320), hex("00")]],
+  ["EXIF in each frame", [frame(320, WITH_PLACE), frame(320, WITH_PLACE), frame(320, WITH_PLACE)]],
+  ["a truncated frame", [frame(320), frame(320), frame(320).subarray(0, 8)]],
+  ["a later change of size", [frame(320), frame(320), frame(320), frame(640)]],
+])("a Motion JPEG video with %s is sent whole", async (_, parts) => {
+  const bytes = Buffer.concat(parts);
+  expect(await send(bytes)).toMatchObject({ location: "possible", bytes });
+});
+
+it.each([
+  ["a preview", [frame(320), frame(160, WITH_PLACE)]],
+  ["a stereo pair", [frame(320, MULTI_PICTURE), frame(320, WITH_PLACE)]],
+  ["an original and a depth map", [frame(320), frame(320, WITH_PLACE), frame(160)]],
+  ["originals in a maker's trailer", [frame(320), Buffer.from("Shot_1"), frame(320, WITH_PLACE), frame(320)]],
+])("a photo with %s is not taken for a video", async (_, parts) => {
+  expect(await send(Buffer.concat(parts))).toMatchObject({ location: "none", bytes: frame(320) });
+});
+
 it("a camera's little-endian EXIF keeps Adobe RGB", () => {
   const exif = (start: string, second: string, third: string) =>
     hex(
@@ -50,6 +75,8 @@ it.each([
   ["a text", { data: Buffer.from(PLACE) }, false],
   ["a GIF", { data: Buffer.from("GIF89a") }, false],
   ["a GIF with a position", { data: Buffer.from("GIF89a exif:GPSLatitude") }, true],
+  ["a GIF with a geotag", { data: Buffer.from("GIF89a geo:lat=48.8") }, true],
+  ["a JPEG 2000", { data: hex("0000000c 6a502020 0d0a870a") }, true],
   ["an original", { data: JPEG.taken, original: true }, true],
   ["a video", { data: MOVIE }, true],
   ["a raw photo", { data: Buffer.from("II*\0") }, true],

@@ -43,6 +43,11 @@ export const JPEG = {
   cleaned: jpeg(segment(0xe1, "Exif\0\0", ORIENTATION), COLOURS, SCAN, SCAN),
 };
 
+/** A picture with a frame header that states `width`. */
+export const frame = (width: number, ...metadata: Part[]) => jpeg(...metadata, segment(0xc0, "\x08", big(240, 2), big(width, 2)), SCAN);
+export const MULTI_PICTURE = segment(0xe2, "MPF\0");
+export const WITH_PLACE = segment(0xe1, "Exif\0\0", EXIF);
+
 const crc = (bytes: Buffer) => gzipSync(bytes).subarray(-8, -4).reverse();
 const chunk = (type: string, content: Part) => join(big(content.length), type, content, crc(join(type, content)));
 const png = (exif: Part, text: Part) =>

@@ -14,7 +14,7 @@ const SIGNATURE_BYTES = 64;
 interface Format {
   readonly type: string;
   readonly signature: RegExp;
-  /** Returns `undefined`, or throws a `RangeError`, if it cannot follow the file's structure. */
+  /** Returns `undefined`, or throws a `RangeError`, if it cannot follow the file's structure or the file must stay whole. */
   readonly clean: (bytes: Bytes) => Bytes | undefined;
 }
 
@@ -29,11 +29,11 @@ const FORMATS: readonly Format[] = [
   {
     type: "image/gif",
     signature: /^GIF8[79]a/,
-    clean: (bytes) => (new TextDecoder().decode(bytes).includes("GPSLat") ? undefined : bytes),
+    clean: (bytes) => (/GPSLat|geo:lat/.test(new TextDecoder().decode(bytes)) ? undefined : bytes),
   },
 ];
-/** TIFF and raw photos, JPEG XL, MP4 and QuickTime, AVI, Matroska. */
-const OTHER_MEDIA = /^(II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |ftyp|moov|mdat)|RIFF.{4}AVI |.E\xdf\xa3)/s;
+/** TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska. */
+const OTHER_MEDIA = /^(II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP {2}|ftyp|moov|mdat)|RIFF.{4}AVI |.E\xdf\xa3)/s;
 
 export interface Inspected {
   /** Set if the bytes are a picture of a known format. */

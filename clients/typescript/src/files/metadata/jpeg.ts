@@ -2,6 +2,8 @@
 import { type Bytes, Output, textAt } from "./binary.js";
 import { reduceExif } from "./exif.js";
 
+const FRAME_BASELINE = 0xc0;
+const FRAME_LOSSLESS = 0xc3;
 const START = 0xd8;
 const END = 0xd9;
 const SCAN = 0xda;
@@ -14,6 +16,7 @@ const COLOURS: Readonly<Record<number, string>> = { [APP0]: "JFIF", [APP0 + 2]: 
 
 /** Drops all that follows the first picture too: phones append videos and further pictures, which have a location of their own. */
 export function cleanJpeg(bytes: Bytes): Bytes | undefined {
+  if (isVideo(bytes)) return undefined;
   const output = new Output(bytes);
   output.append([0xff, START]);
   let hasPixels = false;
@@ -25,7 +28,7 @@ export function cleanJpeg(bytes: Bytes): Bytes | undefined {
       output.append([0xff, END]);
       break;
     }
-    const end = at + 2 + 256 * (bytes[at + 2] ?? 0) + (bytes[at + 3] ?? 0);
+    const end = endOfSegment(bytes, at);
     const next = findMarker(bytes, end);
     const content = bytes.subarray(at + 4, end);
     const isMetadata = (marker >= APP0 && marker <= APP15) || marker === COMMENT;
@@ -38,6 +41,28 @@ export function cleanJpeg(bytes: Bytes): Bytes | undefined {
     at = next;
   }
   return output.bytes;
+}
+
+/**
+ * Motion JPEG is a row of equally large pictures with only padding between them. The pictures that a camera appends to a photo differ:
+ * an MPF segment lists them, other data precedes them, or one of the first two has another size.
+ */
+function isVideo(bytes: Bytes): boolean {
+  const sizes: string[] = [];
+  for (let at = 0; at < bytes.length && sizes.length < 3; ) {
+    const marker = bytes[at + 1]!;
+    const end = marker === START || marker === END ? at + 2 : endOfSegment(bytes, at);
+    const next = findMarker(bytes, end);
+    if (marker === APP0 + 2 && textAt(bytes, at + 4) === "MPF\0") return false;
+    if (marker === END && bytes.subarray(end, next).some((byte) => byte !== 0 && byte !== 0xff)) return false;
+    if (marker >= FRAME_BASELINE && marker <= FRAME_LOSSLESS && end <= bytes.length) sizes.push(textAt(bytes, at + 5));
+    at = next;
+  }
+  return sizes.length > 1 && new Set(sizes).size === 1;
+}
+
+function endOfSegment(bytes: Bytes, at: number): number {
+  return at + 2 + 256 * (bytes[at + 2] ?? 0) + (bytes[at + 3] ?? 0);
 }
 
 /** Skips padding, and coded pixels with their escapes and restart markers. Returns the length if no marker follows. */

@@ -18,7 +18,8 @@ export function cleanWebp(bytes: Bytes): Bytes | undefined {
   let missing = 0;
   for (let at = 12; at + 8 <= fileEnd; ) {
     const type = textAt(bytes, at);
-    if (!/^[\w ]{4}$/.test(type)) return undefined;
+    // ImageMagick 6 pads "XMP" with a zero byte.
+    if (!/^[ -~\0]{4}$/.test(type)) return undefined;
     const length = view.getUint32(at + 4, true);
     const end = at + 8 + length + (length % 2);
     const exif = type === "EXIF" && reduceExif(bytes.subarray(at + 8, end));
