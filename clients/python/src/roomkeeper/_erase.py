@@ -163,4 +163,10 @@ ERASERS: dict[bytes, Callable[[bytearray, int], bool] | None] = {
     b"zTXtXML:com.adobe.xmp": None,
     b"rdf+xml\0deflate": None,
     b"GImage:Data": None,
+    # A thermal camera's own records.
+    b"FLIR\0\x01\0": None,
+    # Coordinates in a caption or a keyword: Mapillary's, other JSON, and geotags.
+    b"MAPLatitude": None,
+    b'atitude":': None,
+    b"geo:lat": None,
 }

@@ -19,8 +19,8 @@ PATCH_BYTES = 1024
 FINDS_MAX = 1024
 
 PICTURE = re.compile(rb"\xff\xd8\xff|\x89PNG\r\n|GIF8[79]a|RIFF.{4}WEBP|.{4}ftyp(.{4})*(avif|hei[cx]|mif1)", re.DOTALL)
-# TIFF and raw photos, JPEG XL, MP4 and QuickTime, AVI, Matroska.
-OTHER_MEDIA = re.compile(rb"II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |ftyp|moov|mdat)|RIFF.{4}AVI |\x1aE\xdf\xa3", re.DOTALL)
+# TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska.
+OTHER_MEDIA = re.compile(rb"II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP  |ftyp|moov|mdat)|RIFF.{4}AVI |\x1aE\xdf\xa3", re.DOTALL)
 
 
 class Scan:

@@ -29,6 +29,12 @@ pub(super) const ERASERS: &[(&[u8], Eraser)] = &[
     (b"zTXtXML:com.adobe.xmp", UNREADABLE),
     (b"rdf+xml\0deflate", UNREADABLE),
     (b"GImage:Data", UNREADABLE),
+    // A thermal camera's own records.
+    (b"FLIR\0\x01\0", UNREADABLE),
+    // Coordinates in a caption or a keyword: Mapillary's, other JSON, and geotags.
+    (b"MAPLatitude", UNREADABLE),
+    (b"atitude\":", UNREADABLE),
+    (b"geo:lat", UNREADABLE),
 ];
 
 const ENTRY_BYTES: usize = 12;

@@ -29,7 +29,7 @@ enum Format {
     Png,
     /// It is only examined: the lengths of its blocks may be in the middle of its XMP.
     Gif,
-    /// TIFF and raw photos, JPEG XL, MP4 and QuickTime, AVI, Matroska.
+    /// TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska.
     OtherMedia,
     Unknown,
 }
@@ -49,7 +49,7 @@ impl Format {
         } else if has(0, &[b"GIF87a", b"GIF89a"]) {
             Self::Gif
         } else if has(0, &[b"II*\0", b"IIU\0", b"IIRO", b"IIRS", b"MM\0*", b"FUJIFILM", b"\x1aE\xdf\xa3"])
-            || has(4, &[b"JXL ", b"ftyp", b"moov", b"mdat"])
+            || has(4, &[b"JXL ", b"jP  ", b"ftyp", b"moov", b"mdat"])
             || is_riff(b"AVI ")
         {
             Self::OtherMedia
