@@ -14,12 +14,30 @@ const PRUNE_AT_MIN: usize = 16;
 #[derive(Clone)]
 pub struct KeyedSemaphore<K> {
     permits: u32,
-    keys: Arc<Mutex<Keys<K>>>,
+    keys: Arc<Mutex<Keys<K, Semaphore>>>,
 }
 
-struct Keys<K> {
-    semaphores: HashMap<K, Arc<Semaphore>>,
+/// A shared value for each key that is in use.
+pub(crate) struct Keys<K, V> {
+    values: HashMap<K, Arc<V>>,
     prune_at: usize,
+}
+
+impl<K, V> Default for Keys<K, V> {
+    fn default() -> Self {
+        Self { values: HashMap::new(), prune_at: PRUNE_AT_MIN }
+    }
+}
+
+impl<K: Hash + Eq, V> Keys<K, V> {
+    pub(crate) fn get(&mut self, key: K, new_value: impl FnOnce() -> V) -> Arc<V> {
+        if self.values.len() >= self.prune_at {
+            self.values.retain(|_, value| Arc::strong_count(value) > 1);
+            self.prune_at = PRUNE_AT_MIN.max(2 * self.values.len());
+            self.values.shrink_to(self.prune_at);
+        }
+        self.values.entry(key).or_insert_with(|| Arc::new(new_value())).clone()
+    }
 }
 
 /// Permits of a [`KeyedSemaphore`], until this is dropped.
@@ -29,8 +47,7 @@ impl<K: Hash + Eq> KeyedSemaphore<K> {
     /// Each key has this many permits.
     #[must_use]
     pub fn new(permits: u32) -> Self {
-        let keys = Keys { semaphores: HashMap::new(), prune_at: PRUNE_AT_MIN };
-        Self { permits, keys: Arc::new(Mutex::new(keys)) }
+        Self { permits, keys: Arc::default() }
     }
 
     /// Waits for permits of a key. A request for more than it has takes all. Cancel-safe.
@@ -45,14 +62,7 @@ impl<K: Hash + Eq> KeyedSemaphore<K> {
     }
 
     fn semaphore(&self, key: K) -> Arc<Semaphore> {
-        let mut keys = self.keys.lock();
-        if keys.semaphores.len() >= keys.prune_at {
-            keys.semaphores.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
-            let prune_at = PRUNE_AT_MIN.max(2 * keys.semaphores.len());
-            keys.semaphores.shrink_to(prune_at);
-            keys.prune_at = prune_at;
-        }
-        keys.semaphores.entry(key).or_insert_with(|| Arc::new(Semaphore::new(self.permits as usize))).clone()
+        self.keys.lock().get(key, || Semaphore::new(self.permits as usize))
     }
 }
 
@@ -65,7 +75,7 @@ mod tests {
         let semaphore = KeyedSemaphore::new(2);
         let held = semaphore.try_acquire(0, 9).unwrap();
         assert!((1..100).all(|key| semaphore.try_acquire(key, 2).is_some()));
-        assert!(semaphore.keys.lock().semaphores.len() <= PRUNE_AT_MIN);
+        assert!(semaphore.keys.lock().values.len() <= PRUNE_AT_MIN);
         assert!(semaphore.try_acquire(0, 1).is_none());
         drop(held);
         assert!(semaphore.try_acquire(0, 1).is_some());

@@ -4,6 +4,7 @@
 //! - [`FairSemaphore`] hands out shared permits in that order.
 //! - [`KeyedSemaphore`] gives each key its own permits.
 //! - [`Steps`] makes long work on blocking threads take turns.
+//! - [`RunQueues`] keeps a key with many tasks from filling the runtime's queue.
 //!
 //! All of them forget unused keys by themselves. Their callers bound how many requests wait.
 
@@ -11,11 +12,13 @@ mod keyed;
 mod queue;
 mod semaphore;
 mod steps;
+mod tasks;
 
 pub use keyed::{KeyedPermit, KeyedSemaphore};
 pub use queue::{FairQueue, Lane, Ticket};
 pub use semaphore::{FairPermit, FairSemaphore};
 pub use steps::{Steps, spend};
+pub use tasks::{QueuedTask, RunQueues};
 
 /// Bytes that cost as much to decode, replicate and store as one short message.
 const UNIT_BYTES: usize = 512;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::QueuedTask;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_objects::FileStore;
@@ -240,12 +241,13 @@ impl Rooms {
         OwnerHint { room: room.clone(), node, url, epoch, shard, retry_after_ms }
     }
 
-    /// Spawns a task that works for one client only: see [`is_in_client_task`].
+    /// Spawns a task that works for one client only: see [`is_in_client_task`]. It shares the running task's
+    /// [run queue](Limiter::queue_tasks).
     pub fn spawn_for_client<F>(&self, task: F) -> JoinHandle<F::Output>
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        self.tasks.spawn(CLIENT_TASK.scope((), task))
+        self.tasks.spawn(QueuedTask::new(CLIENT_TASK.scope((), task)))
     }
 
     /// Reads rows where blocking is allowed.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::channel::mpsc;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
+use roomkeeper_fair::QueuedTask;
 use roomkeeper_protocol::{Command, Hello};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -48,7 +49,8 @@ impl Channel {
         let exchange = Exchange::new(listener, channel.gone.clone());
         let opening = async {
             let stream = ChannelStream::open(&peers.links, owner, &behalf, L::LANE).await?;
-            peers.tasks.spawn(async move { exchange.end(stream.run(&exchange, queue).await) });
+            let carrying = async move { exchange.end(stream.run(&exchange, queue).await) };
+            peers.tasks.spawn(QueuedTask::new(carrying));
             Ok(channel)
         };
         let opened = timeout(OPEN_TIMEOUT, Box::pin(opening)).await;

@@ -47,7 +47,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("backup", "types text ring room export objects storage consensus meta cluster platform timing"),
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
-    ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
+    ("relay", "types fair sabotage telemetry protocol auth tls net cluster identity"),
     (
         "owner",
         "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay timing",

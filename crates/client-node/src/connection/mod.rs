@@ -101,6 +101,7 @@ impl Connection {
 
     async fn run(self, requests: Requests<'_>) -> Ended {
         let Self { client, scope } = self;
+        client.rooms.limiter().queue_tasks(&client.user());
         let mobility = match *scope {
             Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
             Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
@@ -259,6 +260,7 @@ fn authorised_target(client: &Client, command: Command, bound: Option<&RoomName>
 async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_changed: impl FnOnce()) {
     client.rooms.access().find_key(hello.token.as_ref().map(Token::secret)).await;
     let greeted = client.hello(hello, rights_changed);
+    client.rooms.limiter().queue_tasks(&client.user());
     responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
 }
 

@@ -189,3 +189,26 @@ async fn socket_that_the_node_does_not_read_is_not_taken_for_silent() {
     };
     assert_eq!(tokio::join!(socket.reply(), recovery).0["ok"]["offsets"], json!([1]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn message_passes_most_of_those_that_a_neighbour_has_sent_on_many_sockets() {
+    let (_cluster, node) = one_node_with(|_| ()).await;
+    let sockets = 64 * std::thread::available_parallelism().unwrap().get();
+    let mut clients = Vec::new();
+    for user in std::iter::repeat_n("eve", sockets).chain(["ann"]) {
+        let mut client = node.client(&format!("/v1/ws?user={user}")).await;
+        client.publish(Some("a"), json!(0)).await;
+        clients.push(client);
+    }
+    sleep(Duration::from_millis(10)).await;
+    // The node runs only once all have sent.
+    let send_all = async {
+        for client in &mut clients {
+            client.send("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }] })).await;
+        }
+    };
+    tokio::task::unconstrained(send_all).await;
+    let offset = clients[sockets].reply().await["ok"]["offsets"][0].as_u64().unwrap();
+    let ahead = offset as usize - clients.len() - 1;
+    assert!(ahead < sockets / 2, "{ahead} of {sockets}");
+}

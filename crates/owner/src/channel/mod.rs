@@ -100,6 +100,7 @@ impl Rooms {
         lines: Arc<dyn SummaryLines>,
         frames: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxStream<'static, Bytes> {
+        self.limiter().queue_tasks(principal.identity().user());
         let (out, outgoing) = mpsc::unbounded();
         let channel = Arc::new(Channel {
             rooms: self.clone(),

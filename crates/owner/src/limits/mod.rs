@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_fair::RunQueues;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
@@ -45,6 +46,8 @@ pub(crate) use work::{Account, Bill, Turn, WorkAccounts, needs_turn};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
+/// The tasks of one user that may be in the runtime's queue, for each core.
+const RUNNABLE_TASKS: u32 = 8;
 
 /// The limits, and what clients have used of them.
 pub struct Limiter {
@@ -57,6 +60,7 @@ pub struct Limiter {
     /// How many clients may be connected at once.
     places: usize,
     connections: Arc<UserConnections>,
+    run_queues: RunQueues<UserId>,
     replies: Arc<Replies>,
     /// The work that each user has caused.
     pub work: Arc<WorkAccounts>,
@@ -115,6 +119,7 @@ impl Limiter {
     /// `places`: how many clients may be connected at once.
     pub(crate) fn new(config: &GatewayConfig, places: usize, limited: Limited) -> Self {
         let (commands, bytes, messages, user_messages) = Default::default();
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let limiter = Self {
             commands,
             bytes,
@@ -124,6 +129,7 @@ impl Limiter {
             rooms: RoomRates::new(),
             places,
             connections: Arc::default(),
+            run_queues: RunQueues::new(RUNNABLE_TASKS * cores as u32),
             replies: Replies::new(config.max_unread_bytes),
             work: WorkAccounts::new(limited.clone()),
             files: FileQueues::new(),
@@ -164,6 +170,14 @@ impl Limiter {
             taken.map_err(|wait| self.exceeded(BYTES, rate, wait))?;
         }
         Ok(())
+    }
+
+    /// Puts a client's running task, and those that it spawns, into its user's run queue. Visitors have none, because they have
+    /// nothing in common.
+    pub fn queue_tasks(&self, user: &UserId) {
+        if *user != UserId::anonymous() {
+            self.run_queues.assign(user.clone());
+        }
     }
 
     /// Whether any rate limits commands.
