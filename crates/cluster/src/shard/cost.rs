@@ -1,9 +1,8 @@
 //! What a command costs in the fair queue.
 //!
-//! Only its size and kind count. Work that depends on the room's rows is bounded and charged when it is [applied](roomkeeper_room::work).
+//! Only its size counts. Work that depends on the room's rows is bounded and charged when it is [applied](roomkeeper_room::work).
 
-use roomkeeper_room::{Command, DueKind, NewMessage};
-use roomkeeper_types::ItemKind;
+use roomkeeper_room::{Command, DueKind};
 
 /// An account with at most this many units waiting is light. That is 16 short messages, or 8 KiB.
 pub(super) const LIGHT_UNITS: u64 = 16;
@@ -11,8 +10,6 @@ pub(super) const LIGHT_UNITS: u64 = 16;
 pub(super) const STEP_UNITS: u32 = 256;
 /// The estimate for a command that does one part of a long task.
 const PART_ITEMS: usize = 128;
-/// The estimate for an edit or a redaction, which also finds and reads its target.
-const CHANGE_ITEMS: usize = 4;
 
 /// The size of a command.
 #[derive(Clone, Copy)]
@@ -34,7 +31,6 @@ impl Size {
 
 fn items(command: &Command) -> usize {
     match command {
-        Command::Publish(publish) if are_changes(&publish.messages) => publish.messages.len() * CHANGE_ITEMS,
         Command::Publish(publish) => publish.messages.len(),
         Command::Hold(hold) => hold.messages.len(),
         Command::Confirm(hold) | Command::Rollback(hold) => hold.ids.len(),
@@ -57,46 +53,5 @@ fn items(command: &Command) -> usize {
         | Command::Notify(_)
         | Command::Restrict(_)
         | Command::Upload(_) => 1,
-    }
-}
-
-/// All messages of a command have one kind.
-fn are_changes(messages: &[NewMessage]) -> bool {
-    let attributes = messages.first().and_then(|first| first.payload.attributes());
-    attributes.is_some_and(|attributes| matches!(attributes.kind, ItemKind::Edit | ItemKind::Redaction))
-}
-
-#[cfg(test)]
-mod tests {
-    use roomkeeper_room::{Payload, PayloadKind, Publish};
-    use roomkeeper_types::{Attributes, MessageId, Via};
-
-    use super::*;
-
-    fn units(kind: ItemKind, count: usize) -> u32 {
-        let mut attributes = Attributes::default();
-        attributes.kind = kind;
-        attributes.reference = Some(MessageId([1; 16]));
-        let payload = Payload::with(&attributes, Payload { kind: PayloadKind::Json, bytes: "1".into() });
-        let publish = Publish {
-            room: "a".parse().unwrap(),
-            life: None,
-            from: "eve".parse().unwrap(),
-            messages: vec![NewMessage { id: MessageId([2; 16]), sent: None, payload }; count],
-            expect: None,
-            create: None,
-            placed: false,
-            via: Via::Client,
-            is_exempt: false,
-            ran: None,
-        };
-        Size::of(&Command::Publish(publish)).units()
-    }
-
-    #[test]
-    fn one_edit_is_light_and_as_many_as_may_have_large_targets_fill_a_step() {
-        assert!(u64::from(units(ItemKind::Edit, 1)) <= LIGHT_UNITS);
-        assert!(units(ItemKind::Edit, 64) >= STEP_UNITS);
-        assert!(units(ItemKind::Message, 64) < STEP_UNITS / 2);
     }
 }

@@ -27,7 +27,7 @@ const STAMP_KEY: &[u8] = &[Table::Stamp.byte()];
 const STAMP_VERSION: u8 = 1;
 
 /// Most [work](roomkeeper_room::work) of a run on Raft's runtime. A run with more begins again on a disk thread.
-const INLINE_UNITS_MAX: u64 = 512;
+const INLINE_UNITS_MAX: u64 = 1_024;
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.
 #[derive(Debug, thiserror::Error)]
