@@ -1442,7 +1442,7 @@ components:
       type: object
       anyOf: [{required: [q]}, {required: [has]}]
       properties:
-        q: {description: "The query, at most 256 bytes: see search.md. It may be empty only with `has`.", type: string, maxLength: 256}
+        q: {description: "The query, of which the first 256 bytes count: see search.md. It may be empty only with `has`.", type: string, maxLength: 65536}
         has: {description: Only messages with files., enum: [file]}
         prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
         granted: {type: boolean}

@@ -16,7 +16,7 @@ use crate::{Client, CurrentMessage, Error};
 #[non_exhaustive]
 #[must_use]
 pub struct SearchQuery {
-    /// Words or their parts, `"phrases"` and `-exclusions`: at most 256 bytes. They also match the names of files.
+    /// Words or their parts, `"phrases"` and `-exclusions`: the first 256 bytes count. They also match the names of files.
     pub text: String,
     /// Only this room. `None`: all rooms whose history the user may read.
     pub room: Option<RoomName>,

@@ -9,7 +9,7 @@ use crate::{Create, Describe, Error, ErrorCode, NewMessage, Notify, Restrict, Se
 /// Most users of one `unread`.
 const USERS_MAX: usize = 100;
 /// Longest query, bytes.
-const QUERY_MAX: usize = 256;
+const QUERY_MAX: usize = 64 << 10;
 /// Most hits of one reply.
 const HITS_MAX: u64 = 100;
 /// Most `fields` of a search, and the longest one, bytes.

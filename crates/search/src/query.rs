@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use memchr::memmem::Finder;
 
-use crate::fold::{fold, is_dash};
+use crate::fold::{cluster_end, fold, is_dash};
 use crate::script::{Class, is_word_boundary};
 use crate::text::{Field, Text, Value};
 
+/// Only the start of a longer query counts. That bounds the terms, and still finds a pasted message.
 const BYTES_MAX: usize = 256;
 /// A term with fewer characters matches only at the start of a word. Inside words it would match nearly every message.
 const INFIX_CHARS_MIN: usize = 4;
@@ -21,9 +22,6 @@ const LITERAL_DASH: &str = "–";
 /// Why a search cannot run. Each message starts with the field of the command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    /// The text is too long.
-    #[error("q: expected at most {} bytes", BYTES_MAX)]
-    TooLong,
     /// It has at most one letter.
     #[error("q: expected at least two letters")]
     TooShort,
@@ -64,7 +62,7 @@ impl Query {
     /// Parses what a user has typed. `fields` are JSON pointers; none mean the data itself and its `text`.
     ///
     /// # Errors
-    /// The query is beyond a limit, or a field is malformed.
+    /// The query is too short, or a field is malformed.
     pub fn parse(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
         let mut query = Self::parse_terms(typed, fields)?;
         query.readings.retain(|reading| reading.required.iter().any(Term::is_selective));
@@ -77,15 +75,19 @@ impl Query {
     /// The same for a search that finds only messages with files. That is selective by itself, so it needs no term.
     ///
     /// # Errors
-    /// The query is beyond a limit, or a field is malformed.
+    /// A field is malformed.
     pub fn parse_with_file(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
-        Ok(Self { needs_file: true, ..Self::parse_terms(typed, fields)? })
+        let mut query = Self::parse_terms(typed, fields)?;
+        // As literal text, `-draft` would find "q3-draft.pdf".
+        if query.readings[0].required.is_empty() {
+            query.readings.truncate(1);
+        }
+        Ok(Self { needs_file: true, ..query })
     }
 
     fn parse_terms(typed: &str, fields: &[String]) -> Result<Self, QueryError> {
-        if typed.len() > BYTES_MAX {
-            return Err(QueryError::TooLong);
-        }
+        let typed = typed.trim_start();
+        let typed = &typed[..cluster_end(typed, BYTES_MAX)];
         let fields = parse_fields(fields)?;
         let folded = fold(typed);
         let whole = folded.trim();
@@ -273,6 +275,16 @@ mod tests {
     }
 
     #[test]
+    fn long_query_finds_its_message_wherever_it_is_cut() {
+        let end = "\"мои\u{306} \u{1112}\u{1161}\u{11ab}\" -n कुल";
+        for before in BYTES_MAX - end.len()..=BYTES_MAX {
+            let typed = format!("{}{end}", "a".repeat(before));
+            assert!(finds(&typed, &[], &serde_json::Value::from(typed.as_str()).to_string()), "{before}");
+        }
+        assert!(finds(&format!("{}stew", "soup ".repeat(60)), &[], r#""soup""#));
+    }
+
+    #[test]
     fn only_the_named_fields_count() {
         let json = r#"{"type": "note", "text": "soup", "card": {"title": "lunch"}}"#;
         assert!(finds("soup -note", &[], json));
@@ -298,20 +310,18 @@ mod tests {
         let mut text = Text::default();
         text.add(br#""soup""#);
         assert!(!matches("", &text) && !matches("soup", &text));
-        text.add_file("a.png");
-        for (typed, expected) in [("", true), ("s", true), ("-pdf", true), ("-png", false), ("stew", false)] {
+        text.add_file("a-old.png");
+        for (typed, expected) in [("", true), ("s", true), ("-pdf", true), ("-old", false), ("stew", false)] {
             assert_eq!(matches(typed, &text), expected, "{typed}");
         }
     }
 
     #[test]
-    fn queries_beyond_the_limits_are_refused() {
+    fn short_queries_and_malformed_fields_are_refused() {
         let error = |typed: &str| Query::parse(typed, &[]).err();
         for typed in ["", "  ", "a", "é", "-", "\"\"", "-d", "\u{200b}\u{200b}"] {
             assert_eq!(error(typed), Some(QueryError::TooShort), "{typed}");
         }
-        assert_eq!(error(&"a".repeat(BYTES_MAX)), None);
-        assert_eq!(error(&"a".repeat(BYTES_MAX + 1)), Some(QueryError::TooLong));
         let fields = ["/text".to_owned(), "text".to_owned()];
         assert_eq!(Query::parse("ab", &fields).err(), Some(QueryError::NotPointer(1)));
     }

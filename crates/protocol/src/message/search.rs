@@ -16,7 +16,7 @@ pub struct Search {
     /// The room. Without one, and unless the socket is bound to one: the rooms that `rooms` would list.
     #[serde(flatten, skip_deserializing)]
     pub room: RoomRef,
-    /// The query: 1 to 256 bytes, or empty with `has`. This crate does not parse its terms.
+    /// The query: 1 byte to 64 KiB, or empty with `has`. This crate does not parse its terms.
     #[serde(default, deserialize_with = "fields::or_default")]
     pub q: String,
     /// Only rooms whose names have this prefix. Ignored in a search of one room, as are `granted` and `partial`.

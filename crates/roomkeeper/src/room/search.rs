@@ -24,7 +24,8 @@ const HIGHLIGHT: [&str; 2] = ["\u{1b}[1;31m", "\u{1b}[0m"];
 pub(super) struct SearchArgs {
     /// The room, directly before the query; defaults to all rooms whose history you may read
     room: Option<RoomName>,
-    /// Words or their parts, "phrases" and -exclusions, as one argument. With --has it may be left out, or be '' after a room
+    /// Words or their parts, "phrases" and -exclusions, as one argument. With --has it may be left out, or be '' after a room. Put --
+    /// before a query that begins with a hyphen
     #[arg(required_unless_present = "has")]
     query: Option<String>,
     /// Find only the messages that have this
