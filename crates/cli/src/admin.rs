@@ -162,7 +162,11 @@ impl AdminArgs {
                     troubles.push(format!("{address}: {why}"));
                 }
                 (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
-                (_, Err(why)) => troubles.push(format!("{address}: {why}")),
+                (_, Err(why)) => {
+                    // A proxy gives no reason.
+                    is_reached |= why != status.to_string();
+                    troubles.push(format!("{address}: {why}"));
+                }
             }
         }
         if troubles.is_empty() {
