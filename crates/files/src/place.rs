@@ -3,6 +3,8 @@
 //! A node with `files.place` uses that place, and records it for the cluster once after its start. Other nodes follow the record, each
 //! with its own credentials. A heartbeat in the place keeps other clusters from adopting this one, and from deleting the objects
 //! of its former clusters.
+//!
+//! A setting that differs from the record may be mistyped, so the node uses it only once the cluster's objects are copied there.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -10,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use roomkeeper_cluster::{Job, JobKind, Node, file_place};
 use roomkeeper_objects::{Error, FileStore, Lease};
 use roomkeeper_owner::Rooms;
+use roomkeeper_types::ClusterId;
 use tokio::time::{Instant, sleep_until, timeout};
 
 const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -33,6 +36,8 @@ pub(crate) struct PlaceKeeper {
     rooms: Arc<Rooms>,
     setting: PlaceSetting,
     is_recorded: bool,
+    /// Whether the place of the setting was seen to have objects of this cluster.
+    has_objects: bool,
     job: Job,
 }
 
@@ -40,7 +45,7 @@ impl PlaceKeeper {
     /// The node has its place when this returns.
     pub(crate) fn new(node: Node, rooms: Arc<Rooms>, setting: PlaceSetting) -> Self {
         let job = node.jobs().job(JobKind::FilePlace, "");
-        let keeper = Self { node, rooms, setting, is_recorded: false, job };
+        let keeper = Self { node, rooms, setting, is_recorded: false, has_objects: false, job };
         keeper.open();
         keeper
     }
@@ -63,6 +68,11 @@ impl PlaceKeeper {
 
     /// Gives rooms the place that applies now. Returns false if it cannot be opened.
     fn open(&self) -> bool {
+        if self.unconfirmed_move().is_some() {
+            // The next announcement examines the place, and reports on it.
+            self.rooms.lose_file_store();
+            return true;
+        }
         match self.current_store() {
             Ok(store) => {
                 self.rooms.use_file_store(store);
@@ -81,14 +91,24 @@ impl PlaceKeeper {
             PlaceSetting::Set(store) => return Ok(store.clone()),
             PlaceSetting::Unset(open) => open,
         };
-        let records = self.node.records().borrow().clone();
-        let Some(place) = file_place::read(&records).map_err(|error| error.to_string())? else {
-            return Ok(None);
-        };
+        let Some(place) = self.recorded_place()? else { return Ok(None) };
         match self.rooms.file_store() {
             Some(store) if store.place() == place => Ok(Some(store)),
             Some(_) | None => open(&place).map(Some).map_err(|error| error.to_string()),
         }
+    }
+
+    fn recorded_place(&self) -> Result<Option<String>, String> {
+        file_place::read(&self.node.records().borrow()).map_err(|error| error.to_string())
+    }
+
+    /// The setting's store and the recorded place, if they differ and the store may lack the cluster's objects.
+    fn unconfirmed_move(&self) -> Option<(&FileStore, String)> {
+        let PlaceSetting::Set(Some(store)) = &self.setting else { return None };
+        // The setting replaces an unreadable record.
+        let recorded = self.recorded_place().ok().flatten()?;
+        let is_confirmed = self.is_recorded || self.has_objects || recorded == store.place();
+        (!is_confirmed).then_some((store, recorded))
     }
 
     /// Returns the pause before the next call.
@@ -109,15 +129,17 @@ impl PlaceKeeper {
     async fn announce(&mut self) -> Result<(), String> {
         let must_record =
             matches!(self.setting, PlaceSetting::Set(_)) && !self.is_recorded && self.node.has_format_6();
-        let store = self.rooms.file_store();
+        let patience = heartbeat_interval(&self.rooms);
+        let may_record = must_record && timeout(patience, self.node.wait_for_records()).await.is_ok();
+        self.confirm_move().await?;
+        let store = self.current_store()?;
         if let Some(store) = &store
             && (must_record || self.writes_heartbeats())
         {
             write_heartbeat(&self.node, &self.rooms, store).await.map_err(|error| error.to_string())?;
             announce_former(&self.node, store).await?;
         }
-        let patience = heartbeat_interval(&self.rooms);
-        if must_record && timeout(patience, self.node.wait_for_records()).await.is_ok() {
+        if may_record {
             let key = file_place::KEY.to_owned();
             let present = self.node.records().borrow().get(&(file_place::TABLE, key.clone())).cloned();
             let wanted = store.map(|store| file_place::encode(store.place()));
@@ -131,6 +153,20 @@ impl PlaceKeeper {
         Ok(())
     }
 
+    async fn confirm_move(&mut self) -> Result<(), String> {
+        if let Some((store, recorded)) = self.unconfirmed_move() {
+            if !has_objects(&self.node, store).await? {
+                let place = store.place();
+                return Err(format!(
+                    "files.place is {place}, but the cluster's objects are in {recorded}: copy them, or correct the setting"
+                ));
+            }
+            self.has_objects = true;
+            self.open();
+        }
+        Ok(())
+    }
+
     /// The first two nodes that answer do, also without a majority. One of them may lack credentials.
     fn writes_heartbeats(&self) -> bool {
         let own = self.node.identity().node;
@@ -138,10 +174,22 @@ impl PlaceKeeper {
     }
 }
 
+fn former_clusters(node: &Node) -> Result<Vec<ClusterId>, String> {
+    file_place::former_clusters(&node.records().borrow()).map_err(|error| error.to_string())
+}
+
+/// Whether a place has a folder of this cluster, or of one that it was restored from.
+async fn has_objects(node: &Node, store: &FileStore) -> Result<bool, String> {
+    for cluster in [node.identity().cluster].into_iter().chain(former_clusters(node)?) {
+        if !store.cluster_folder(&cluster.to_string()).await.map_err(|error| error.to_string())?.is_empty {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 async fn announce_former(node: &Node, store: &FileStore) -> Result<(), String> {
-    let records = node.records().borrow().clone();
-    let former = file_place::former_clusters(&records).map_err(|error| error.to_string())?;
-    let names = former.iter().map(ToString::to_string).collect();
+    let names = former_clusters(node)?.iter().map(ToString::to_string).collect();
     store.add_former(&node.identity().cluster.to_string(), names).await.map_err(|error| error.to_string())
 }
 

@@ -13,7 +13,7 @@ pub use cluster::{
     Clients, ClusterMap, Completion, Identity, LocateError, NodeClients, OpenStreams, Owner, Sequence,
     SubmitError, Tenure,
 };
-use cluster::{Clock, ProofKey, Relayed, SessionSecret};
+use cluster::{Clock, JobKind, ProofKey, Relayed, SessionSecret};
 use futures::future::BoxFuture;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster as cluster;
@@ -75,6 +75,11 @@ pub trait Host: Send + Sync + 'static {
     /// Whether this node's disk has less free space than its reserve.
     fn is_disk_full(&self) -> bool {
         false
+    }
+
+    /// Why this node cannot reach the files in S3, if it cannot.
+    fn file_place_error(&self) -> Option<String> {
+        None
     }
 
     /// The records of erasures, as far as this node has applied them.
@@ -315,6 +320,10 @@ impl Host for cluster::Node {
     fn is_disk_full(&self) -> bool {
         let disk = self.disk_usage();
         disk.free < disk.reserve
+    }
+
+    fn file_place_error(&self) -> Option<String> {
+        self.jobs().statuses().into_iter().find(|job| job.kind == JobKind::FilePlace)?.error
     }
 
     fn erasures(&self) -> Vec<Bytes> {

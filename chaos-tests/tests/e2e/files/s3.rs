@@ -164,6 +164,30 @@ async fn one_node_sets_the_place_for_all_and_a_backup_with_a_lost_object_is_not_
     until_output(&cluster, &["status"], |said| said.contains("verified one")).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mistyped_place_degrades_the_cluster_and_is_not_recorded() {
+    let seaweed = Seaweed::start().await;
+    let mut cluster = Cluster::start_with_settings(Setup::plain(1), &seaweed.settings()).await.unwrap();
+    until_said(&cluster, &["files", "status"], 0, &["Its place:"]).await;
+    let file = send(&cluster, "chat").await;
+
+    restart_with_place(&mut cluster, "s3://files/chats").await;
+    until_said(&cluster, &["status"], 1, &["the cluster's objects are in s3://files/chat:"]).await;
+    assert_eq!(file.download(&cluster, 0, None).await.0, 503);
+
+    seaweed.copy_to("moved").await;
+    restart_with_place(&mut cluster, "s3://files/moved").await;
+    until_output(&cluster, &["files", "status"], |said| said.matches("s3://files/moved").count() == 2).await;
+    file.assert_whole(&cluster, 0).await;
+    until_said(&cluster, &["status"], 0, &[]).await;
+}
+
+async fn restart_with_place(cluster: &mut Cluster, place: &str) {
+    cluster.stop(0).await.unwrap();
+    cluster.start_unready_with(0, &[("ROOMKEEPER_FILES_PLACE", place)]).unwrap();
+    cluster.wait_ready().await.unwrap();
+}
+
 async fn until_output(cluster: &Cluster, args: &[&str], is_expected: impl Fn(&str) -> bool) {
     let begun = Instant::now();
     loop {

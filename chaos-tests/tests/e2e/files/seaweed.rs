@@ -97,6 +97,17 @@ impl Seaweed {
         request.send().await.unwrap().error_for_status().unwrap();
     }
 
+    /// Copies [`Self::objects`] below another prefix.
+    pub(super) async fn copy_to(&self, prefix: &str) {
+        let client = http().timeout(LIMIT).build().unwrap();
+        for object in self.objects().await {
+            let source = client.get(format!("{}/{object}", self.bucket)).send().await.unwrap();
+            let bytes = source.error_for_status().unwrap().bytes().await.unwrap();
+            let copy = format!("{}/{}", self.bucket, object.replacen("chat", prefix, 1));
+            client.put(copy).body(bytes).send().await.unwrap().error_for_status().unwrap();
+        }
+    }
+
     /// The pieces and markers of all clusters, in the order of their names.
     pub(super) async fn objects(&self) -> Vec<String> {
         let listing = text_at(&format!("{}?list-type=2&prefix=chat/", self.bucket)).await.unwrap();

@@ -87,9 +87,13 @@ pub(crate) async fn map_for_clients(
     Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))
 }
 
+/// A quiet cluster has too few requests for files to show that S3 fails.
 fn ongoing_failures(edge: &Edge) -> Vec<String> {
     let recent = edge.rooms.metrics().failures.recent();
-    recent.iter().filter(|failed| failed.is_ongoing).take(FAILURES_SHOWN).map(ToString::to_string).collect()
+    let requests = recent.iter().filter(|failed| failed.is_ongoing).take(FAILURES_SHOWN);
+    let files =
+        edge.rooms.host().file_place_error().map(|why| format!("cannot reach the files in S3: {why}"));
+    requests.map(ToString::to_string).chain(files).collect()
 }
 
 /// Relays a `GET` to the node that `?node=` names.
