@@ -28,5 +28,5 @@ it("finds the current text in one room and across rooms, page by page", async ()
   expect(await all(search)).toEqual([{ text: "Redeployed" }, "We deploy today"]);
   expect(search.getSnapshot().hits[1]).toMatchObject({ room: room.name, message: { id: oldest }, snippet: ["We ", "deploy", " today"] });
   expect(await all(client.search("deploy -today", { prefix, author: "ann", fromTime: 1, fields: [""] }))).toEqual(["deploy elsewhere"]);
-  await expect(room.search("x".repeat(300)).loadMore()).rejects.toMatchObject({ retry: false });
+  await expect(room.search("x".repeat(70_000)).loadMore()).rejects.toMatchObject({ retry: false });
 });

@@ -54,13 +54,11 @@ fn reply_has_the_documented_fields() {
 
 #[test]
 fn bad_fields_are_refused_on_sockets_and_over_http() {
-    let long_query = format!(r#"{{"q":"{}"}}"#, "é".repeat(32_769));
     let long_cursor = format!(r#"{{"q":"a","after":"{}"}}"#, "x".repeat(513));
     for (fields, says) in [
         ("{}", "q: expected 1 to 65536 bytes of text, got 0"),
         (r#"{"has":"photo"}"#, "has: expected \"file\""),
         (r#"{"q":""}"#, "q: expected 1 to 65536 bytes of text, got 0"),
-        (long_query.as_str(), "q: expected 1 to 65536 bytes of text, got 65538"),
         (long_cursor.as_str(), "after: expected 1 to 512 bytes"),
         (r#"{"q":"a","limit":101}"#, "limit: expected a whole number from 1 to 100, got 101"),
         (r#"{"q":"a","from_time":2,"to_time":1}"#, "to_time: expected a time that is not before from_time"),
@@ -71,4 +69,8 @@ fn bad_fields_are_refused_on_sockets_and_over_http() {
         let error = decode_search_json(&fields.to_owned().into()).unwrap_err();
         assert!(error.message.contains(says), "{fields}: {error}");
     }
+    // Longer than the frames of these tests.
+    let long_query = format!(r#"{{"q":"{}"}}"#, "é".repeat(32_769));
+    let error = decode_search_json(&long_query.into()).unwrap_err();
+    assert_eq!(error.message, "q: expected 1 to 65536 bytes of text, got 65538");
 }
