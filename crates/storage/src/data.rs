@@ -17,6 +17,7 @@ mod collect;
 mod damage;
 mod families;
 mod files;
+mod handles;
 mod heap;
 mod keys;
 mod options;

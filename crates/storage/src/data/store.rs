@@ -18,11 +18,12 @@ use tokio::time::Instant;
 
 use super::cell::Cell;
 use super::damage::{Damage, table_in};
+use super::handles::DbWithHandles;
 use super::heap::Heap;
 use super::write_back::Layout;
 use super::{DataOptions, ReplicaStore, keys};
 use crate::reads::is_memory_only;
-use crate::rocks::{Db, VALUE_VERSION};
+use crate::rocks::VALUE_VERSION;
 use crate::{Error, rocks};
 
 /// A batch uses the heap only if it has at least this part of a full cache. So a quiet replica has neither a heap nor its small tables.
@@ -36,7 +37,7 @@ pub struct DataStore {
 
 /// What all handles share.
 pub(super) struct Database {
-    pub db: Db,
+    pub db: DbWithHandles,
     pub options: DataOptions,
     cache: Cache,
     damage: Damage,
@@ -91,7 +92,7 @@ impl DataStore {
         });
         let db = rocks::open(path, &options.database(), families.collect())?;
         let database = Database {
-            db,
+            db: DbWithHandles::new(db, &names),
             options,
             cache,
             damage,
@@ -115,7 +116,7 @@ impl DataStore {
         }
         for name in leftovers {
             tracing::info!(family = name, "dropping an unreferenced column family");
-            database.db.drop_cf(&name).map_err(Error::rocks("dropping a column family"))?;
+            database.drop_family(&name)?;
         }
         database.replica_count.store(pointers.len(), Ordering::Relaxed);
         *database.replicas.lock() = pointers
@@ -386,7 +387,7 @@ impl Database {
     }
 
     pub(super) fn family(&self, name: &str) -> Result<Arc<BoundColumnFamily<'_>>, Error> {
-        self.db.cf_handle(name).ok_or_else(|| {
+        self.db.handle(name).ok_or_else(|| {
             Error::corrupt("the data database", format!("its column family {name} is missing"))
         })
     }
@@ -414,13 +415,13 @@ impl Database {
 
     /// Creates an empty family. A leftover of that name goes first, from an attempt that failed.
     fn create(&self, name: &str, options: &Options) -> Result<(), Error> {
-        if self.db.cf_handle(name).is_some() {
+        if self.db.handle(name).is_some() {
             self.drop_family(name)?;
         }
-        self.hold_up(|| self.db.create_cf(name, options).map_err(Error::rocks("creating a column family")))
+        self.hold_up(|| self.db.create_family(name, options))
     }
 
     pub(super) fn drop_family(&self, name: &str) -> Result<(), Error> {
-        self.hold_up(|| self.db.drop_cf(name).map_err(Error::rocks("dropping a column family")))
+        self.hold_up(|| self.db.drop_family(name))
     }
 }
