@@ -154,6 +154,11 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         stripe.get(key).map_or(Duration::ZERO, |bucket| bucket.debt(now))
     }
 
+    /// Whether a key's bucket has been full since this time, or since the time of the last sweep if that is later.
+    pub(crate) fn is_full_since(&self, key: &K, since: Instant) -> bool {
+        self.stripe(key).lock().get(key).is_none_or(|bucket| bucket.is_full(since))
+    }
+
     /// Forgets those that are full.
     pub(crate) fn sweep(&self, now: Instant) {
         for stripe in &self.stripes {

@@ -10,6 +10,7 @@
 
 use std::num::NonZeroU32;
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -105,7 +106,8 @@ impl WorkAccounts {
     }
 
     pub(super) fn sweep(&self, now: Instant) {
-        self.debts.sweep(now);
+        // A command that waits for its turn looks this far back.
+        self.debts.sweep(now - PAUSE_MAX);
         self.visits.sweep(now);
     }
 
@@ -186,7 +188,7 @@ impl WorkAccounts {
 
     /// Waits for the account's turn and for a short debt.
     ///
-    /// `None`: work has no limit, or the earlier commands are slow without causing a debt. Then they wait for an election, a disk or an app,
+    /// `None`: work has no limit, or the earlier commands are slow without being charged. Then they wait for an election, a disk or an app,
     /// and must not hold up the user's other rooms.
     async fn take_turn(&self, account: Account) -> Result<Option<Turn>, Exceeded> {
         let Some(rate) = self.rate.get() else { return Ok(None) };
@@ -195,13 +197,23 @@ impl WorkAccounts {
             self.check_debt(debt).map(|()| debt)
         };
         debt()?;
-        let turn = timeout(PAUSE_MAX, self.turns.acquire(account.clone(), 1)).await.ok();
+        let mut queued = pin!(self.turns.acquire(account.clone(), 1));
+        let turn = loop {
+            let began = Instant::now();
+            if let Ok(turn) = timeout(PAUSE_MAX, &mut queued).await {
+                break turn;
+            }
+            if !debt()?.is_zero() {
+                return Err(self.refuse(rate, PAUSE_MAX));
+            }
+            if self.debts.is_full_since(&account, began) {
+                return Ok(None);
+            }
+        };
         let debt = debt()?;
-        if debt.is_zero() {
-            return Ok(turn);
+        if !debt.is_zero() {
+            sleep(debt).await;
         }
-        let turn = turn.ok_or_else(|| self.refuse(rate, PAUSE_MAX))?;
-        sleep(debt).await;
         Ok(Some(turn))
     }
 
@@ -295,5 +307,49 @@ impl Rows for MeteredRows {
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
         self.rows.scan_back(from, to, &mut self.counting(visit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+
+    use super::*;
+
+    const RATE: u32 = 1_000;
+
+    fn accounts() -> Arc<WorkAccounts> {
+        let accounts = WorkAccounts::new(Limited::default());
+        accounts.set_rate(RATE);
+        accounts
+    }
+
+    fn eve() -> UserId {
+        "eve".parse().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn flood_that_a_slow_node_serves_below_the_rate_keeps_taking_turns() {
+        let accounts = accounts();
+        let shard = tokio::sync::Mutex::new(());
+        let write = async || {
+            let turn = accounts.admit_write(eve()).await.unwrap();
+            let _applying = shard.lock().await;
+            sleep(PAUSE_MAX / 2).await;
+            accounts.sweep(Instant::now());
+            accounts.charge(&Payer { user: eve(), visit: None }, u64::from(RATE) / 100);
+            turn.is_some()
+        };
+        let had_turns = join_all((0..4 * TURNS).map(|_| write())).await;
+        assert!(had_turns.iter().all(|had_turn| *had_turn), "{had_turns:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_commands_hold_up_a_later_one_only_briefly() {
+        let accounts = accounts();
+        let _stalled = join_all((0..TURNS).map(|_| accounts.admit_write(eve()))).await;
+        let began = Instant::now();
+        assert!(accounts.admit_write(eve()).await.unwrap().is_none());
+        assert_eq!(began.elapsed(), PAUSE_MAX);
     }
 }
