@@ -62,7 +62,7 @@ fn coarsen(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
     let mut prefix_len = ranges.iter().map(|range| range.start.len()).max().unwrap_or(0);
     while ranges.len() > RANGES_MAX {
         ranges.dedup_by(|next, kept| {
-            let is_close = next.start.iter().take(prefix_len).eq(kept.start.iter().take(prefix_len));
+            let is_close = prefix(&next.start, prefix_len) == prefix(&kept.start, prefix_len);
             if is_close && next.end > kept.end {
                 kept.end.clone_from(&next.end);
             }
@@ -71,6 +71,10 @@ fn coarsen(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
         prefix_len = prefix_len.saturating_sub(1);
     }
     ranges
+}
+
+fn prefix(key: &[u8], len: usize) -> &[u8] {
+    key.get(..len).unwrap_or(key)
 }
 
 /// The index of the last entry that removed content.
