@@ -281,7 +281,7 @@ impl Batcher {
                 path.rounds.wait().await;
             }
             // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
-            let _turn = self.turn.clone().lock_owned().await;
+            let turn = self.turn.clone().lock_owned().await;
             if ended.is_cancelled() {
                 break;
             }
@@ -292,6 +292,9 @@ impl Batcher {
             if !jobs.is_empty() {
                 let _in_round = path.rounds.enter(jobs.len());
                 self.propose(jobs).await;
+            } else if let Some(until) = self.schedule.rest_until() {
+                drop(turn);
+                self.try_receive(until, &ended).await;
             }
         }
         self.refuse_rest().await;
@@ -311,11 +314,16 @@ impl Batcher {
         while self.backlog.is_empty()
             && self.lazy_jobs == self.schedule.len()
             && self.lazy_jobs < self.entry_commands_max
-        {
-            let next = timeout_at(due, ended.run_until_cancelled(self.jobs.recv())).await;
-            let Ok(Some(Some(job))) = next else { return };
-            self.push(job);
-        }
+            && self.try_receive(due, ended).await
+        {}
+    }
+
+    /// Waits for one more command. Returns `false` if it is `due` first, or the ownership ends.
+    async fn try_receive(&mut self, due: Instant, ended: &CancellationToken) -> bool {
+        let next = timeout_at(due, ended.run_until_cancelled(self.jobs.recv())).await;
+        let Ok(Some(Some(job))) = next else { return false };
+        self.push(job);
+        true
     }
 
     fn push(&mut self, job: Job) {

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use super::*;
 use crate::disk::space::Watermarks;
 use crate::shard::completion::Sequence;
+use crate::shard::contention::REST_MAX;
 
 type Answer = Result<Reply, ProposeError>;
 
@@ -534,17 +535,38 @@ async fn erasure_stops_the_commands_that_its_user_sent_earlier_wherever_they_wai
     assert_eq!(outcome.await.unwrap(), Ok(Outcome::Refused(Refusal::Erased)));
 }
 
-#[tokio::test(start_paused = true)]
-async fn light_user_passes_a_queue_that_another_has_filled_and_a_failure_ends_all_steps() {
-    let bench = Bench::new(|_| {});
-    bench.submit("quiet").await;
-    let batch = Command::Confirm(HoldRef {
+fn large_batch() -> Command {
+    Command::Confirm(HoldRef {
         room: "noisy".parse().unwrap(),
         life: None,
         from: "eve".parse().unwrap(),
         ids: vec![MessageId([1; 16]); 1_024],
-    });
-    let flood: Vec<_> = (0..8).map(|_| tokio::spawn(bench.submission_of(batch.clone()))).collect();
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn rest_of_heavy_work_holds_up_neither_a_light_user_nor_a_hand_over() {
+    let bench = Bench::new(|_| {});
+    bench.submit("quiet").await;
+    bench.submission_of(large_batch()).await;
+    bench.submission_of(large_batch()).await;
+    bench.commit().await;
+    bench.path.contention.lock().note_run(REST_MAX, Instant::now());
+    assert_eq!(bench.commit().await, ["noisy"]);
+    assert!(bench.queue.turn.try_lock().is_ok());
+    bench.submit("quiet").await;
+    assert_eq!(bench.commit().await, ["quiet"]);
+    assert_eq!(bench.proposals(), 0);
+    tokio::time::sleep(REST_MAX).await;
+    settle().await;
+    assert_eq!(bench.commit().await, ["noisy"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_user_passes_a_queue_that_another_has_filled_and_a_failure_ends_all_steps() {
+    let bench = Bench::new(|_| {});
+    bench.submit("quiet").await;
+    let flood: Vec<_> = (0..8).map(|_| tokio::spawn(bench.submission_of(large_batch()))).collect();
     settle().await;
     assert_eq!(flood.iter().filter(|submission| submission.is_finished()).count(), 4);
     bench.commit().await;

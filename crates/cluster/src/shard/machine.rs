@@ -141,7 +141,9 @@ impl Machine for ShardMachine {
         let begun = Instant::now();
         let Applied { writes, replies, effects, time, has_hidden_parts } =
             self.run(&self.id_filter.over(store), entries)?;
-        self.apply_times.observe(begun.elapsed());
+        let ended = Instant::now();
+        self.apply_times.observe(ended - begun);
+        self.contention.lock().note_run(ended - begun, ended);
         self.id_filter.wrote(&writes);
         if let Some(time) = time {
             self.id_filter.advance(time);

@@ -2,11 +2,12 @@
 //!
 //! The account that has used least goes next. While [light users are active](super::contention), an entry takes all light accounts and
 //! one step of the heavy ones. After such a step, waiting light users get an entry without one. So they wait for one step, not for two.
+//! Heavy work also rests after each step, which leaves the node's cores to the light users of all shards.
 //!
 //! Only the commands of different users overtake each other in a room. Any other command keeps its place among all commands of its room:
 //! a deletion follows its sender's publishes, and an app's results depend on the publishes before them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use roomkeeper_fair::FairQueue;
 use roomkeeper_room::Command;
@@ -56,6 +57,10 @@ pub(super) struct Schedule<J> {
     heavy_units: u32,
     /// Whether it repeats deferred commands.
     has_deferred: bool,
+    /// Its light accounts that have more than [`LIGHT_UNITS`] waiting.
+    bursts: HashSet<Account>,
+    /// Set while entries take no heavy work.
+    rest_until: Option<Instant>,
 }
 
 /// A job, and its place in the order of arrival.
@@ -102,6 +107,8 @@ impl<J: AsRef<Command>> Schedule<J> {
             step: None,
             heavy_units: 0,
             has_deferred: false,
+            bursts: HashSet::new(),
+            rest_until: None,
         }
     }
 
@@ -131,18 +138,38 @@ impl<J: AsRef<Command>> Schedule<J> {
     /// Notes who waits, and sets the entry's step.
     pub(super) fn begin_entry(&mut self, contention: &mut Contention, now: Instant) {
         let mut is_light_user_waiting = false;
-        for (_, lane) in self.queue.lanes() {
-            if let Some(user) = lane.items().find_map(|waiting| waiting_user(waiting.job.as_ref())) {
-                is_light_user_waiting |= contention.note(user, lane.cost(), now);
+        for (account, lane) in self.queue.lanes() {
+            if let Some(user) = lane.items().find_map(|waiting| waiting_user(waiting.job.as_ref()))
+                && contention.note(user, lane.cost(), now)
+            {
+                is_light_user_waiting = true;
+                if lane.cost() > LIGHT_UNITS {
+                    self.bursts.insert(account.clone());
+                }
             }
         }
-        self.step = if is_light_user_waiting && (self.heavy_units > 0 || self.has_deferred) {
+        let follows_step = self.heavy_units > 0 || self.has_deferred;
+        let has_light_users = contention.has_light_users(now);
+        // Later runs do not prolong a rest, or heavy work could starve.
+        let rest_until = if follows_step { contention.rest_until() } else { self.rest_until };
+        self.rest_until = rest_until.filter(|until| has_light_users && now < *until);
+        self.step = if self.rest_until.is_some() || (is_light_user_waiting && follows_step) {
             Some(0)
         } else {
-            contention.has_light_users(now).then_some(STEP_UNITS)
+            has_light_users.then_some(STEP_UNITS)
         };
         self.heavy_units = 0;
         self.has_deferred = false;
+    }
+
+    /// The end of the rest that has kept heavy work out of the last entry.
+    pub(super) fn rest_until(&self) -> Option<Instant> {
+        self.rest_until
+    }
+
+    fn is_heavy(&self, next: &Waiting<J>, lane_units: u64) -> bool {
+        lane_units > LIGHT_UNITS
+            && (self.bursts.is_empty() || !self.bursts.contains(&Account::of(next.job.as_ref())))
     }
 
     /// Whether the entry may repeat [deferred](super::backlog) commands. They count as heavy work, whatever their size.
@@ -154,6 +181,7 @@ impl<J: AsRef<Command>> Schedule<J> {
     pub(super) fn end_entry(&mut self) {
         self.queue.rewind();
         self.step = None;
+        self.bursts.clear();
         assert_eq!(self.queue.is_empty(), self.len == 0, "a command is held back only behind a queued one");
     }
 
@@ -161,7 +189,7 @@ impl<J: AsRef<Command>> Schedule<J> {
     pub(super) fn peek(&mut self) -> Option<&J> {
         while let Some(step) = self.step
             && let Some((next, lane)) = self.queue.peek()
-            && lane.cost() > LIGHT_UNITS
+            && self.is_heavy(next, lane.cost())
             && self.heavy_units + next.units.min(STEP_UNITS) > step
         {
             self.queue.skip();
@@ -171,7 +199,8 @@ impl<J: AsRef<Command>> Schedule<J> {
 
     /// Takes the job that [`Schedule::peek`] has returned.
     pub(super) fn pop(&mut self) -> Option<Waiting<J>> {
-        let is_heavy = self.queue.peek()?.1.cost() > LIGHT_UNITS;
+        let (next, lane) = self.queue.peek()?;
+        let is_heavy = self.is_heavy(next, lane.cost());
         let waiting = self.queue.pop()?;
         self.len -= 1;
         if is_heavy {

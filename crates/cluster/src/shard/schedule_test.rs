@@ -4,7 +4,7 @@ use roomkeeper_room::{AppFence, Delete, HoldRef};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition};
 
 use super::*;
-use crate::shard::contention::ACTIVE_FOR;
+use crate::shard::contention::{ACTIVE_FOR, REST_MAX};
 
 struct Job(String, Command);
 
@@ -82,6 +82,29 @@ fn light_user_waits_for_one_step_and_steps_end_when_it_has_left() {
 }
 
 #[test]
+fn light_user_whose_messages_pile_up_stays_light_until_that_is_its_habit() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry(&("eve@a:200 ".repeat(9) + "ann@a:1")), "ann eve");
+    assert_eq!(shard.entry("ann@a:100"), "ann");
+    assert_eq!(shard.entry("ann@a:100"), "ann eve");
+    assert_eq!(shard.entry("ann@a:100"), "ann".to_owned() + &" eve".repeat(7));
+}
+
+#[test]
+fn heavy_work_rests_after_a_slow_step_only_for_light_users_and_never_starves() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry(&("eve@a:200 ".repeat(4) + "ann@a:1")), "ann eve");
+    shard.contention.note_run(REST_MAX, shard.now);
+    assert_eq!(["", "ann@a:1", ""].map(|commands| shard.entry(commands)), ["", "ann", ""]);
+    shard.now = shard.schedule.rest_until().unwrap();
+    shard.contention.note_run(REST_MAX, shard.now);
+    assert_eq!(shard.entry(""), "eve");
+    shard.now += ACTIVE_FOR;
+    shard.contention.note_run(REST_MAX, shard.now);
+    assert_eq!(shard.entry(""), "eve eve");
+}
+
+#[test]
 fn deferred_commands_leave_every_second_entry_to_a_waiting_light_user() {
     let mut shard = Shard { has_backlog: true, ..Shard::new() };
     assert_eq!([(); 3].map(|()| shard.entry("ann@a:1")), ["deferred ann", "ann", "deferred ann"]);
@@ -100,7 +123,7 @@ fn light_user_of_another_owner_counts_until_it_turns_out_heavy() {
     let mut shard = Shard::new();
     shard.contention.note_entry(&[command("ann", "b")], shard.now);
     assert_eq!(shard.entry("eve@a:200 eve@a:200 eve@a:200"), "eve");
-    shard.contention.note_entry(&vec![command("ann", "b"); 20], shard.now);
+    shard.contention.note_entry(&vec![command("ann", "b"); 300], shard.now);
     assert_eq!(shard.entry(""), "eve eve");
 }
 
