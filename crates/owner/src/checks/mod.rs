@@ -16,9 +16,10 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::FairSemaphore;
 use roomkeeper_room::NewMessage;
 use roomkeeper_types::{RoomName, UserId};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use job::QueueKey;
 use queue::Queue;
@@ -26,14 +27,14 @@ use queue::Queue;
 pub(crate) use job::{Job, Reply};
 
 /// Bytes that may wait for one check. Beyond that its publishers wait, and those of other checks do not.
-const CHECK_BYTES_MAX: usize = 64 << 20;
+const CHECK_BYTES_MAX: u32 = 64 << 20;
 
 /// One check of the cluster.
 pub trait Check: Send + Sync + 'static {
     /// Whether it applies to this room.
     fn covers(&self, room: &RoomName) -> bool;
 
-    /// Decides about messages or edits, within its own timeout. Dropping the future ends the request.
+    /// Decides about messages or edits, within its own timeout once the sender has its turn. Dropping the future ends the request.
     fn ask<'a>(
         &'a self,
         room: &'a RoomName,
@@ -54,7 +55,7 @@ pub enum CheckAnswer {
 struct Defined {
     check: Arc<dyn Check>,
     /// One permit for each byte that may wait.
-    space: Arc<Semaphore>,
+    space: FairSemaphore<UserId>,
 }
 
 /// The checks that this node applies to the rooms that it owns. It starts without any.
@@ -84,7 +85,7 @@ impl Checks {
 
     /// Applies these checks from now on, also to publishes that wait.
     pub fn replace(&self, checks: Vec<Arc<dyn Check>>) {
-        let define = |check| Defined { check, space: Arc::new(Semaphore::new(CHECK_BYTES_MAX)) };
+        let define = |check| Defined { check, space: FairSemaphore::new(CHECK_BYTES_MAX) };
         self.set(Some(checks.into_iter().map(define).collect()));
     }
 
@@ -112,7 +113,7 @@ impl Checks {
     }
 
     /// The space of the room's first check.
-    fn space_of(&self, room: &RoomName) -> Option<Arc<Semaphore>> {
+    fn space_of(&self, room: &RoomName) -> Option<FairSemaphore<UserId>> {
         let defined = self.defined.borrow().clone()?;
         defined.iter().find(|it| it.check.covers(room)).map(|it| it.space.clone())
     }

@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use roomkeeper_fair::FairPermit;
+use roomkeeper_types::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::job::{Job, QueueKey};
@@ -39,7 +41,7 @@ struct State {
 /// The bytes that a publish takes of its queue, and of its check.
 struct Space {
     _of_queue: OwnedSemaphorePermit,
-    _of_check: Option<OwnedSemaphorePermit>,
+    _of_check: Option<FairPermit<UserId>>,
 }
 
 impl Checks {
@@ -48,9 +50,10 @@ impl Checks {
         let queue = self.queue(job.key());
         let bytes = job.bytes() + job.messages().len() * MESSAGE_OVERHEAD;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
-        let of_queue = reserve(queue.space.clone(), bytes).await;
+        let of_queue =
+            queue.space.clone().acquire_many_owned(bytes).await.expect("the semaphore is never closed");
         let of_check = match self.space_of(&queue.key.room) {
-            Some(space) => Some(reserve(space, bytes).await),
+            Some(space) => Some(space.acquire(&queue.key.from, bytes).await),
             None => None,
         };
         queue.push(job, Space { _of_queue: of_queue, _of_check: of_check });
@@ -71,10 +74,6 @@ impl Checks {
         queues.insert(key, Arc::downgrade(&queue));
         queue
     }
-}
-
-async fn reserve(space: Arc<Semaphore>, bytes: u32) -> OwnedSemaphorePermit {
-    space.acquire_many_owned(bytes).await.expect("the semaphore is never closed")
 }
 
 impl Queue {

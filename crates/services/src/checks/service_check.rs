@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use roomkeeper_apps::{PostError, Service};
+use roomkeeper_fair::{FairSemaphore, KeyedSemaphore};
 use roomkeeper_owner::{Check, CheckAnswer};
 use roomkeeper_room::NewMessage;
 use roomkeeper_telemetry::Job;
 use roomkeeper_types::{MessageId, RoomName, UserId};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::definition::{CheckDefinition, OnFailure};
@@ -18,7 +18,9 @@ use super::metrics::{CheckMetrics, MessageOutcome, RequestOutcome};
 use super::wire;
 
 /// Requests that one check has in flight on one node.
-const REQUESTS_MAX: usize = 128;
+const REQUESTS_MAX: u32 = 128;
+/// The part of them that one sender may have. The rest stays free for others.
+const SENDER_REQUESTS_MAX: u32 = 96;
 /// What the sender reads if a failure refuses its message.
 const FAILURE_REASON: &str = "the message could not be checked";
 
@@ -26,7 +28,8 @@ const FAILURE_REASON: &str = "the message could not be checked";
 pub struct ServiceCheck {
     definition: CheckDefinition,
     service: Result<Arc<dyn Service>, String>,
-    slots: Semaphore,
+    slots: FairSemaphore<UserId>,
+    sender_slots: KeyedSemaphore<UserId>,
     metrics: CheckMetrics,
     job: Job,
 }
@@ -47,10 +50,14 @@ impl ServiceCheck {
         metrics: CheckMetrics,
         job: Job,
     ) -> Self {
-        Self { definition, service, slots: Semaphore::new(REQUESTS_MAX), metrics, job }
+        let slots = FairSemaphore::new(REQUESTS_MAX);
+        let sender_slots = KeyedSemaphore::new(SENDER_REQUESTS_MAX);
+        Self { definition, service, slots, sender_slots, metrics, job }
     }
 
     async fn decide(&self, room: &RoomName, from: &UserId, messages: &[NewMessage]) -> CheckAnswer {
+        // Outside the timeout: a sender's own flood is no failure of the service, and must not make its messages pass unchecked.
+        let _sender_slot = self.sender_slots.acquire(from.clone(), 1).await;
         let timeout_ms = self.definition.timeout_ms;
         let begun = Instant::now();
         let answered = timeout(Duration::from_millis(timeout_ms), self.request(room, from, messages)).await;
@@ -77,7 +84,7 @@ impl ServiceCheck {
         let unreachable = |why: String| Failure { outcome: RequestOutcome::Unreachable, why };
         let malformed = |why: String| Failure { outcome: RequestOutcome::Malformed, why };
         let service = self.service.as_ref().map_err(not_configured)?;
-        let _slot = self.slots.acquire().await.expect("the semaphore is never closed");
+        let _slot = self.slots.acquire(from, 1).await;
         // A new key each time, because a retry may share its request with other messages.
         let mut response = match service.post(MessageId::generate(), wire::encode(room, from, messages)).await
         {
@@ -138,5 +145,47 @@ impl Check for ServiceCheck {
         messages: &'a [NewMessage],
     ) -> BoxFuture<'a, CheckAnswer> {
         Box::pin(self.decide(room, from, messages))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use futures::future::join_all;
+    use futures::stream;
+    use roomkeeper_apps::Response;
+    use roomkeeper_telemetry::{JobKind, JobRegistry};
+    use serde_json::json;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+
+    struct SlowService;
+
+    impl Service for SlowService {
+        fn post(&self, _key: MessageId, _json: Bytes) -> BoxFuture<'_, Result<Response, PostError>> {
+            Box::pin(async {
+                sleep(ANSWER_TIME).await;
+                let body = stream::iter([Ok(Bytes::from(r#"{"results": []}"#))]).boxed();
+                Ok(Response { status: 200, retry_after: None, is_event_stream: false, body })
+            })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn flood_of_one_sender_delays_no_other_and_makes_no_request_fail() {
+        let definition = serde_json::from_value(json!({ "rooms": ["*"], "service": "slow" })).unwrap();
+        let job = JobRegistry::default().job(JobKind::Check, "spam");
+        let check = ServiceCheck::new(definition, Ok(Arc::new(SlowService)), CheckMetrics::default(), job);
+        let began = Instant::now();
+        let ask = async |from: &str| {
+            let answer = check.ask(&"a".parse().unwrap(), &from.parse().unwrap(), &[]).await;
+            assert_eq!(answer, CheckAnswer::Reasons(Vec::new()), "{from}");
+            began.elapsed()
+        };
+        let times = join_all(["eve"; 500].into_iter().chain(["ann"]).map(ask)).await;
+        assert_eq!(times.last(), Some(&ANSWER_TIME));
     }
 }
