@@ -5,9 +5,10 @@
 //! is told when to come back, from the length of the queue and its measured speed.
 //!
 //! No fixed number suits every machine. A queue begins with an eighth of its slots. It gains one for each quick request that had to
-//! wait, and loses one for each slow request.
+//! wait, and loses one for each slow request. No user holds all of them, because a request may wait at its owner for its user's turn.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ use crate::metrics::{Limit, Limited};
 
 /// A queue has at least this part of its most slots.
 const SLOTS_MIN_PART: u32 = 8;
+/// One user leaves this part of a queue's slots to others.
+const SLOTS_LEFT_PART: u32 = 4;
 /// Well below the time in which nodes must answer each other, and above two of the longest round trips.
 const QUICK_MAX: Duration = Duration::from_millis(500);
 /// Lists that may wait, for each slot that their queue can have. Each holds a part of the budget for unread replies.
@@ -118,6 +121,8 @@ pub struct Queue {
 struct State {
     slots: u32,
     running: u32,
+    /// The slots of each known user who has any.
+    held: HashMap<UserId, u32>,
     /// For each priority.
     waiters: [FairQueue<Option<UserId>, Waiter>; 3],
     arrivals: u64,
@@ -131,6 +136,7 @@ struct State {
 
 struct Waiter {
     arrival: u64,
+    user: Option<UserId>,
     slot: oneshot::Sender<Slot>,
 }
 
@@ -139,15 +145,28 @@ impl State {
         self.waiters.iter().map(FairQueue::len).sum()
     }
 
-    fn next_waiter(&mut self) -> Option<oneshot::Sender<Slot>> {
-        let mut lines = self.waiters.iter_mut().filter(|line| !line.is_empty());
+    fn has_slot_for(&self, user: Option<&UserId>) -> bool {
+        let held = user.and_then(|user| self.held.get(user)).copied().unwrap_or_default();
+        self.running < self.slots && held < self.slots - self.slots / SLOTS_LEFT_PART
+    }
+
+    /// Passes over users who hold their part.
+    fn next_waiter(&mut self) -> Option<Waiter> {
+        for line in 0..self.waiters.len() {
+            while self.waiters[line].peek().is_some_and(|(next, _)| !self.has_slot_for(next.user.as_ref())) {
+                self.waiters[line].skip();
+            }
+        }
+        let mut lines = self.waiters.iter_mut().filter(|line| line.peek().is_some());
         let line = if (self.turns + 1).is_multiple_of(OLDEST_EVERY) {
-            lines.min_by_key(|line| line.peek().map(|(next, _)| next.arrival))?
+            lines.min_by_key(|line| line.peek().map(|(next, _)| next.arrival))
         } else {
-            lines.next()?
+            lines.next()
         };
-        self.turns += 1;
-        line.pop().map(|waiter| waiter.slot)
+        let waiter = line.and_then(FairQueue::pop);
+        self.turns += u64::from(waiter.is_some());
+        self.waiters.iter_mut().for_each(FairQueue::rewind);
+        waiter
     }
 }
 
@@ -171,6 +190,7 @@ impl Queue {
         let state = State {
             slots: slots_min,
             running: 0,
+            held: HashMap::new(),
             waiters: Default::default(),
             arrivals: 0,
             turns: 0,
@@ -186,11 +206,11 @@ impl Queue {
         let (waiter, slot) = oneshot::channel();
         let _place = {
             let mut state = self.state.lock();
-            if state.running < state.slots {
-                return self.occupy(&mut state, false);
+            if state.has_slot_for(user.as_ref()) {
+                return self.occupy(&mut state, user, false);
             }
             state.arrivals += 1;
-            let waiter = Waiter { arrival: state.arrivals, slot: waiter };
+            let waiter = Waiter { arrival: state.arrivals, user: user.clone(), slot: waiter };
             let ticket = state.waiters[priority as usize].push(user.clone(), 1, waiter);
             Place { queue: self, priority, user, ticket }
         };
@@ -219,36 +239,44 @@ impl Queue {
         Exceeded { bound: self.bound, most: state.slots, wait: Some(wait) }
     }
 
-    fn occupy(self: &Arc<Self>, state: &mut State, had_to_wait: bool) -> Slot {
+    fn occupy(self: &Arc<Self>, state: &mut State, user: Option<UserId>, had_to_wait: bool) -> Slot {
         state.running += 1;
+        if let Some(user) = &user {
+            *state.held.entry(user.clone()).or_default() += 1;
+        }
         let (running, ended) = oneshot::channel();
         let began = Instant::now();
         let queue = self.clone();
         tokio::spawn(async move {
             timeout(SLOT_TIME_MAX, ended).await.ok();
-            queue.release(began.elapsed(), had_to_wait);
+            queue.release(user, began.elapsed(), had_to_wait);
         });
         Slot { _running: running }
     }
 
-    fn release(self: &Arc<Self>, took: Duration, had_to_wait: bool) {
+    fn release(self: &Arc<Self>, user: Option<UserId>, took: Duration, had_to_wait: bool) {
         let mut state = self.state.lock();
         state.running -= 1;
+        if let Some(Entry::Occupied(mut held)) = user.map(|user| state.held.entry(user)) {
+            *held.get_mut() -= 1;
+            if *held.get() == 0 {
+                held.remove();
+            }
+        }
         state.slot_time = (state.slot_time * (AVERAGE_PART - 1) + took) / AVERAGE_PART;
         if took > QUICK_MAX {
             state.slots = self.slots_min.max(state.slots - 1);
         } else if had_to_wait {
             state.slots = self.slots_max.min(state.slots + 1);
         }
-        while state.running < state.slots {
-            let Some(waiter) = state.next_waiter() else {
-                state.refused = 0;
-                return;
-            };
+        while state.running < state.slots
+            && let Some(waiter) = state.next_waiter()
+        {
             // If the request has just given up, dropping its slot frees it again.
-            drop(waiter.send(self.occupy(&mut state, true)));
+            drop(waiter.slot.send(self.occupy(&mut state, waiter.user, true)));
         }
-        state.refused = state.refused.saturating_sub(1);
+        let is_idle = state.running < state.slots && state.waiting() == 0;
+        state.refused = if is_idle { 0 } else { state.refused.saturating_sub(1) };
     }
 }
 
@@ -299,6 +327,26 @@ mod tests {
         };
         join_all("eeeeeaa".chars().map(request)).await;
         assert_eq!(*order.lock(), "eeaeaee");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_requests_of_one_user_leave_slots_to_others() {
+        let queue = queue(64);
+        let slow = async |_| {
+            let _slot = queue.enter(Priority::High, "eve".parse().ok()).await;
+            sleep(SLOT_TIME_MAX).await;
+        };
+        let joins = async {
+            for _ in 0..3 {
+                sleep(SLOT_TIME_MAX * 3 / 4).await;
+                let began = Instant::now();
+                drop(queue.enter(Priority::Normal, "ann".parse().ok()).await);
+                assert_eq!(began.elapsed(), Duration::ZERO);
+            }
+        };
+        tokio::join!(join_all((0..40).map(slow)), joins);
+        sleep(SLOT_TIME_MAX).await;
+        assert!(queue.state.lock().held.is_empty());
     }
 
     #[tokio::test(start_paused = true)]

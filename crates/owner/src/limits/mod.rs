@@ -100,7 +100,7 @@ const BYTES: Bound = Bound { kind: Limit::ConnectionBytes, what: "bytes per seco
 const CONNECTIONS: Bound =
     Bound { kind: Limit::UserConnections, what: "connections of one user to this node" };
 const REPLIES: Bound =
-    Bound { kind: Limit::UnreadBytes, what: "bytes of replies that clients have not read yet" };
+    Bound { kind: Limit::UnreadBytes, what: "bytes for long replies that are awaited or unread" };
 /// Without a setting, one user has at most this fraction of the connection slots that a node has for clients.
 const USER_PART: usize = 4;
 /// When to retry a request for a long reply that was refused.
