@@ -63,7 +63,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "webhooks",
         "types text sabotage protocol auth ring room tls net meta cluster owner admin outbound timing",
     ),
-    ("services", "types telemetry auth room cluster owner apps outbound admin"),
+    ("services", "types fair telemetry auth room cluster owner apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay owner admin"),
     ("files", "types auth room objects cluster owner admin timing"),
     ("client", "types text protocol tls net timing"),

@@ -79,7 +79,7 @@ async fn replies_that_one_user_does_not_read_are_refused_to_that_user_alone() {
     let history = json!({ "room": "a", "from": "beginning" });
     let refused = socket.call("history", history.clone()).await.unwrap_err();
     assert_eq!((&refused["code"], &refused["retry_after_ms"]), (&json!("rate_limited"), &json!(1_000)));
-    assert!(refused["message"].as_str().unwrap().contains("have not read yet"), "{refused}");
+    assert!(refused["message"].as_str().unwrap().contains("awaited or unread"), "{refused}");
     // What is short she gets, and others get everything.
     assert_eq!(socket.publish(Some("a"), json!(1)).await, 16);
     assert_eq!(status(&node, "ann").await, 200);
