@@ -7,13 +7,17 @@
 //! - [`RunQueues`] keeps a key with many tasks from filling the runtime's queue.
 //!
 //! All of them forget unused keys by themselves. Their callers bound how many requests wait.
+//!
+//! A [`Bucket`] measures use against a [`Rate`].
 
+mod bucket;
 mod keyed;
 mod queue;
 mod semaphore;
 mod steps;
 mod tasks;
 
+pub use bucket::{Bucket, Buckets, CurrentRate, Rate};
 pub use keyed::{KeyedPermit, KeyedSemaphore};
 pub use queue::{FairQueue, Lane, Ticket};
 pub use semaphore::{FairPermit, FairSemaphore};
@@ -27,4 +31,10 @@ const UNIT_BYTES: usize = 512;
 #[must_use]
 pub fn cost(items: usize, bytes: usize) -> u32 {
     u32::try_from(items.max(1).saturating_add(bytes / UNIT_BYTES)).unwrap_or(u32::MAX)
+}
+
+/// How many of these slots one user may hold. A quarter stays free for others, because a running request cannot be interrupted.
+#[must_use]
+pub const fn user_slots_max(slots: u32) -> u32 {
+    slots - slots / 4
 }

@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
+use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
 use super::rules::Limit;
-use crate::limits::{Bucket, Rate};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// How long a measurement of bytes lets this node fill its share of the free space.

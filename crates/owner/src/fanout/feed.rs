@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Audience;
+use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_protocol::Push;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
@@ -16,7 +17,6 @@ use super::event::{Batch, EventNumber, Found, Ring, SharedPush};
 use super::grants::{GrantWatch, GrantWatches};
 use super::members::Members;
 use super::recent::{Entry, Recent};
-use crate::limits::{Bucket, Rate};
 
 /// Most batches a feed keeps.
 const BATCHS_MAX: usize = 256;

@@ -28,13 +28,13 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::{Audience, Clock, Observer};
+use roomkeeper_fair::Rate;
 use roomkeeper_protocol::Push;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{IdMap, LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::limits::Rate;
 use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
 use wakes::Passes;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_fair::{FairQueue, Ticket};
+use roomkeeper_fair::{FairQueue, Ticket, user_slots_max};
 use roomkeeper_types::{NodeId, UserId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -24,8 +24,6 @@ use crate::metrics::{Limit, Limited};
 
 /// A queue has at least this part of its most slots.
 const SLOTS_MIN_PART: u32 = 8;
-/// One user leaves this part of a queue's slots to others.
-const SLOTS_LEFT_PART: u32 = 4;
 /// Well below the time in which nodes must answer each other, and above two of the longest round trips.
 const QUICK_MAX: Duration = Duration::from_millis(500);
 /// Lists that may wait, for each slot that their queue can have. Each holds a part of the budget for unread replies.
@@ -147,7 +145,7 @@ impl State {
 
     fn has_slot_for(&self, user: Option<&UserId>) -> bool {
         let held = user.and_then(|user| self.held.get(user)).copied().unwrap_or_default();
-        self.running < self.slots && held < self.slots - self.slots / SLOTS_LEFT_PART
+        self.running < self.slots && held < user_slots_max(self.slots)
     }
 
     /// Passes over users who hold their part.

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
+use roomkeeper_fair::{Buckets, CurrentRate, Rate};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
-use super::bucket::{Buckets, CurrentRate, Rate};
 use super::{Bound, Exceeded, Limiter, Meter};
 use crate::metrics::Limit;
 
@@ -26,7 +26,11 @@ pub(super) struct RoomRates {
 
 impl RoomRates {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self { rate: CurrentRate::default(), rooms: Buckets::new(), refunded: Buckets::new() })
+        Arc::new(Self {
+            rate: CurrentRate::default(),
+            rooms: Buckets::default(),
+            refunded: Buckets::default(),
+        })
     }
 
     pub(super) fn sweep(&self, now: Instant) {

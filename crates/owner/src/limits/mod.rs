@@ -5,7 +5,6 @@
 //! client is connected to.
 
 mod admission;
-mod bucket;
 mod connections;
 mod files;
 mod messages;
@@ -18,14 +17,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_fair::RunQueues;
+use roomkeeper_fair::{Bucket, Buckets, CurrentRate, Rate, RunQueues};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
 use crate::metrics::{Limit, Limited};
-use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
 use files::FileQueues;
 use messages::RoomRates;
@@ -33,7 +31,6 @@ use replies::Replies;
 use starts::Starts;
 
 pub use admission::{Admission, Priority, Queue, Slot, refuse_mirror_join};
-pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use files::SHARD_FLIGHT_BYTES;
 pub use messages::Pause;
@@ -125,7 +122,7 @@ impl Limiter {
             bytes,
             messages,
             user_messages,
-            users: Buckets::new(),
+            users: Buckets::default(),
             rooms: RoomRates::new(),
             places,
             connections: Arc::default(),

@@ -17,14 +17,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::Identity;
-use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
+use roomkeeper_fair::{Buckets, CurrentRate, KeyedPermit, KeyedSemaphore, Rate};
 use roomkeeper_protocol::Publish;
 use roomkeeper_room::work::{FREE_UNITS, UNIT_BYTES};
 use roomkeeper_room::{Effect, Rows, RowsError, Visitor};
 use roomkeeper_types::{ItemKind, ShardId, UserId};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::bucket::{Buckets, CurrentRate, Rate};
 use super::{Bound, Exceeded};
 use crate::host::{Host, Route, View};
 use crate::metrics::{Limit, Limited};
@@ -89,9 +88,9 @@ impl WorkAccounts {
     pub(super) fn new(limited: Limited) -> Arc<Self> {
         Arc::new(Self {
             rate: CurrentRate::default(),
-            debts: Buckets::new(),
+            debts: Buckets::default(),
             turns: KeyedSemaphore::new(TURNS),
-            visits: Buckets::new(),
+            visits: Buckets::default(),
             limited,
         })
     }

@@ -1,13 +1,13 @@
 //! Sends signals. They are not stored, so they bypass the shard's log.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_fair::Rate;
 use roomkeeper_protocol::{Error, Push, Signal, SignalPush};
 use roomkeeper_room::Act;
 
 use super::LocalRoom;
 use crate::errors;
 use crate::fanout::SharedPush;
-use crate::limits::Rate;
 use crate::metrics::Limit;
 
 impl LocalRoom {

@@ -18,13 +18,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_protocol::{Error, JoinOk, Push, Seen};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
-use crate::limits::{Bucket, Charge, Payer, Rate, item_size};
+use crate::limits::{Charge, Payer, item_size};
 use crate::mirror_wire::PageAsk;
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};

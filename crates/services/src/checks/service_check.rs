@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use roomkeeper_apps::{PostError, Service};
-use roomkeeper_fair::{FairSemaphore, KeyedSemaphore};
+use roomkeeper_fair::{FairSemaphore, KeyedSemaphore, user_slots_max};
 use roomkeeper_owner::{Check, CheckAnswer};
 use roomkeeper_room::NewMessage;
 use roomkeeper_telemetry::Job;
@@ -19,8 +19,6 @@ use super::wire;
 
 /// Requests that one check has in flight on one node.
 const REQUESTS_MAX: u32 = 128;
-/// The part of them that one sender may have. The rest stays free for others.
-const SENDER_REQUESTS_MAX: u32 = 96;
 /// What the sender reads if a failure refuses its message.
 const FAILURE_REASON: &str = "the message could not be checked";
 
@@ -51,7 +49,7 @@ impl ServiceCheck {
         job: Job,
     ) -> Self {
         let slots = FairSemaphore::new(REQUESTS_MAX);
-        let sender_slots = KeyedSemaphore::new(SENDER_REQUESTS_MAX);
+        let sender_slots = KeyedSemaphore::new(user_slots_max(REQUESTS_MAX));
         Self { definition, service, slots, sender_slots, metrics, job }
     }
 

@@ -14,16 +14,21 @@ const BURST: Duration = Duration::from_secs(1);
 
 /// How much of something may come in a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Rate(NonZeroU32);
+pub struct Rate(NonZeroU32);
 
 impl Rate {
     /// A rate per second; `None` for 0, which means no limit.
-    pub(crate) fn new(per_second: u32) -> Option<Self> {
-        NonZeroU32::new(per_second).map(Self)
+    #[must_use]
+    pub const fn new(per_second: u32) -> Option<Self> {
+        match NonZeroU32::new(per_second) {
+            Some(per_second) => Some(Self(per_second)),
+            None => None,
+        }
     }
 
     /// How much a second.
-    pub(crate) fn per_second(self) -> u32 {
+    #[must_use]
+    pub fn per_second(self) -> u32 {
         self.0.get()
     }
 
@@ -36,14 +41,16 @@ impl Rate {
 
 /// A rate that a reload of the settings may change.
 #[derive(Debug, Default)]
-pub(crate) struct CurrentRate(AtomicU32);
+pub struct CurrentRate(AtomicU32);
 
 impl CurrentRate {
-    pub(crate) fn get(&self) -> Option<Rate> {
+    /// `None` means no limit.
+    pub fn get(&self) -> Option<Rate> {
         Rate::new(self.0.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn set(&self, per_second: u32) {
+    /// 0 removes the limit.
+    pub fn set(&self, per_second: u32) {
         self.0.store(per_second, Ordering::Relaxed);
     }
 }
@@ -55,7 +62,7 @@ impl CurrentRate {
 /// A full bucket also grants more than it can hold, which is then paid off. So a batch larger than a second's worth
 /// gets through, and the rate still holds.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Bucket {
+pub struct Bucket {
     full_at: Option<Instant>,
 }
 
@@ -64,7 +71,7 @@ impl Bucket {
     ///
     /// # Errors
     /// Not enough. The time after which it would be, if nothing else is taken.
-    pub(crate) fn take(&mut self, rate: Rate, amount: u64, now: Instant) -> Result<(), Duration> {
+    pub fn take(&mut self, rate: Rate, amount: u64, now: Instant) -> Result<(), Duration> {
         let wait = (self.missing(now) + rate.time_of(amount).min(BURST)).saturating_sub(BURST);
         if wait.is_zero() {
             self.owe(rate, amount, now);
@@ -75,22 +82,29 @@ impl Bucket {
     }
 
     /// Takes `amount` even if there is not enough. The debt is paid off before anything else can be taken.
-    pub(crate) fn owe(&mut self, rate: Rate, amount: u64, now: Instant) {
+    pub fn owe(&mut self, rate: Rate, amount: u64, now: Instant) {
         self.full_at = Some(now + self.missing(now) + rate.time_of(amount));
     }
 
     /// Puts back what was taken for nothing.
-    pub(crate) fn put_back(&mut self, rate: Rate, amount: u64) {
+    pub fn put_back(&mut self, rate: Rate, amount: u64) {
         self.full_at = self.full_at.and_then(|at| at.checked_sub(rate.time_of(amount)));
     }
 
     /// How long it takes until its debt is paid off.
-    pub(crate) fn debt(&self, now: Instant) -> Duration {
+    #[must_use]
+    pub fn debt(&self, now: Instant) -> Duration {
         self.missing(now).saturating_sub(BURST)
     }
 
+    /// Forgives the debt that would take longer than `debt_max` to pay off.
+    pub fn cap_debt(&mut self, debt_max: Duration, now: Instant) {
+        self.full_at = self.full_at.map(|at| at.min(now + BURST + debt_max));
+    }
+
     /// Whether it is full.
-    pub(crate) fn is_full(&self, now: Instant) -> bool {
+    #[must_use]
+    pub fn is_full(&self, now: Instant) -> bool {
         self.missing(now).is_zero()
     }
 
@@ -109,23 +123,25 @@ type Stripe<K> = Mutex<HashMap<K, Bucket, RandomState>>;
 
 /// A bucket for each key. Full buckets are dropped, so there is one for each key used within about
 /// the last second.
-pub(crate) struct Buckets<K> {
+pub struct Buckets<K> {
     hasher: RandomState,
     stripes: [Stripe<K>; STRIPES],
 }
 
-impl<K: Hash + Eq + Clone> Buckets<K> {
-    pub(crate) fn new() -> Self {
+impl<K> Default for Buckets<K> {
+    fn default() -> Self {
         let hasher = RandomState::new();
         let stripes = std::array::from_fn(|_| Mutex::new(HashMap::with_hasher(hasher.clone())));
         Self { hasher, stripes }
     }
+}
 
+impl<K: Hash + Eq + Clone> Buckets<K> {
     /// Takes an amount from a key's bucket.
     ///
     /// # Errors
     /// As [`Bucket::take`].
-    pub(crate) fn take(&self, key: &K, rate: Rate, amount: u64, now: Instant) -> Result<(), Duration> {
+    pub fn take(&self, key: &K, rate: Rate, amount: u64, now: Instant) -> Result<(), Duration> {
         let mut stripe = self.stripe(key).lock();
         if let Some(bucket) = stripe.get_mut(key) {
             return bucket.take(rate, amount, now);
@@ -137,30 +153,30 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
     }
 
     /// Puts back what was taken for nothing.
-    pub(crate) fn put_back(&self, key: &K, rate: Rate, amount: u64) {
+    pub fn put_back(&self, key: &K, rate: Rate, amount: u64) {
         if let Some(bucket) = self.stripe(key).lock().get_mut(key) {
             bucket.put_back(rate, amount);
         }
     }
 
     /// As [`Bucket::owe`].
-    pub(crate) fn owe(&self, key: &K, rate: Rate, amount: u64, now: Instant) {
+    pub fn owe(&self, key: &K, rate: Rate, amount: u64, now: Instant) {
         self.stripe(key).lock().entry(key.clone()).or_default().owe(rate, amount, now);
     }
 
     /// How long it takes until a key's debt is paid off.
-    pub(crate) fn debt(&self, key: &K, now: Instant) -> Duration {
+    pub fn debt(&self, key: &K, now: Instant) -> Duration {
         let stripe = self.stripe(key).lock();
         stripe.get(key).map_or(Duration::ZERO, |bucket| bucket.debt(now))
     }
 
     /// Whether a key's bucket has been full since this time, or since the time of the last sweep if that is later.
-    pub(crate) fn is_full_since(&self, key: &K, since: Instant) -> bool {
+    pub fn is_full_since(&self, key: &K, since: Instant) -> bool {
         self.stripe(key).lock().get(key).is_none_or(|bucket| bucket.is_full(since))
     }
 
     /// Forgets those that are full.
-    pub(crate) fn sweep(&self, now: Instant) {
+    pub fn sweep(&self, now: Instant) {
         for stripe in &self.stripes {
             let mut stripe = stripe.lock();
             stripe.retain(|_, bucket| !bucket.is_full(now));
@@ -272,7 +288,7 @@ mod tests {
 
     #[test]
     fn each_key_has_a_bucket_of_its_own() {
-        let (buckets, now) = (Buckets::new(), Instant::now());
+        let (buckets, now) = (Buckets::default(), Instant::now());
         for key in 0..100 {
             assert_eq!(buckets.take(&key, rate(2), 2, now), Ok(()));
         }
@@ -286,7 +302,7 @@ mod tests {
 
     #[test]
     fn bucket_that_is_not_full_outlives_a_sweep() {
-        let (buckets, now) = (Buckets::new(), Instant::now());
+        let (buckets, now) = (Buckets::default(), Instant::now());
         buckets.take(&1, rate(10), 10, now).unwrap();
         buckets.sweep(now + Duration::from_millis(500));
         assert!(buckets.take(&1, rate(10), 6, now + Duration::from_millis(500)).is_err());
@@ -296,7 +312,7 @@ mod tests {
 
     #[test]
     fn million_keys_that_pass_through_leave_nothing_behind() {
-        let buckets = Buckets::new();
+        let buckets = Buckets::default();
         let begun = Instant::now();
         let at = |key: u64| begun + Duration::from_micros(10 * key);
         for key in 0..1_000_000 {
