@@ -6,6 +6,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_room::Command;
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
@@ -14,8 +15,8 @@ use crate::shard::cost::{LIGHT_UNITS, STEP_UNITS, Size};
 
 /// How long a user counts as light after a command, and the most that one stays heavy.
 pub(super) const ACTIVE_FOR: Duration = Duration::from_secs(5);
-/// A user is heavy while its bursts exceed one step in this time. So a light user whose messages pile up during a delay stays light.
-const BURST_PERIOD: Duration = Duration::from_secs(1);
+/// A user is heavy while its bursts exceed one step a second. So a light user whose messages pile up during a delay stays light.
+const BURST_RATE: Rate = Rate::new(STEP_UNITS).expect("a step is not empty");
 /// Heavy work rests this many times as long as a run took to apply. A run takes longer when it has to wait for a core.
 const REST_FACTOR: u32 = 3;
 pub(super) const REST_MAX: Duration = Duration::from_millis(50);
@@ -27,21 +28,48 @@ const LIGHT_USERS_MAX: usize = 4;
 pub(crate) struct Contention {
     /// Only the latest ones, oldest first.
     light: VecDeque<(UserId, Instant)>,
-    /// When each user's bursts, which are more than [`LIGHT_UNITS`] at once, are paid off.
-    bursts: HashMap<UserId, Instant>,
+    bursts: HashMap<UserId, Bursts>,
     /// The size of `bursts` at which its expired entries are removed.
     prune_at: usize,
     rest_until: Option<Instant>,
 }
 
+/// Where a node sees a command.
+#[derive(Clone, Copy)]
+enum Stage {
+    Waiting,
+    Applied,
+}
+
+/// A user's bursts, which are more than [`LIGHT_UNITS`] at once. An owner sees a burst at both stages, so they are not added up.
+#[derive(Default)]
+struct Bursts {
+    waiting: Bucket,
+    applied: Bucket,
+}
+
+impl Bursts {
+    fn exceed_rate(&self, now: Instant) -> bool {
+        !self.waiting.debt(now).is_zero() || !self.applied.debt(now).is_zero()
+    }
+
+    fn are_paid_off(&self, now: Instant) -> bool {
+        self.waiting.is_full(now) && self.applied.is_full(now)
+    }
+}
+
 impl Contention {
     /// Notes that a user has this many units waiting. Returns whether that user is light.
-    pub(super) fn note(&mut self, user: &UserId, units: u64, now: Instant) -> bool {
+    pub(super) fn note_waiting(&mut self, user: &UserId, units: u64, now: Instant) -> bool {
+        self.note(user, units, Stage::Waiting, now)
+    }
+
+    fn note(&mut self, user: &UserId, units: u64, stage: Stage, now: Instant) -> bool {
         self.light.retain(|(other, _)| other != user);
         if units > LIGHT_UNITS {
-            self.charge_burst(user, units, now);
+            self.charge_burst(user, units, stage, now);
         }
-        if self.bursts.get(user).is_some_and(|paid_at| *paid_at > now + BURST_PERIOD) {
+        if self.bursts.get(user).is_some_and(|bursts| bursts.exceed_rate(now)) {
             return false;
         }
         if self.light.len() == LIGHT_USERS_MAX {
@@ -51,11 +79,15 @@ impl Contention {
         true
     }
 
-    fn charge_burst(&mut self, user: &UserId, units: u64, now: Instant) {
+    fn charge_burst(&mut self, user: &UserId, units: u64, stage: Stage, now: Instant) {
         self.prune(now);
-        let time = BURST_PERIOD * u32::try_from(units).unwrap_or(u32::MAX) / STEP_UNITS;
-        let paid_at = self.bursts.entry(user.clone()).or_insert(now);
-        *paid_at = (now.max(*paid_at) + time).min(now + BURST_PERIOD + ACTIVE_FOR);
+        let bursts = self.bursts.entry(user.clone()).or_default();
+        let bucket = match stage {
+            Stage::Waiting => &mut bursts.waiting,
+            Stage::Applied => &mut bursts.applied,
+        };
+        bucket.owe(BURST_RATE, units, now);
+        bucket.cap_debt(ACTIVE_FOR, now);
     }
 
     /// Samples an applied entry, which another node may have proposed: notes its first sender.
@@ -72,7 +104,7 @@ impl Contention {
         }
         // A small part of a large entry may belong to a heavy user.
         if own_units > LIGHT_UNITS || all_units <= LIGHT_UNITS {
-            self.note(user, own_units * commands.len() as u64 / sample.len() as u64, now);
+            self.note(user, own_units * commands.len() as u64 / sample.len() as u64, Stage::Applied, now);
         }
     }
 
@@ -92,7 +124,7 @@ impl Contention {
 
     fn prune(&mut self, now: Instant) {
         if self.bursts.len() >= self.prune_at {
-            self.bursts.retain(|_, paid_at| now < *paid_at);
+            self.bursts.retain(|_, bursts| !bursts.are_paid_off(now));
             self.prune_at = 2 * self.bursts.len();
         }
     }

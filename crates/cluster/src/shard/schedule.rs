@@ -140,7 +140,7 @@ impl<J: AsRef<Command>> Schedule<J> {
         let mut is_light_user_waiting = false;
         for (account, lane) in self.queue.lanes() {
             if let Some(user) = lane.items().find_map(|waiting| waiting_user(waiting.job.as_ref()))
-                && contention.note(user, lane.cost(), now)
+                && contention.note_waiting(user, lane.cost(), now)
             {
                 is_light_user_waiting = true;
                 if lane.cost() > LIGHT_UNITS {

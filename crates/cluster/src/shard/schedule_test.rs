@@ -91,6 +91,15 @@ fn light_user_whose_messages_pile_up_stays_light_until_that_is_its_habit() {
 }
 
 #[test]
+fn burst_counts_once_although_its_owner_also_applies_it() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.entry(&("eve@a:200 ".repeat(9) + "ann@a:1")), "ann eve");
+    assert_eq!(shard.entry("ann@a:200"), "ann");
+    shard.contention.note_entry(&vec![command("ann", "a"); 200], shard.now);
+    assert_eq!(shard.entry(""), "eve");
+}
+
+#[test]
 fn heavy_work_rests_after_a_slow_step_only_for_light_users_and_never_starves() {
     let mut shard = Shard::new();
     assert_eq!(shard.entry(&("eve@a:200 ".repeat(4) + "ann@a:1")), "ann eve");
