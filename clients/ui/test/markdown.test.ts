@@ -64,3 +64,15 @@ test("a snippet loses its formatting, but no match", () => {
   const inAddress = ["[Read it](http://127.0.0.1/", "plan", ")"];
   expect(plainSnippet(inAddress)).toEqual(inAddress);
 });
+
+test.each([
+  ["see __", "init", "__.py"],
+  ["2*", "3", "*4"],
+])("a match removes no characters from %s%s%s", (...snippet) => {
+  expect(plainSnippet(snippet)).toEqual(snippet);
+});
+
+test("a link without a label shows its address", () => {
+  expect(plainText("[](http://127.0.0.1/a)")).toBe("http://127.0.0.1/a");
+  expect(plainText("[ ](http://127.0.0.1/a)")).toBe("http://127.0.0.1/a");
+});

@@ -91,14 +91,20 @@ function leafOf(token: Token): Markup | string {
   return content;
 }
 
+function labelBlankLink(node: Markup | string | undefined): void {
+  if (typeof node === "object" && node.href && textOf(node).trim() === "") node.children = [node.href];
+}
+
 export function parse(text: string): Markup["children"] {
   if (ONLY_SIGNS.test(text)) return [{ tag: "p", children: [text] }];
   const open: Markup["children"][] = [[]];
   // The paragraphs of a compact list are hidden.
   for (const token of parser.parse(separateFences(text), {}).flatMap((token) => token.children ?? (token.hidden ? [] : token))) {
     const siblings = open.at(-1)!;
-    if (token.nesting < 0) open.pop();
-    else if (token.nesting === 0) siblings.push(leafOf(token));
+    if (token.nesting < 0) {
+      open.pop();
+      labelBlankLink(open.at(-1)!.at(-1));
+    } else if (token.nesting === 0) siblings.push(leafOf(token));
     else if (open.length > DEPTH_MAX) open.push(siblings);
     else {
       const { href } = Object.fromEntries(token.attrs ?? []) as Pick<Markup, "href">;
@@ -125,8 +131,9 @@ const BOUNDARY = "\uE000";
 /** A search hit's snippet without its formatting. The matches keep their odd positions. */
 export function plainSnippet(snippet: readonly string[]): readonly string[] {
   const plain = plainText(snippet.join(BOUNDARY)).split(BOUNDARY);
-  // A match can be in a link's address, which the plain text lacks.
-  return plain.length === snippet.length ? plain : snippet;
+  // A match can be in a link's address, which the plain text lacks. Or its boundaries turn signs into formatting, as in `__init__`.
+  const isFaithful = plain.length === snippet.length && plain.join("") === plainText(snippet.join(""));
+  return isFaithful ? plain : snippet;
 }
 
 function stringsOf(node: Markup | string): string[] {
