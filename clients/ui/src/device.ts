@@ -1,9 +1,12 @@
 /** What the chat keeps in `localStorage` for one user, so that it survives a reload without a connection. */
+import type { Candidate } from "./message/mentions.js";
 import type { Person } from "./types.js";
 
 interface Tables {
   /** By room. A thread's key adds a space and its id. */
   drafts: string;
+  /** The suggestions that the user chose, by draft. */
+  picks: readonly Candidate[];
   /** By room. */
   members: readonly string[];
   /** By user. */
@@ -18,7 +21,7 @@ export interface ChosenFile {
 type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
 
 /** A table keeps the rows that were written last. */
-const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, members: 50, people: 1000 };
+const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, members: 50, people: 1000 };
 
 /** The chat also works if the browser denies storage, or it is full. */
 function withStorage<Result>(use: (storage: Storage) => Result): Result | undefined {
@@ -30,10 +33,19 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | undefi
   }
 }
 
+/** Writes a row of a table in memory, which is bounded as the drafts are. `undefined` deletes the row. */
+function keep<Value>(rows: Map<string, Value>, key: string, value: Value | undefined): void {
+  rows.delete(key);
+  if (value !== undefined) rows.set(key, value);
+  for (const oldest of [...rows.keys()].slice(0, -ROWS_MAX.drafts)) rows.delete(oldest);
+}
+
 export class Device {
   readonly #user: string;
   /** The drafts' files, which stay in memory. */
   readonly #files = new Map<string, readonly ChosenFile[]>();
+  /** Unfinished edits. They stay in memory too, so that the disk keeps no text of a message that is deleted meanwhile. */
+  readonly #edits = new Map<string, string>();
   #isWiped = false;
 
   constructor(user: string) {
@@ -69,9 +81,16 @@ export class Device {
   }
 
   keepFiles(draft: string, files: readonly ChosenFile[]): void {
-    this.#files.delete(draft);
-    if (files.length > 0) this.#files.set(draft, files);
-    for (const oldest of [...this.#files.keys()].slice(0, -ROWS_MAX.drafts)) this.#files.delete(oldest);
+    keep(this.#files, draft, files.length > 0 ? files : undefined);
+  }
+
+  /** The key begins with the room and a space. */
+  editOf(key: string): string | undefined {
+    return this.#edits.get(key);
+  }
+
+  keepEdit(key: string, text: string | undefined): void {
+    keep(this.#edits, key, text);
   }
 
   /** Takes over the drafts that the team chat of ef52f7c stored under one key each. */
@@ -91,8 +110,10 @@ export class Device {
     const lost = [...this.read("members").keys()].filter((room) => !granted.has(room));
     if (lost.length === 0) return;
     const isLost = (key: string): boolean => lost.includes(key.split(" ")[0]!);
-    for (const draft of [...this.#files.keys()].filter(isLost)) this.#files.delete(draft);
-    for (const table of ["drafts", "members"] as const) {
+    for (const rows of [this.#files, this.#edits]) {
+      for (const key of [...rows.keys()].filter(isLost)) rows.delete(key);
+    }
+    for (const table of ["drafts", "picks", "members"] as const) {
       const keys = [...this.read(table).keys()].filter(isLost);
       this.write(table, new Map(keys.map((key) => [key, undefined])));
     }
@@ -102,6 +123,7 @@ export class Device {
   wipe(): void {
     this.#isWiped = true;
     this.#files.clear();
+    this.#edits.clear();
     for (const table of Object.keys(ROWS_MAX)) withStorage((storage) => storage.removeItem(this.#keyOf(table)));
   }
 

@@ -180,7 +180,32 @@ test("a draft keeps its file during a look at the inbox, and leaves the other ta
   await expect.poll(() => tab.getByRole("textbox").inputValue()).toBe("");
 });
 
-test("an unfinished edit survives a visit to a distant message", async () => {
+test("a draft remembers which of two namesakes it mentions", async () => {
+  await create("class:namesakes", { title: "Namesakes" }, [BOB, "ray"]);
+  const ann = await open("ann", "class:namesakes");
+  await ann.getByRole("textbox").pressSequentially("Thanks @Bo");
+  await ann.getByRole("option", { name: "Bob Ray" }).nth(1).click();
+  await ann.reload();
+  await button(ann, "Send").click();
+  const mentioned = async () => (await call("ann", "GET", "class:namesakes/messages")).items.at(-1)?.mentions?.users;
+  await expect.poll(mentioned).toEqual(["ray"]);
+});
+
+test("a name without spaces fits a phone's suggestions, and leaves the empty field one line high", async () => {
+  const name = "w".repeat(60);
+  await create("class:long-name", { title: name }, [name]);
+  const ann = await open("ann", "class:long-name", { device: PHONE });
+  const field = ann.getByRole("textbox", { name });
+  const empty = await field.boundingBox();
+  await field.pressSequentially("@w");
+  const suggestion = await ann.getByRole("option").locator("bdi").boundingBox();
+  await picture(ann, "ui-long-name");
+  expect.soft(suggestion.x + suggestion.width).toBeLessThan(PHONE.viewport.width);
+  expect((await field.boundingBox()).height).toBe(empty.height);
+});
+
+test("an unfinished edit survives a visit to a distant message, and to another conversation", async () => {
+  await create("class:elsewhere", { title: "Elsewhere" });
   await create("class:6", { title: "Edits" });
   const messages = Array.from({ length: 90 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
   await call("ann", "POST", "class:6/messages", { messages });
@@ -191,6 +216,19 @@ test("an unfinished edit survives a visit to a distant message", async () => {
   await message(ann, "Note 3.").click();
   await button(ann, "Jump to latest").click();
   expect(await ann.getByLabel("Edit message").inputValue()).toBe("Half a correction");
+
+  async function leaveAndReturn() {
+    await button(ann, /^Elsewhere/).click();
+    await ann.getByRole("textbox", { name: "Elsewhere" }).waitFor();
+    await button(ann, /^Edits/).click();
+    await message(ann, "Note 88.").waitFor();
+  }
+  await leaveAndReturn();
+  expect(await ann.getByLabel("Edit message").count()).toBe(1);
+  expect(await ann.getByLabel("Edit message").inputValue()).toBe("Half a correction");
+  await ann.getByLabel("Edit message").press("Escape");
+  await leaveAndReturn();
+  expect(await ann.getByLabel("Edit message").count()).toBe(0);
 });
 
 test("offline, a conversation that the device lacks shows what the user sends", async () => {

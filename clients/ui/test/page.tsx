@@ -4,7 +4,13 @@ import { hydrateRoot } from "react-dom/client";
 
 import { Chat, ChatProvider, Composer, Conversation, Inbox, Search, Thread, wipeChat } from "../dist/index.js";
 
-const PEOPLE = { ann: { name: "Ann Lee" }, "auth|bob": { name: "Bob Ray" }, eve: { name: "<b>*Eve*</b>" }, noor: { name: "نور حسن" } };
+const PEOPLE = {
+  ann: { name: "Ann Lee" },
+  "auth|bob": { name: "Bob Ray" },
+  eve: { name: "<b>*Eve*</b>" },
+  ray: { name: "Bob Ray" },
+  noor: { name: "نور حسن" },
+};
 
 function renderMessage({ message, body }) {
   return message.data?.type === "offer" ? `${message.data.price.toFixed(2)} euros` : body;

@@ -9,7 +9,7 @@ import { explain } from "../errors.js";
 import { isTouchScreen } from "../input.js";
 import { messageData } from "../message/content.js";
 import { isPicture } from "../message/files.js";
-import { type Candidate, mentionsIn } from "../message/mentions.js";
+import { mentionsIn } from "../message/mentions.js";
 import { ConnectionNotice, Frame, Icon, IconButton, Problem } from "../parts.js";
 import { canWriteIn, useHeading, useRoomInfo } from "../rooms.js";
 import type { Styled } from "../types.js";
@@ -92,7 +92,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
   const { title } = useHeading(info);
   const candidates = useCandidates(info);
   const signalTyping = useTypingSignal(info.name);
-  const { text: draft, chosen, setText, setChosen } = useDraft(info.name, thread);
+  const { text: draft, chosen, picked, pick, setText, setChosen } = useDraft(info.name, thread);
   const [problem, setProblem] = useState("");
   const picker = useRef<HTMLInputElement>(null);
   const isDragging = useDrop(picker, (files, hasFolder) => {
@@ -130,20 +130,19 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
     signalTyping(text !== "");
   }
 
-  function submit(text: string, picked: readonly Candidate[]): boolean {
+  function submit(text: string): void {
     const files = chosen.map(({ file }) => file);
     try {
       send(messageData(text), { files, mentions: mentionsIn(text, candidates, picked), ...(thread && { ref: thread, thread: true }) });
     } catch (error) {
       if (!(error instanceof RoomkeeperError)) throw error;
       setProblem(texts.notSent(explain(error, chat, files)));
-      return false;
+      return;
     }
     setChosen([]);
     setProblem("");
     keepDraft("");
     onSent?.();
-    return true;
   }
 
   return (
@@ -169,6 +168,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
         onUp={onUp}
         mayBeEmpty={chosen.length > 0}
         onSubmit={submit}
+        onPick={pick}
         onPaste={onPaste}
       >
         <IconButton icon="attach" label={texts.attach} onClick={() => picker.current!.click()} />

@@ -3,10 +3,14 @@ import { useEffect, useState } from "react";
 
 import { useChat } from "../context.js";
 import type { ChosenFile } from "../device.js";
+import type { Candidate } from "../message/mentions.js";
 
 interface Draft {
   text: string;
   chosen: readonly ChosenFile[];
+  /** The suggestions that the user chose for this text. */
+  picked: readonly Candidate[];
+  pick: (candidate: Candidate) => void;
   setText: (text: string) => void;
   setChosen: (chosen: readonly ChosenFile[]) => void;
 }
@@ -17,14 +21,24 @@ export function useDraft(room: string, thread: string | undefined): Draft {
   const key = thread ? `${room} ${thread}` : room;
   const [text, showText] = useState(() => device.read("drafts").get(key) ?? "");
   const [chosen, showChosen] = useState(() => device.filesOf(key));
+  const [picked, showPicked] = useState(() => device.read("picks").get(key) ?? []);
   // A draft that another tab has sent must not wait here to be sent again.
   useEffect(() => device.watch("drafts", (drafts) => showText(drafts.get(key) ?? "")), [device, key]);
+  useEffect(() => device.watch("picks", (picks) => showPicked(picks.get(key) ?? [])), [device, key]);
+
+  function setPicked(next: readonly Candidate[]): void {
+    device.write("picks", [[key, next.length > 0 ? next : undefined]]);
+    showPicked(next);
+  }
   return {
     text,
     chosen,
+    picked,
+    pick: (candidate) => setPicked([...picked.filter(({ id }) => id !== candidate.id), candidate]),
     setText(next) {
       device.write("drafts", [[key, next || undefined]]);
       showText(next);
+      if (next === "" && picked.length > 0) setPicked([]);
     },
     setChosen(next) {
       device.keepFiles(key, next);

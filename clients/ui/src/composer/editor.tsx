@@ -16,8 +16,8 @@ interface EditorProps {
   text: string;
   candidates: readonly Candidate[];
   mayBeEmpty?: boolean;
-  /** Returns whether the text was accepted. */
-  onSubmit: (text: string, picked: readonly Candidate[]) => boolean;
+  onSubmit: (text: string) => void;
+  onPick?: (candidate: Candidate) => void;
   onPaste?: (event: ClipboardEvent) => void;
   onInput: (text: string) => void;
   onCancel?: () => void;
@@ -27,13 +27,25 @@ interface EditorProps {
   children?: ReactNode;
 }
 
-export function Editor({ field, label, text, candidates, mayBeEmpty, onSubmit, onPaste, onInput, onCancel, onUp, children }: EditorProps) {
+export function Editor({
+  field,
+  label,
+  text,
+  candidates,
+  mayBeEmpty,
+  onSubmit,
+  onPick,
+  onPaste,
+  onInput,
+  onCancel,
+  onUp,
+  children,
+}: EditorProps) {
   const { texts } = useChat();
   // The caret's position after the last input. It is 0 once the suggestions are dismissed.
   const [caret, setCaret] = useState(0);
   const [chosen, setChosen] = useState(0);
   const listId = useId();
-  const [picked, setPicked] = useState<Candidate[]>([]);
   const typed = typedName(text.slice(0, caret));
   const suggestions = typed === undefined ? [] : suggest(typed, candidates);
   const suggestion = suggestions[chosen];
@@ -50,14 +62,13 @@ export function Editor({ field, label, text, candidates, mayBeEmpty, onSubmit, o
 
   function complete(candidate: Candidate): void {
     field.current!.setRangeText(`@${escapeName(candidate.name)} `, caret - typed!.length - 1, caret, "end");
-    setPicked([...picked, candidate]);
+    onPick?.(candidate);
     readField(field.current!);
   }
 
   function submit(): void {
     if (!(trimmed || mayBeEmpty) || excess > 0) return;
-    if (!onSubmit(trimmed, picked)) return;
-    setPicked([]);
+    onSubmit(trimmed);
   }
 
   function onKeyDown(event: KeyboardEvent): void {

@@ -45,7 +45,7 @@ export function mentionsIn(text: string, candidates: readonly Candidate[], picke
     return (picked.some(hasName) ? picked : candidates).filter(hasName);
   });
   if (named.length === 0) return undefined;
-  return { users: [...new Set(named.flatMap(({ id }) => id ?? []))].slice(0, MENTIONS_MAX), all: named.includes(EVERYBODY) };
+  return { users: [...new Set(named.flatMap(({ id }) => id ?? []))].slice(0, MENTIONS_MAX), all: named.some(({ id }) => id === undefined) };
 }
 
 /** What follows the `@` that the user is completing at the end of `text`. Input methods may give its full-width form. */

@@ -81,33 +81,49 @@ function Heading({ from, time, isShown }: { from: string; time: number; isShown:
   );
 }
 
-function Correction({ room, message, onDone }: { room: string; message: WindowMessage; onDone: () => void }) {
-  const { texts } = useChat();
+interface CorrectionProps {
+  room: string;
+  message: WindowMessage;
+  /** Names the unfinished edit on the device. */
+  editKey: string;
+  onDone: () => void;
+}
+
+function Correction({ room, message, editKey, onDone }: CorrectionProps) {
+  const { texts, device } = useChat();
   const client = useClient()!;
   const field = useRef<HTMLTextAreaElement>(null);
   const text = textOf(message) ?? "";
   // The message does not show a refused edit, but the user continues from it.
-  const [draft, setDraft] = useState(textOf(message.change ?? message) ?? text);
-  useEffect(() => focusAtEnd(field.current), []);
+  const [draft, setDraft] = useState(device.editOf(editKey) ?? textOf(message.change ?? message) ?? text);
+  useEffect(() => {
+    // An edit that returns with its row must not take the focus from the composer.
+    if (device.editOf(editKey) === undefined) focusAtEnd(field.current);
+  }, [device, editKey]);
 
-  function save(edited: string): boolean {
+  function keepDraft(edited: string): void {
+    device.keepEdit(editKey, edited);
+    setDraft(edited);
+  }
+
+  function save(edited: string): void {
     if (edited !== text) {
       client.room(room).edit(message.id, withText(message.data, edited));
       if (message.state === "refused") client.outbox.retry(message.id);
     }
     onDone();
-    return true;
   }
   // An edit cannot change whom a message mentions, so it suggests nobody.
   return (
-    <Editor field={field} label={texts.editMessage} text={draft} candidates={[]} onInput={setDraft} onSubmit={save} onCancel={onDone} />
+    <Editor field={field} label={texts.editMessage} text={draft} candidates={[]} onInput={keepDraft} onSubmit={save} onCancel={onDone} />
   );
 }
 
 function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps & { hasHeading: boolean }) {
-  const { user, texts, goTo } = useChat();
+  const { user, texts, device, goTo } = useChat();
   const article = useRef<HTMLElement>(null);
-  const [isEditing, setEditing] = useState(false);
+  const editKey = `${scope.room} ${scope.thread ?? ""} ${item.id}`;
+  const [isEditing, setEditing] = useState(() => device.editOf(editKey) !== undefined);
   // Most messages are only read, and never render their actions.
   const [isVisited, setVisited] = useState(false);
 
@@ -120,6 +136,7 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
   const controls = message && { scope, message, tabIndex, keepFocus };
 
   function finishEditing(): void {
+    device.keepEdit(editKey, undefined);
     setEditing(false);
     keepFocus();
   }
@@ -145,7 +162,7 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
     >
       {origin && <Heading from={origin.from} time={origin.time} isShown={hasHeading} />}
       {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
-      {message && isEditing && <Correction room={scope.room} message={message} onDone={finishEditing} />}
+      {message && isEditing && <Correction room={scope.room} message={message} editKey={editKey} onDone={finishEditing} />}
       {message && !isEditing && <Body room={scope.room} message={message} tabIndex={tabIndex} />}
       {controls && item.reactions > 0 && <Reactions {...controls} />}
       {replies > 0 && openThread && (
