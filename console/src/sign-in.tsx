@@ -40,21 +40,30 @@ export function SignIn({ refusal, forOperators }: SignInProps): ReactNode {
       {providers.length > 0 ? (
         <details>
           <summary>Use a token</summary>
-          <TokenForm forOperators={forOperators} />
+          <TokenForm forOperators={forOperators} onProblem={setProblem} />
         </details>
       ) : (
-        <TokenForm forOperators={forOperators} />
+        <TokenForm forOperators={forOperators} onProblem={setProblem} />
       )}
     </main>
   );
 }
 
-function TokenForm({ forOperators }: { readonly forOperators: boolean }): ReactNode {
+interface TokenFormProps {
+  readonly forOperators: boolean;
+  readonly onProblem: (problem: string | undefined) => void;
+}
+
+function TokenForm({ forOperators, onProblem }: TokenFormProps): ReactNode {
   const [isBusy, setBusy] = useState(false);
   const signIn = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault();
-    const text = String(new FormData(event.currentTarget).get("token")).trim();
-    if (text) {
+    // Terminals and mails wrap a long token.
+    const text = String(new FormData(event.currentTarget).get("token")).replace(/[\s\p{Cf}]/gu, "");
+    // `fetch` refuses such a header with the same error as for a node that is down.
+    const stray = /[^!-~]/u.exec(text)?.[0];
+    onProblem(stray && `A token cannot contain “${stray}”. Copy the whole token again.`);
+    if (text && !stray) {
       setBusy(true);
       void session.signIn(text, forOperators).finally(() => setBusy(false));
     }

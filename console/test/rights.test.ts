@@ -19,6 +19,16 @@ async function signIn(page: Page, text: string): Promise<void> {
   await page.getByRole("button", { name: "Sign in", exact: true }).click();
 }
 
+test("a shortened token is refused, and one that a terminal has wrapped signs in", async () => {
+  const page = await open(`${node.url}/#/rooms/pasted`);
+  await signIn(page, `${token("ann").slice(0, 80)}…`);
+  await page.getByRole("alert").getByText("A token cannot contain “…”").waitFor();
+  await picture(page, "shortened-token");
+  await signIn(page, token("ann").replace(/.{80}/g, "$&\n  "));
+  await say(page, "Hello");
+  await page.locator(".message[data-state=stored]").waitFor();
+});
+
 test("a refused change names the rights that it needs", async () => {
   const page = await open(`${node.url}/#/rooms/team`);
   await signIn(page, token("ann"));
