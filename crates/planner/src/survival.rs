@@ -144,10 +144,18 @@ impl<'s> Risks<'s> {
     /// The remedy if a voter is silent.
     fn restart(&self) -> Option<String> {
         let node = self.silent.first()?;
-        Some(format!(
-            "Start {node} again. If it will not return, add a node with `roomkeeper invite`, and run `roomkeeper node remove {} --force`.",
-            node.0
-        ))
+        let remove = format!("run `roomkeeper node remove {} --force`", node.0);
+        let address = |node: &NodeId| &self.state.nodes[node].spec.peer;
+        Some(match self.alive.iter().find(|other| address(other) == address(node)) {
+            Some(successor) => {
+                format!(
+                    "{successor} now has the address of {node}. If {successor} is its replacement, {remove}."
+                )
+            }
+            None => format!(
+                "Start {node} again. If it will not return, add a node with `roomkeeper invite`, and {remove}."
+            ),
+        })
     }
 }
 

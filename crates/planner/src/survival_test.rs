@@ -100,6 +100,16 @@ fn any_zone_of_three_or_more_can_be_lost_in_whatever_order_the_nodes_joined() {
 }
 
 #[test]
+fn node_whose_address_another_has_taken_is_to_be_removed_instead_of_started() {
+    let mut cluster = Cluster::grown("----", 4, 3);
+    cluster.state.nodes.get_mut(&NodeId(4)).unwrap().spec.peer = "n1:1".to_owned();
+    assert_eq!(
+        cluster.survival(&[1]).unwrap().gaps[0].remedy,
+        "n4 now has the address of n1. If n4 is its replacement, run `roomkeeper node remove 1 --force`."
+    );
+}
+
+#[test]
 fn each_gap_names_what_is_critical_and_its_remedy() {
     let node = GapKind::Node;
     let zone = GapKind::Zone;

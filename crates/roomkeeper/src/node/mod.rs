@@ -188,7 +188,9 @@ async fn remove(
     Ok(match admin.ask(connect, Method::DELETE, &path(node, &query)).await? {
         AdminReply::Refused(why) => refused(&why),
         AdminReply::Done => {
-            println!("{node} is removed. The cluster no longer needs its data directory.");
+            println!(
+                "{node} is removed. You can delete its data directory, unless a new node now uses that path."
+            );
             FINE
         }
     })
