@@ -1,6 +1,7 @@
 //! A command that arrives alone, without a lasting connection.
 
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
@@ -18,11 +19,11 @@ use crate::rooms::Rooms;
 pub struct SingleCommand {
     identity: Identity,
     command: Command,
-    charge: Option<Charge>,
+    charge: OnceLock<Charge>,
 }
 
 impl SingleCommand {
-    /// Authorises and validates a command, and reserves memory for its reply. `room` is the room of a command that names none.
+    /// Authorises and validates a command. `room` is `None` for a command across rooms.
     ///
     /// # Errors
     /// `forbidden`, `bad_request`, `too_large`, `rate_limited`.
@@ -34,14 +35,27 @@ impl SingleCommand {
     ) -> Result<Self, Error> {
         roomkeeper_identity::check(&identity, &command, room)?;
         validate(&command, &rooms.config().limits)?;
-        let charge = match command.properties().reply {
-            ReplySize::Short => None,
-            ReplySize::Varying => Some(rooms.limiter.unread(identity.user(), 0)),
-            ReplySize::Page => Some(rooms.limiter.reply(identity.user())),
+        let accepted = Self { identity, command, charge: OnceLock::new() };
+        // A room's command reserves when it runs. Before that, many may queue for a frozen owner.
+        if room.is_none() {
+            accepted.reserve_reply(rooms)?;
+        }
+        Ok(accepted)
+    }
+
+    /// Reserves memory for the reply, unless an earlier attempt has.
+    fn reserve_reply(&self, rooms: &Rooms) -> Result<(), Error> {
+        let user = self.identity.user();
+        let charge = match self.command.properties().reply {
+            ReplySize::Short => return Ok(()),
+            _ if self.charge.get().is_some() => return Ok(()),
+            ReplySize::Varying => rooms.limiter.unread(user, 0),
+            ReplySize::Page => rooms.limiter.reply(user),
         };
-        let charge = charge.transpose().map_err(Error::from);
-        let charge = charge.inspect_err(|error| rooms.customers.note_error(identity.user(), error))?;
-        Ok(Self { identity, command, charge })
+        let charge =
+            charge.map_err(Error::from).inspect_err(|error| rooms.customers.note_error(user, error))?;
+        self.charge.get_or_init(|| charge);
+        Ok(())
     }
 
     /// The command.
@@ -74,6 +88,7 @@ impl SingleCommand {
         if room.rooms.access.is_revoked(&self.identity) {
             return Err(errors::revoked_meanwhile().into());
         }
+        self.reserve_reply(&room.rooms)?;
         let room = room.single();
         let reply = room.execute((&self.identity, address), self.command.clone(), deadline).await;
         reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
@@ -82,7 +97,7 @@ impl SingleCommand {
     /// The encoded reply. A long one counts against the node's budget until the last copy of its bytes is dropped.
     #[must_use]
     pub fn hold_reply(self, reply: bytes::Bytes) -> bytes::Bytes {
-        match self.charge {
+        match self.charge.into_inner() {
             Some(charge) => charge.hold(reply),
             None => reply,
         }

@@ -27,7 +27,7 @@ use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
 use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_owner::metrics::{Asked, Limit};
 use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_owner::units::{READ_UNITS, UNIT_BYTES, UNITS_MAX};
+use roomkeeper_owner::units::{UNIT_BYTES, UNITS_MAX};
 use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
@@ -39,15 +39,12 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::limits::PublishAllowance;
+use crate::limits::{PublishAllowance, ReadShare};
 use crate::node::ClientNode;
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use responder::Responder;
 pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};
-
-/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
-const QUEUED_JOINS_MAX: usize = 32;
 
 /// Longest time between two checks whether a token has expired.
 const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
@@ -81,8 +78,8 @@ pub(crate) enum Outgoing {
 pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
-    /// A watch's units for its first value.
-    value_units: Option<OwnedSemaphorePermit>,
+    /// Units of its [`ReadShare`], for a page or a view's first value.
+    reply_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
     backlog: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
@@ -93,8 +90,8 @@ pub struct Claim {
 
 impl Claim {
     /// The same for a command whose reply may be long.
-    pub(crate) fn with_long_reply(self, charge: Option<Charge>) -> Self {
-        Self { is_long: true, charge: charge.map(Box::new), ..self }
+    pub(crate) fn with_long_reply(self) -> Self {
+        Self { is_long: true, ..self }
     }
 
     /// Hands one unit to a part of the command.
@@ -102,7 +99,7 @@ impl Claim {
         Self { units: self.units.as_mut().and_then(|units| units.split(1)), ..Self::default() }
     }
 
-    /// Adds the charge for a reply whose size is known by now.
+    /// Adds the charge for its reply.
     fn add_charge(&mut self, charge: Charge) {
         self.charge = Some(Box::new(charge));
     }
@@ -117,30 +114,10 @@ impl Claim {
         if let Some(charge) = &mut self.charge {
             charge.settle(bytes);
         }
-        for units in [&mut self.units, &mut self.value_units].into_iter().flatten() {
+        for units in [&mut self.units, &mut self.reply_units].into_iter().flatten() {
             let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
             drop(units.split(surplus));
         }
-    }
-}
-
-/// One connection's share of the queues.
-pub(crate) struct ReadShare {
-    pub(crate) joins: Semaphore,
-    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
-    values: Arc<Semaphore>,
-}
-
-impl Default for ReadShare {
-    fn default() -> Self {
-        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
-    }
-}
-
-impl ReadShare {
-    pub(crate) async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
-        // It is never closed.
-        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
     }
 }
 
@@ -311,7 +288,7 @@ impl Client {
     }
 
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
-    /// replies that it does not read, to 1,024 small commands or 4 MiB.
+    /// short replies that it does not read, to 1,024 small commands or 4 MiB.
     /// A publish also waits for a place in the node's backlog. Cancel-safe.
     pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
         // It is never closed.

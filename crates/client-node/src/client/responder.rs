@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use roomkeeper_owner::limits::{Slot, reply_size};
+use roomkeeper_owner::limits::{REPLY_BYTES, Slot, reply_size};
 use roomkeeper_owner::metrics::{Asked, ServedBy};
 use roomkeeper_owner::subscription::Grant;
-use roomkeeper_owner::{Respond, ViewId};
+use roomkeeper_owner::{Respond, ViewId, errors};
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Reply};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
@@ -119,9 +119,21 @@ impl Responder {
         self.served_by = owner;
     }
 
-    /// Holds the units for the first value of a view until the reply is written.
-    pub(crate) fn reserve_value(&mut self, units: Option<OwnedSemaphorePermit>) {
-        self.claim.value_units = units;
+    /// Holds the units for a long reply until that is written.
+    pub(crate) fn hold_reply_units(&mut self, units: Option<OwnedSemaphorePermit>) {
+        self.claim.reply_units = units;
+    }
+
+    /// Ends a page's wait, and charges the client for the longest page until the reply is made.
+    ///
+    /// # Errors
+    /// The token was revoked during the wait, or too much is unread.
+    pub(crate) fn begin_page(&mut self) -> Result<(), Error> {
+        if self.client.is_revoked() {
+            return Err(errors::revoked_meanwhile());
+        }
+        self.claim.add_charge(self.client.charge(REPLY_BYTES)?);
+        Ok(())
     }
 
     /// Charges the client for the first value of a view.

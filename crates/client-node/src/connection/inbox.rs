@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use roomkeeper_owner::limits::REPLY_BYTES;
-use roomkeeper_owner::units::units;
+use roomkeeper_owner::units::{READ_UNITS, units};
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
 use crate::client::{Claim, Client, Responder};
-use crate::limits::Step;
+use crate::limits::{QUEUED_PAGE_UNITS, Step};
 
 /// The requests that a transport has decoded.
 pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
@@ -42,8 +41,13 @@ impl<'c> Inbox<'c> {
             if let Some(Received { request, bytes, .. }) = &self.parked {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
-                let parts = command.map_or(0, summaries::units);
-                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply, parts)).await;
+                let extra = match reply {
+                    // A bound client has no other room that its pages could hold up.
+                    ReplySize::Page if self.client.is_bound => READ_UNITS,
+                    ReplySize::Page => QUEUED_PAGE_UNITS,
+                    ReplySize::Short | ReplySize::Varying => command.map_or(0, summaries::units),
+                };
+                let claim = self.client.admit(command.map(Command::kind), units(*bytes, extra)).await;
                 if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
                     return Ok(admitted);
                 }
@@ -68,24 +72,22 @@ impl<'c> Inbox<'c> {
     fn limit(&self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
         let now = Instant::now();
         let client = self.client;
-        let responder = |id, kind, charge| {
-            let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply(charge) };
+        let responder = |id, kind| {
+            let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply() };
             Responder::new(id, (kind, now), client.clone(), claim)
         };
         let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
-        let charged = within_rates
-            .and_then(|()| (reply == ReplySize::Page).then(|| client.charge(REPLY_BYTES)).transpose());
-        match (received.request, charged) {
-            (Ok(Request { id, command }), Ok(charge)) => {
-                let responder = responder(id, Some(command.kind()), charge);
+        match (received.request, within_rates) {
+            (Ok(Request { id, command }), Ok(())) => {
+                let responder = responder(id, Some(command.kind()));
                 Some((command, responder))
             }
             (Ok(Request { id, command }), Err(exceeded)) => {
-                responder(id, Some(command.kind()), None).answer(Err(exceeded.into()));
+                responder(id, Some(command.kind())).answer(Err(exceeded.into()));
                 None
             }
             (Err(unreadable), _) => {
-                responder(unreadable.id, None, None).answer(Err(unreadable.error));
+                responder(unreadable.id, None).answer(Err(unreadable.error));
                 None
             }
         }

@@ -2,8 +2,10 @@
 
 mod backlog;
 mod checked;
+mod reads;
 mod turns;
 
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};
+pub(crate) use reads::{QUEUED_PAGE_UNITS, ReadShare};
 pub(crate) use turns::{SocketTurns, Step};

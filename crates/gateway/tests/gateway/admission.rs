@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use roomkeeper_client_node::{Credential, Download};
+use roomkeeper_owner::GatewayConfig;
 use roomkeeper_protocol::ErrorCode;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Client, Cluster, Log, Served, one_node_with, uuid};
+use crate::common::{Client, Cluster, Gate, Log, Served, config, one_node_with, two_nodes, uuid};
 
 /// A node with one slot, and a client whose joins keep it busy for a second each. Also returns rooms of another shard.
 async fn busy_node(joins: usize) -> (Cluster, Served, Client, Vec<String>) {
@@ -97,6 +99,58 @@ async fn requests_that_wait_for_an_owner_delay_no_join_of_another_shard() {
     let served = (0..).map(|n| format!("room{n}")).find(|room| cluster.shard_of(room) != ownerless);
     client.ok("join", json!({ "room": served })).await;
     assert!(asked.elapsed() < Duration::from_millis(100));
+}
+
+/// A node that owns the room `healthy`, and reaches the owner of the returned rooms no more.
+async fn beside_frozen_owner() -> (impl Sized, Served, Vec<String>) {
+    let (cluster, owner, node) = two_nodes().await;
+    let gate = Gate::before(&owner.url).await;
+    cluster.set_url(owner.id(), gate.url.clone());
+    let healthy = cluster.shard_of("healthy");
+    cluster.set_owner(healthy, Some(node.id()));
+    node.room("healthy").await.publish(None, json!(1)).await;
+    gate.close();
+    let names = (0..).map(|n| format!("room{n}"));
+    let frozen = names.filter(|room| cluster.shard_of(room) != healthy).take(12).collect();
+    ((cluster, owner, gate), node, frozen)
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_reads_at_a_frozen_owner_hold_up_no_other_room_of_their_socket() {
+    let (_running, node, frozen) = beside_frozen_owner().await;
+    let mut client = node.client("/v1/ws").await;
+    let asked = Instant::now();
+    for room in &frozen {
+        client.send("page", json!({ "room": room })).await;
+        client.send("search", json!({ "q": "hello", "partial": true })).await;
+    }
+    sleep(Duration::from_millis(10)).await;
+    assert_eq!(client.publish(Some("healthy"), json!(2)).await, 2);
+    client.ok("page", json!({ "room": "healthy" })).await;
+    assert!(asked.elapsed() < Duration::from_millis(500), "{:?}", asked.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_that_queue_for_a_frozen_owner_leave_the_budget_of_replies_to_other_users() {
+    let (_running, node, frozen) = beside_frozen_owner().await;
+    // Enough for 32 pages.
+    node.rooms.reconfigure(GatewayConfig { max_unread_bytes: 16 << 20, ..config() });
+    let mut sockets = Vec::new();
+    for n in 0..40 {
+        let mut socket = node.client(&format!("/v1/ws?user=user{n}")).await;
+        socket.send("page", json!({ "room": frozen[0] })).await;
+        sockets.push(socket);
+    }
+    let path = format!("/v1/rooms/{}/messages?route=proxy", frozen[0]);
+    let request = async |n| node.rest().with("roomkeeper-user", format!("user{n}")).get(&path).await;
+    let read = async {
+        sleep(Duration::from_millis(100)).await;
+        node.client("/v1/ws?user=ann").await.ok("page", json!({ "room": "healthy" })).await;
+    };
+    tokio::select! {
+        answers = join_all((0..40).map(request)) => panic!("the requests did not wait: {:?}", answers[0]),
+        () = read => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]
