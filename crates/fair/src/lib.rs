@@ -1,6 +1,7 @@
 //! Shares a node between its users. `docs/decisions/0036-one-fair-queue.md` gives the reasons.
 //!
 //! - [`FairQueue`] decides who goes next: the key that has used least.
+//! - [`interleave()`] puts a list into that order.
 //! - [`FairSemaphore`] hands out shared permits in that order.
 //! - [`KeyedSemaphore`] gives each key its own permits.
 //! - [`Steps`] makes long work on blocking threads take turns.
@@ -11,19 +12,27 @@
 //! A [`Bucket`] measures use against a [`Rate`].
 
 mod bucket;
+mod interleave;
 mod keyed;
 mod queue;
 mod semaphore;
 mod steps;
 mod tasks;
 
+use std::time::Duration;
+
 pub use bucket::{Bucket, Buckets, CurrentRate, Rate};
+pub use interleave::interleave;
 pub use keyed::{KeyedPermit, KeyedSemaphore};
 pub use queue::{FairQueue, Lane, Ticket};
 pub use semaphore::{FairPermit, FairSemaphore};
 pub use steps::{Steps, spend};
 pub use tasks::{QueuedTask, RunQueues};
 
+/// The heavy work that runs at once while other users are active, unless a single command is larger.
+pub const STEP_UNITS: u32 = 256;
+/// How long a user counts as active after a command.
+pub const ACTIVE_FOR: Duration = Duration::from_secs(5);
 /// Bytes that cost as much to decode, replicate and store as one short message.
 const UNIT_BYTES: usize = 512;
 

@@ -30,7 +30,7 @@ const MAY_USE: &[(&str, &str)] = &[
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("outbound", "tls ring"),
     ("net", "tls platform timing"),
-    ("sandbox", "types platform"),
+    ("sandbox", "types fair platform"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("objects", "text ring"),
     ("storage", "types sabotage telemetry rows platform"),
@@ -53,7 +53,10 @@ const MAY_USE: &[(&str, &str)] = &[
         "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay timing",
     ),
     ("client-node", "types fair sabotage telemetry protocol auth room net objects identity relay owner"),
-    ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity owner outbound timing"),
+    (
+        "apps",
+        "types fair sabotage telemetry protocol auth room sandbox cluster identity owner outbound timing",
+    ),
     (
         "gateway",
         "types telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use lru::LruCache;
+use roomkeeper_fair::interleave;
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -435,9 +436,12 @@ impl Keeper {
     }
 }
 
+/// Takes one step of each user's jobs, as far as they fit.
 fn take_batch(queue: &mut VecDeque<Job>) -> Vec<Job> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    while batch.len() < BATCH_MAX
+    let most = interleave(queue, Job::user, Job::units).min(BATCH_MAX);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
+    while batch.len() < most
         && bytes < BATCH_BYTES
         && let Some(job) = queue.pop_front()
     {

@@ -30,7 +30,7 @@ use crate::typescript::TypeScript;
 /// Contexts that are kept, one an app: with [`sandbox::MEMORY_MAX`] this bounds the worker's memory. The app that was used longest
 /// ago gets a new one when it is needed.
 pub(crate) const CONTEXTS_MAX: usize = 16;
-/// An app or room that has used the processor for this long leaves the rest of its work for its next turn.
+/// An app or room that has had the worker for this long leaves the rest of its work for its next turn.
 pub const TURN_MAX: Duration = Duration::from_millis(50);
 /// Bytes of a bundle that is still loaded again for each event in development.
 const FRESH_BUNDLE_MAX: usize = 64 << 10;
@@ -73,7 +73,8 @@ pub(crate) fn serve(link: Link) -> io::Result<()> {
                 let mut turn = None;
                 for task in tasks {
                     let runs_code = matches!(task, Task::Run { .. } | Task::View(_));
-                    if runs_code && turn.get_or_insert_with(Stopwatch::start).used() > TURN_MAX {
+                    // Not CPU time: other apps also wait while this one waits for its rows.
+                    if runs_code && turn.get_or_insert_with(Stopwatch::start).elapsed() > TURN_MAX {
                         break;
                     }
                     // So that the node knows which one runs.

@@ -6,15 +6,13 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use roomkeeper_fair::{Bucket, Rate};
+use roomkeeper_fair::{ACTIVE_FOR, Bucket, Rate, STEP_UNITS};
 use roomkeeper_room::Command;
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
-use crate::shard::cost::{LIGHT_UNITS, STEP_UNITS, Size};
+use crate::shard::cost::{LIGHT_UNITS, Size};
 
-/// How long a user counts as light after a command, and the most that one stays heavy.
-pub(super) const ACTIVE_FOR: Duration = Duration::from_secs(5);
 /// A user is heavy while its bursts exceed one step a second. So a light user whose messages pile up during a delay stays light.
 const BURST_RATE: Rate = Rate::new(STEP_UNITS).expect("a step is not empty");
 /// Heavy work rests this many times as long as a run took to apply. A run takes longer when it has to wait for a core.

@@ -6,8 +6,6 @@ use roomkeeper_room::{Command, DueKind};
 
 /// An account with at most this many units waiting is light. That is 16 short messages, or 8 KiB.
 pub(super) const LIGHT_UNITS: u64 = 16;
-/// The heavy work of one entry while light users are active, unless a single command is larger.
-pub(super) const STEP_UNITS: u32 = 256;
 /// The estimate for a command that does one part of a long task.
 const PART_ITEMS: usize = 128;
 

@@ -9,13 +9,13 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use roomkeeper_fair::FairQueue;
+use roomkeeper_fair::{FairQueue, STEP_UNITS};
 use roomkeeper_room::Command;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
 use crate::shard::contention::{Contention, waiting_user};
-use crate::shard::cost::{LIGHT_UNITS, STEP_UNITS};
+use crate::shard::cost::LIGHT_UNITS;
 
 /// Who is charged for a command. An account's commands for one room keep their order.
 #[derive(Clone, PartialEq, Eq, Hash)]

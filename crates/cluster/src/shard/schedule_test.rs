@@ -1,10 +1,11 @@
 //! Traces of a shard's schedule. `eve@a:200` is Eve's command of 200 units for the room `a`.
 
+use roomkeeper_fair::ACTIVE_FOR;
 use roomkeeper_room::{AppFence, Delete, HoldRef};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition};
 
 use super::*;
-use crate::shard::contention::{ACTIVE_FOR, REST_MAX};
+use crate::shard::contention::REST_MAX;
 
 struct Job(String, Command);
 

@@ -644,11 +644,12 @@ async fn publish_is_not_overtaken_when_that_of_another_user_expires() {
         ann.send("publish", publish(room, &[add(0)])).await;
         cluster.submitted(shard, before + 1).await;
     }
-    // These wait behind the stalled rounds although they are overdue, and use up the budget.
+    // These wait behind the stalled rounds although they are overdue, and use up the budget, which takes two users.
     let path = |room: &str| format!("/v1/rooms/{room}/messages");
     let late = node.rest().with("roomkeeper-user", "ann");
     assert_eq!(late.post(&path(room), hasty(publish(room, &[add(0)]))).await.code(), "timeout");
-    for _ in 0..20 {
+    for user in ["ann", "eve"].repeat(10) {
+        let late = node.rest().with("roomkeeper-user", user);
         assert_eq!(late.post(&path(&crowded), hasty(large(&crowded))).await.code(), "timeout");
     }
 
@@ -664,4 +665,26 @@ async fn publish_is_not_overtaken_when_that_of_another_user_expires() {
     }
     let mut reader = node.client("/v1/ws").await;
     assert_eq!(answer(&mut reader, room, add(1)).await, 1, "the second publish was stored without the first");
+}
+
+#[tokio::test(start_paused = true)]
+async fn event_passes_another_users_backlog_in_its_room() {
+    let (cluster, node, mut ann) = with_sum().await;
+    answer(&mut ann, "sum:a", add(0)).await;
+    let shard = cluster.shard_of("sum:a");
+    cluster.set_log(shard, Log::Stalls);
+    let mut eve = node.client("/v1/ws?user=eve").await;
+    for _ in 0..20 {
+        eve.send("publish", publish("sum:a", &vec![add(1); 100])).await;
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    ann.send("publish", publish("sum:a", &[add(0)])).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.set_log(shard, Log::Works);
+    // The step in progress, and one batch of the next.
+    let ahead = ann.reply().await["ok"]["answers"][0].as_u64().unwrap();
+    assert!(ahead <= 400, "{ahead}");
+    for batch in 1..=20 {
+        assert_eq!(eve.reply().await["ok"]["answers"][99], batch * 100);
+    }
 }

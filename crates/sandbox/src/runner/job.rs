@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_types::{AppName, RoomName};
+use roomkeeper_types::{AppName, RoomName, UserId};
 use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -69,6 +69,24 @@ impl Job {
             Self::View { view, .. } => Some(&view.room),
             Self::Load { .. } => None,
         }
+    }
+
+    /// The user in whose turn it runs. A run of several senders counts for the first.
+    pub(super) fn user(&self) -> Option<&UserId> {
+        match self {
+            Self::Run { run, .. } => run.publishes.first().map(|publish| &publish.from),
+            Self::View { view, .. } => Some(&view.from),
+            Self::Load { .. } => None,
+        }
+    }
+
+    /// Its cost in the fair order. Handlers take the worker's time, so bytes do not count.
+    pub(super) fn units(&self) -> u32 {
+        let events = match self {
+            Self::Run { run, .. } => run.publishes.iter().map(|publish| publish.events.len()).sum(),
+            Self::View { .. } | Self::Load { .. } => 1,
+        };
+        roomkeeper_fair::cost(events, 0)
     }
 
     /// How many events the publish has that runs now.

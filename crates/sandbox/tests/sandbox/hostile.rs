@@ -368,6 +368,22 @@ async fn app_with_many_slow_rooms_holds_up_another_app_for_one_turn() {
     }
 }
 
+#[tokio::test]
+async fn user_with_many_rooms_holds_up_another_user_of_the_app_for_one_room() {
+    let mut world = World::new(Program::Thread);
+    world.load("good", 1, &app("")).await.unwrap();
+    let runner = world.runner.clone();
+    let mut runs = FuturesUnordered::new();
+    for (n, user) in ["eve"; 40].into_iter().chain(["ann"]).enumerate() {
+        let room = format!("good:{n}");
+        let publish = world.publishes(user, Via::Client, &[json!({ "type": "good" })]);
+        let run = runner.run(world.run_of(&room, vec![publish]), world.room(&room));
+        runs.push(async move { run.await.map(|_| user).unwrap() });
+    }
+    assert_eq!(runs.by_ref().take(3).collect::<Vec<_>>().await, ["eve", "ann", "eve"]);
+    assert_eq!(runs.count().await, 38);
+}
+
 /// Anybody may begin a session, and so have any number of rooms.
 #[tokio::test]
 async fn rooms_whose_events_loop_lock_no_other_room_of_their_app_out() {

@@ -1,4 +1,4 @@
-//! The publishes to one room with an app, which wait in order for their [`round`].
+//! The publishes to one room with an app, which wait for their [`round`]. Their senders take turns.
 //!
 //! A publish that has not run by its deadline does not run any more. Neither does anything else that the same user has sent by then, so
 //! that nothing overtakes a publish that is sent again.
@@ -12,18 +12,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use roomkeeper_fair::{ACTIVE_FOR, cost, interleave};
 use roomkeeper_owner::host::{Completion, Owned, SubmitError};
 use roomkeeper_room::{Outcome, Publish, Refusal};
-use roomkeeper_types::{AppName, LifeId, MessageId, RoomName, UserId};
+use roomkeeper_types::{AppName, LifeId, MessageId, ReservedName, RoomName, UserId, Via};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use super::Executor;
-use super::budget::{Budget, Reserved};
+use super::budget::{Budget, Reserved, WAITING_MAX};
 use round::Found;
 
-/// Publishes that wait for one room's app. Beyond that publishers wait.
-const WAITING_MAX: usize = 1_024;
 /// How long a room without publishes keeps its queue.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
@@ -44,7 +43,23 @@ struct Job {
     deadline: Instant,
     /// The room was found to know one of its ids.
     is_known: bool,
-    _bytes: Reserved,
+    _reserved: Reserved,
+}
+
+impl Job {
+    /// `None` for timers and the node's own events, which keep their place: an erasure must follow its user's events.
+    fn independent_sender(&self) -> Option<&UserId> {
+        let Publish { from, via, .. } = &self.publish;
+        match via {
+            Via::Client => Some(from),
+            Via::Room => (!ReservedName::includes(from.as_str())).then_some(from),
+            Via::Timer => None,
+        }
+    }
+
+    fn units(&self) -> u32 {
+        cost(self.publish.messages.len(), bytes_of(&self.publish))
+    }
 }
 
 impl QueueHandle {
@@ -58,8 +73,8 @@ impl QueueHandle {
         done: Completion,
     ) {
         let failures = self.failures.load(Ordering::Acquire);
-        let bytes = budget.reserve(app, bytes_of(&publish)).await;
-        let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _bytes: bytes });
+        let reserved = budget.reserve(app, &publish.room, &publish.from, bytes_of(&publish)).await;
+        let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _reserved: reserved });
         if let Err(mpsc::error::SendError(job)) = self.jobs.send(job).await {
             // Not on the caller's stack.
             tokio::spawn(async move { job.done.complete(Err(SubmitError::NotProposed)) });
@@ -84,6 +99,8 @@ pub(super) fn open(apps: Arc<Executor>, owned: Owned, room: RoomName) -> QueueHa
         failures,
         lost,
         waiting: VecDeque::new(),
+        last_sender: None,
+        shared_until: Instant::now(),
         refusals: VecDeque::new(),
         left: None,
         app: None,
@@ -102,8 +119,11 @@ struct Queue {
     jobs: mpsc::Receiver<Box<Job>>,
     failures: Arc<AtomicU64>,
     lost: BoxFuture<'static, ()>,
-    /// In order.
+    /// Each sender's publishes are in order.
     waiting: VecDeque<Box<Job>>,
+    last_sender: Option<UserId>,
+    /// Until then, several senders count as active.
+    shared_until: Instant,
     /// The last refusals by the app, each with the publish's ids: one of its messages alone may be fine.
     refusals: VecDeque<(Vec<MessageId>, Refusal)>,
     /// The room as the last round left it. `None`: the round did not go as expected.
@@ -156,10 +176,26 @@ impl Queue {
 
     fn take(&mut self, job: Box<Job>) {
         if job.failures == self.failures.load(Ordering::Acquire) && !job.done.is_behind_failure() {
+            self.note_sender(&job);
             self.waiting.push_back(job);
         } else {
             job.done.complete(Err(SubmitError::NotProposed));
         }
+    }
+
+    fn note_sender(&mut self, job: &Job) {
+        if let Some(sender) = job.independent_sender()
+            && self.last_sender.replace(sender.clone()).is_some_and(|last| last != *sender)
+        {
+            self.shared_until = Instant::now() + ACTIVE_FOR;
+        }
+    }
+
+    /// Puts the waiting publishes into their fair order, and returns how many the round may take. A round cannot be interrupted, so it
+    /// takes one step of each sender while several are active.
+    fn take_turns(&mut self) -> usize {
+        let in_step = interleave(&mut self.waiting, |job| job.independent_sender(), |job| job.units());
+        if Instant::now() < self.shared_until { in_step.min(WAITING_MAX) } else { WAITING_MAX }
     }
 
     /// Refuses copies of refused publishes in the same way, because their sender may have seen the refusal.

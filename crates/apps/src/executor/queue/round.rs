@@ -27,7 +27,7 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::screen::{Facts, Query, Screened, target_of};
-use super::{Job, Queue, WAITING_MAX, bytes_of};
+use super::{Job, Queue, bytes_of};
 use crate::executor::READ_MAX;
 use crate::executor::rows::RoomRows;
 use crate::metrics::EventOutcome;
@@ -112,6 +112,7 @@ impl Queue {
         if self.waiting.is_empty() {
             return Ok(());
         }
+        let allowed = self.take_turns();
         let mut found = match self.left.take() {
             Some(left) => left,
             None => self.look().await?,
@@ -137,7 +138,7 @@ impl Queue {
         }
 
         // A room that has no app yet also takes publishes past it.
-        let most = if self.is_certain && ran_last.is_some() { WAITING_MAX } else { 1 };
+        let most = if self.is_certain && ran_last.is_some() { allowed } else { 1 };
         let now = self.owned.now();
         let verdicts = self.judge(&app, &found, now, self.count(most)).await?;
         if verdicts.is_empty() {
