@@ -668,16 +668,28 @@ async fn publish_is_not_overtaken_when_that_of_another_user_expires() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn event_passes_another_users_backlog_in_its_room() {
-    let (cluster, node, mut ann) = with_sum().await;
-    answer(&mut ann, "sum:a", add(0)).await;
+async fn event_and_timer_pass_another_users_backlog_in_their_room() {
+    let (cluster, node) = one_node().await;
+    let source = "
+        import { app, tell, value } from 'roomkeeper:app';
+        const sum = value<number>('sum');
+        export default app({
+          on: {
+            start(_, { room }) { tell(room, { type: 'tick' }, 500); },
+            add({ n }) { sum.set((sum.get() ?? 0) + n); return sum.get(); },
+          },
+          told: { tick() {} },
+        });";
+    cluster.deploy("sum", source);
+    let mut ann = node.client("/v1/ws").await;
+    ann.ok("publish", publish("sum:a", &[json!({ "type": "start" })])).await;
     let shard = cluster.shard_of("sum:a");
     cluster.set_log(shard, Log::Stalls);
     let mut eve = node.client("/v1/ws?user=eve").await;
     for _ in 0..20 {
         eve.send("publish", publish("sum:a", &vec![add(1); 100])).await;
     }
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
     ann.send("publish", publish("sum:a", &[add(0)])).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     cluster.set_log(shard, Log::Works);

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use roomkeeper_fair::{ACTIVE_FOR, cost, interleave};
 use roomkeeper_owner::host::{Completion, Owned, SubmitError};
 use roomkeeper_room::{Outcome, Publish, Refusal};
-use roomkeeper_types::{AppName, LifeId, MessageId, ReservedName, RoomName, UserId, Via};
+use roomkeeper_types::{AppName, LifeId, MessageId, ReservedName, RoomName, UserId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -47,14 +47,9 @@ struct Job {
 }
 
 impl Job {
-    /// `None` for timers and the node's own events, which keep their place: an erasure must follow its user's events.
+    /// `None` for an erasure, which keeps its place because it must follow its user's events.
     fn independent_sender(&self) -> Option<&UserId> {
-        let Publish { from, via, .. } = &self.publish;
-        match via {
-            Via::Client => Some(from),
-            Via::Room => (!ReservedName::includes(from.as_str())).then_some(from),
-            Via::Timer => None,
-        }
+        Some(&self.publish.from).filter(|from| from.as_str() != ReservedName::Erasure.as_str())
     }
 
     fn units(&self) -> u32 {
