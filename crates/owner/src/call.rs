@@ -7,7 +7,7 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
-use roomkeeper_types::{NodeId, RoomName, ShardId, UserId};
+use roomkeeper_types::{RoomName, ShardId, UserId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::GatewayConfig;
@@ -232,17 +232,13 @@ impl Rooms {
     /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request
     /// fails by itself.
     pub async fn read_queue(&self, room: &RoomName, deadline: Deadline) -> Option<Arc<Queue>> {
-        Some(self.admission.reads(self.await_owner(room, deadline).await?))
-    }
-
-    /// The node that owns a room. `None`: no owner was elected in time.
-    pub async fn await_owner(&self, room: &RoomName, deadline: Deadline) -> Option<NodeId> {
         let shard = self.router.find(room).await.shard;
-        match self.host.wait_route(shard, None, deadline.owner).await {
-            Route::Owned(_) => Some(self.host.identity().node),
-            Route::Elsewhere(owner) => Some(owner.node),
-            Route::Electing(_) => None,
-        }
+        let owner = match self.host.wait_route(shard, None, deadline.owner).await {
+            Route::Owned(_) => self.host.identity().node,
+            Route::Elsewhere(owner) => owner.node,
+            Route::Electing(_) => return None,
+        };
+        Some(self.admission.reads(owner))
     }
 
     /// Admits a read that has a connection to itself.

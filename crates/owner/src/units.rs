@@ -1,5 +1,7 @@
 //! The measure of the commands that a connection or a channel has in flight.
 
+use roomkeeper_protocol::ReplySize;
+
 use crate::limits::REPLY_BYTES;
 
 /// Most units in flight: 1,024 small commands, or 4 MiB.
@@ -9,9 +11,10 @@ pub const UNIT_BYTES: usize = 4 << 10;
 /// Additional units of a command whose reply may be long.
 pub const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
 
-/// The units that a command takes. `extra` are those of its reply, or of the commands that it stands for.
+/// The units that a command takes, without those for the value of a watch. `parts` are the units of the commands that it stands for.
 #[must_use]
-pub fn units(command_bytes: usize, extra: u32) -> u32 {
+pub fn units(command_bytes: usize, reply: ReplySize, parts: u32) -> u32 {
     let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
-    (1 + extra + bytes).min(UNITS_MAX)
+    let units = 1 + parts + bytes + if reply == ReplySize::Page { READ_UNITS } else { 0 };
+    units.min(UNITS_MAX)
 }

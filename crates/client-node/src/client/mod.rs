@@ -27,24 +27,27 @@ use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
 use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_owner::metrics::{Asked, Limit};
 use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_owner::units::{UNIT_BYTES, UNITS_MAX};
+use roomkeeper_owner::units::{READ_UNITS, UNIT_BYTES, UNITS_MAX};
 use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
     CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
-    Reply, Seen,
+    Reply, ReplySize, Seen,
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::limits::{PublishAllowance, ReadShare};
+use crate::limits::{PageUnits, PublishAllowance};
 use crate::node::ClientNode;
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use responder::Responder;
 pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};
+
+/// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
+const QUEUED_JOINS_MAX: usize = 32;
 
 /// Longest time between two checks whether a token has expired.
 const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
@@ -78,8 +81,10 @@ pub(crate) enum Outgoing {
 pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
-    /// Units of its [`ReadShare`], for a page or a view's first value.
-    reply_units: Option<OwnedSemaphorePermit>,
+    /// More of them, until a page is made.
+    page_units: Option<PageUnits>,
+    /// A watch's units for its first value.
+    value_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
     backlog: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
@@ -89,9 +94,13 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// The same for a command whose reply may be long.
-    pub(crate) fn with_long_reply(self) -> Self {
-        Self { is_long: true, ..self }
+    /// The same for a command with such a reply.
+    pub(crate) fn with_reply(mut self, reply: ReplySize) -> Self {
+        self.is_long = reply != ReplySize::Short;
+        if reply == ReplySize::Page {
+            self.page_units = self.units.as_mut().map(PageUnits::split_from);
+        }
+        self
     }
 
     /// Hands one unit to a part of the command.
@@ -110,14 +119,37 @@ impl Claim {
         if !self.is_long {
             return;
         }
+        if let Some((page_units, units)) = self.page_units.take().zip(self.units.as_mut()) {
+            page_units.merge_into(units);
+        }
         let bytes = reply.as_ref().map_or(0, reply_size);
         if let Some(charge) = &mut self.charge {
             charge.settle(bytes);
         }
-        for units in [&mut self.units, &mut self.reply_units].into_iter().flatten() {
+        for units in [&mut self.units, &mut self.value_units].into_iter().flatten() {
             let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
             drop(units.split(surplus));
         }
+    }
+}
+
+/// One connection's share of the queues.
+pub(crate) struct ReadShare {
+    pub(crate) joins: Semaphore,
+    /// Units for the first values of views, which may be long. Unlike for the connection's own units, only the watch waits for these.
+    values: Arc<Semaphore>,
+}
+
+impl Default for ReadShare {
+    fn default() -> Self {
+        Self { joins: Semaphore::new(QUEUED_JOINS_MAX), values: Semaphore::new(UNITS_MAX as usize).into() }
+    }
+}
+
+impl ReadShare {
+    pub(crate) async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
+        // It is never closed.
+        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
     }
 }
 
@@ -288,7 +320,7 @@ impl Client {
     }
 
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
-    /// short replies that it does not read, to 1,024 small commands or 4 MiB.
+    /// replies that it does not read, to 1,024 small commands or 4 MiB. [Overdue pages](PageUnits) count less.
     /// A publish also waits for a place in the node's backlog. Cancel-safe.
     pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
         // It is never closed.

@@ -119,9 +119,9 @@ impl Responder {
         self.served_by = owner;
     }
 
-    /// Holds the units for a long reply until that is written.
-    pub(crate) fn hold_reply_units(&mut self, units: Option<OwnedSemaphorePermit>) {
-        self.claim.reply_units = units;
+    /// Holds the units for the first value of a view until the reply is written.
+    pub(crate) fn reserve_value(&mut self, units: Option<OwnedSemaphorePermit>) {
+        self.claim.value_units = units;
     }
 
     /// Ends a page's wait, and charges the client for the longest page until the reply is made.

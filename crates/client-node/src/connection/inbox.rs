@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use roomkeeper_owner::units::{READ_UNITS, units};
+use roomkeeper_owner::units::units;
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
 use crate::client::{Claim, Client, Responder};
-use crate::limits::{QUEUED_PAGE_UNITS, Step};
+use crate::limits::Step;
 
 /// The requests that a transport has decoded.
 pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
@@ -41,13 +41,8 @@ impl<'c> Inbox<'c> {
             if let Some(Received { request, bytes, .. }) = &self.parked {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
-                let extra = match reply {
-                    // A bound client has no other room that its pages could hold up.
-                    ReplySize::Page if self.client.is_bound => READ_UNITS,
-                    ReplySize::Page => QUEUED_PAGE_UNITS,
-                    ReplySize::Short | ReplySize::Varying => command.map_or(0, summaries::units),
-                };
-                let claim = self.client.admit(command.map(Command::kind), units(*bytes, extra)).await;
+                let parts = command.map_or(0, summaries::units);
+                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply, parts)).await;
                 if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
                     return Ok(admitted);
                 }
@@ -72,10 +67,7 @@ impl<'c> Inbox<'c> {
     fn limit(&self, received: Received, reply: ReplySize, claim: Claim) -> Option<(Command, Responder)> {
         let now = Instant::now();
         let client = self.client;
-        let responder = |id, kind| {
-            let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply() };
-            Responder::new(id, (kind, now), client.clone(), claim)
-        };
+        let responder = |id, kind| Responder::new(id, (kind, now), client.clone(), claim.with_reply(reply));
         let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
         match (received.request, within_rates) {
             (Ok(Request { id, command }), Ok(())) => {

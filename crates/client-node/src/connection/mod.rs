@@ -19,9 +19,7 @@ use std::sync::Arc;
 
 use futures::Stream;
 use futures::future::BoxFuture;
-use roomkeeper_auth::Identity;
 use roomkeeper_identity::Principal;
-use roomkeeper_owner::Rooms;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
 use roomkeeper_types::{RoomName, Token};
@@ -171,7 +169,7 @@ async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut
 }
 
 async fn run_bound(
-    client: &Arc<Client>,
+    client: &Client,
     pipeline: &mut Pipeline,
     command: Command,
     mut responder: Responder,
@@ -266,39 +264,32 @@ async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_chan
     responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
 }
 
-fn search(client: &Arc<Client>, query: Box<roomkeeper_protocol::Search>, responder: Responder) {
-    read_across(client, responder, |rooms, reader| async move {
-        rooms.search(&reader, &query).await.map(Reply::Search)
-    });
+fn search(client: &Client, query: Box<roomkeeper_protocol::Search>, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let reader = client.identity();
+    read_across(client, responder, async move { rooms.search(&reader, &query).await.map(Reply::Search) });
 }
 
-fn count_badges(client: &Arc<Client>, query: roomkeeper_protocol::Unread, responder: Responder) {
-    read_across(client, responder, |rooms, asker| async move {
-        rooms.badges(&asker, &query).await.map(Reply::Unread)
-    });
+fn count_badges(client: &Client, query: roomkeeper_protocol::Unread, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let reader = client.identity();
+    read_across(client, responder, async move { rooms.badges(&reader, &query).await.map(Reply::Unread) });
 }
 
-fn list(client: &Arc<Client>, query: roomkeeper_protocol::Rooms, responder: Responder) {
-    read_across(client, responder, |rooms, reader| async move {
-        rooms.list(&reader, &query).await.map(Reply::Rooms)
-    });
+fn list(client: &Client, query: roomkeeper_protocol::Rooms, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let reader = client.identity();
+    read_across(client, responder, async move { rooms.list(&reader, &query).await.map(Reply::Rooms) });
 }
 
 /// Reads across rooms in a task, because that asks many shards and must not hold up other commands.
-fn read_across<F: Future<Output = Result<Reply, Error>> + Send>(
-    client: &Arc<Client>,
+fn read_across(
+    client: &Client,
     mut responder: Responder,
-    read: impl FnOnce(Arc<Rooms>, Identity) -> F + Send + 'static,
+    read: impl Future<Output = Result<Reply, Error>> + Send + 'static,
 ) {
-    let rooms = &client.rooms;
-    let client = client.clone();
-    let reader = client.identity();
-    rooms.spawn_for_client(async move {
-        responder.hold_reply_units(Some(client.reads.reserve_page(None).await));
-        let reply = match responder.begin_page() {
-            Ok(()) => read(client.rooms.clone(), reader).await,
-            Err(error) => Err(error),
-        };
-        responder.answer(reply);
-    });
+    if let Err(error) = responder.begin_page() {
+        return responder.answer(Err(error));
+    }
+    client.rooms.spawn_for_client(async move { responder.answer(read.await) });
 }

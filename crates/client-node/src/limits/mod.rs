@@ -2,10 +2,10 @@
 
 mod backlog;
 mod checked;
-mod reads;
+mod page_units;
 mod turns;
 
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};
-pub(crate) use reads::{QUEUED_PAGE_UNITS, ReadShare};
+pub(crate) use page_units::PageUnits;
 pub(crate) use turns::{SocketTurns, Step};

@@ -61,11 +61,10 @@ impl Pipeline {
     ) -> Result<(), Error> {
         let (client, urgent) = (&*self.client, &*self.urgent);
         // A client that is leaving must not wait for the next owner.
-        let owner = match self.machine.leaving().is_some() {
+        let queue = match self.machine.leaving().is_some() {
             true => None,
-            false => client.rooms.await_owner(&self.room, *deadline).await,
+            false => client.rooms.read_queue(&self.room, *deadline).await,
         };
-        let queue = owner.map(|owner| client.rooms.admission().reads(owner));
         let reply = command.properties().reply;
         let priority = match command {
             _ if client.is_bound || reply == ReplySize::Page => Priority::High,
@@ -73,13 +72,14 @@ impl Pipeline {
             _ => Priority::Normal,
         };
         let entering = async {
-            let (units, _queued) = match reply {
+            let (value, _queued) = match reply {
                 ReplySize::Short => (None, client.reads.joins.acquire().await.ok()),
-                ReplySize::Varying => (Some(client.reads.reserve_value(owner).await), None),
-                ReplySize::Page => (Some(client.reads.reserve_page(owner).await), None),
+                ReplySize::Varying => (client.reads.reserve_value().await, None),
+                // The connection's own units bound these.
+                ReplySize::Page => (None, None),
             };
             (
-                units,
+                value,
                 OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority, Some(client.user()))))
                     .await,
             )
@@ -95,7 +95,7 @@ impl Pipeline {
             entered = deadline.queue(entering) => entered,
             () = holds_up => None,
         };
-        let Some((units, slot)) = entered else {
+        let Some((value, slot)) = entered else {
             return Err(queue.map_or_else(errors::timed_out, |queue| queue.refuse().into()));
         };
         // Otherwise clients that gave up and reconnected would keep the queue full.
@@ -103,7 +103,7 @@ impl Pipeline {
             return Err(errors::timed_out());
         }
         responder.slot = slot;
-        responder.hold_reply_units(units);
+        responder.reserve_value(value);
         // Only now, or the pages that queue for a frozen owner would use up the node's budget.
         if reply == ReplySize::Page {
             responder.begin_page()?;

@@ -111,7 +111,7 @@ async fn beside_frozen_owner() -> (impl Sized, Served, Vec<String>) {
     node.room("healthy").await.publish(None, json!(1)).await;
     gate.close();
     let names = (0..).map(|n| format!("room{n}"));
-    let frozen = names.filter(|room| cluster.shard_of(room) != healthy).take(12).collect();
+    let frozen = names.filter(|room| cluster.shard_of(room) != healthy).take(6).collect();
     ((cluster, owner, gate), node, frozen)
 }
 

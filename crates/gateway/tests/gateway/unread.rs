@@ -90,6 +90,23 @@ async fn replies_that_one_user_does_not_read_are_refused_to_that_user_alone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn pipelined_pages_of_a_slow_reader_wait_and_are_not_refused() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    fill(&node).await;
+    let url = format!("{}/v1/ws", node.url.replacen("http", "ws", 1));
+    let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(&node).await).await.unwrap();
+    for id in 1..=12 {
+        let history = json!({ "id": id, "history": { "room": "a", "from": "beginning" } });
+        socket.send(history.to_string().into()).await.unwrap();
+    }
+    let publish = json!({ "id": 13, "publish": { "room": "a", "messages": [{ "id": uuid(), "data": 1 }] } });
+    socket.send(publish.to_string().into()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(node.rest().get("/v1/rooms/a").await.body["next"], 16, "the socket was still read");
+    assert_eq!(node.scrape().value("limited_total{limit=\"concurrent_reads\"}"), 0.0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn unread_histories_of_centrifuge_count_too() {
     let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 16 << 20).await;
     fill(&node).await;

@@ -34,7 +34,7 @@ use crate::app_runtime::{FirstValue, NextValue, ViewId, WatchGuard};
 use crate::fanout::{Ready, SharedPush};
 use crate::handle::Respond;
 use crate::rooms::Rooms;
-use crate::units::{READ_UNITS, UNITS_MAX, units};
+use crate::units::{UNITS_MAX, units};
 use crate::watches::Watches;
 use output::{Outgoing, Output};
 use replier::Replier;
@@ -136,8 +136,7 @@ impl Channel {
             let request = Codec::Proto.decode_request(&Frame::Binary(frame), &self.rooms.limits(true));
             let reply =
                 request.as_ref().map_or(ReplySize::Short, |request| request.command.properties().reply);
-            let reply_units = if reply == ReplySize::Page { READ_UNITS } else { 0 };
-            let units = self.units.clone().acquire_many_owned(units(bytes, reply_units)).await;
+            let units = self.units.clone().acquire_many_owned(units(bytes, reply, 0)).await;
             let units = units.expect("the semaphore is never closed");
             match request {
                 Ok(Request { id, command }) => {
