@@ -12,7 +12,7 @@ import { TransportSelector } from "./transport/selector.js";
 import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
 import type { ClientOptions, ConnectionSnapshot, LogEntry } from "./types.js";
 import { PROBE_MS, SilenceLimit, Watchdog } from "./watchdog.js";
-import { ServerError } from "./wire.js";
+import { NO_LIFE, ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
 /** What every `hello` says about this client. */
@@ -310,7 +310,9 @@ export class Connection {
         resolve(ok);
       };
       const fail = (error: RoomkeeperError) => {
-        if (error instanceof ServerError) this.log({ level: "debug", message: `${command} failed`, room: (fields as Partial<Target>).room, error });
+        const { room, life } = fields as Partial<Target>;
+        const isExpected = life === NO_LIFE && error.code === "recreated";
+        if (error instanceof ServerError && !isExpected) this.log({ level: "debug", message: `${command} failed`, room, error });
         reject(error);
       };
       link.waiting.set(id, { size: text.length, resolve: settle, reject: fail });

@@ -5,10 +5,7 @@ import { RoomkeeperError } from "./errors.js";
 import { continuationOf, currentOf } from "./lineage.js";
 import type { Entry } from "./types.js";
 import type { Vault } from "./vault.js";
-import type { Life } from "./wire.js";
-
-/** No room has this life. */
-const NO_LIFE = "0-0-0";
+import { type Life, NO_LIFE } from "./wire.js";
 
 export class KnownRooms {
   /** By the key of each room's {@link Meta}. */

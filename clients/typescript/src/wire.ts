@@ -319,6 +319,9 @@ export class ServerError extends RoomkeeperError {
   }
 }
 
+/** No room has this life. A command names it to find out whether its room exists, without creating that room. */
+export const NO_LIFE = "0-0-0";
+
 /** Whether the room, or the life that the command named, does not exist. */
 export function isGone(error: RoomkeeperError | undefined): boolean {
   return error?.code === "not_found" || error?.code === "recreated";

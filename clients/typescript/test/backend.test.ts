@@ -183,6 +183,21 @@ it("the log hook gets connections and failures, in place of the console", async 
   expect(complaints).not.toHaveBeenCalled();
 });
 
+it("the log does not call a room recreated when the client only asks whether it exists", async () => {
+  const entries: LogEntry[] = [];
+  const room = connect({ log: (entry) => entries.push(entry) }).room("a");
+  room.send("online");
+  await pass();
+  server.closeSockets(1006, "");
+  await vi.advanceTimersByTimeAsync(0);
+  const commands: string[] = [];
+  server.intercept = (command) => void commands.push(command);
+  room.send("offline");
+  await pass();
+  expect(commands).toEqual(expect.arrayContaining(["life", "publish"]));
+  expect(entries.filter(({ level }) => level === "debug")).toEqual([]);
+});
+
 it("a delay of weeks is not taken for none", async () => {
   const WEEKS_MS = 30 * 86_400_000;
   const { client, room } = await page();
