@@ -301,9 +301,9 @@ settings! {
         credentials: roomkeeper_backup::Credentials,
     }
 
-    /// The requests of webhooks and calls.
+    /// The requests of webhooks, calls and checks.
     Outbound {
-        /// URL of an HTTP proxy for webhooks and calls, with a user and password if it needs them; unset: they connect directly.
+        /// URL of an HTTP proxy for webhooks, calls and checks, with a user and password if it needs them; unset: they connect directly.
         proxy: Option<String>,
         /// Domains, addresses and networks that are reached without the proxy.
         no_proxy: Vec<String>,

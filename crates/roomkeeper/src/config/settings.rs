@@ -236,7 +236,11 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         Kind::Number,
         "Maximum number of new app sessions per hour on this node; 0: no limit.",
     ),
-    ("removed_app_grace", Kind::Text, "How long a removed app can be restored before its sessions end."),
+    (
+        "removed_app_grace",
+        Kind::Text,
+        "How long a removed app can be restored before its sessions end, and how long a `tell` or a call's result is retried.",
+    ),
     (
         "audit_retain",
         Kind::Text,

@@ -54,7 +54,7 @@ impl Cluster {
         };
         let data_dir = &config.data_dir;
         if !has_format_5(data_dir).with_context(|| format!("cannot read {}", data_dir.display()))? {
-            return only_here("it has never run, or `roomkeeper upgrade finish` is pending".to_owned());
+            return only_here("it has never run, or has not yet been upgraded to format 5".to_owned());
         }
         let connect = match profile::connect(folder, config) {
             Ok(connect) => connect,
