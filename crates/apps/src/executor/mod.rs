@@ -13,6 +13,7 @@ mod placement;
 mod queue;
 mod removal;
 mod rows;
+mod stale_views;
 mod views;
 
 use std::collections::{BTreeMap, HashMap};

@@ -1,8 +1,9 @@
 //! Watched views of rooms with an app.
 //!
 //! Each room with watchers has one task here. It computes a view from this node's applied rows for each new watcher, and again when a
-//! row that the view has read changes. It gives the worker as many views as fit into one turn, and changes collect meanwhile. A view that
-//! does not read the user runs once for all watchers. A value is pushed if it has changed and this node still owns the room.
+//! row that the view has read changes. A round runs views for one turn of the worker, [in a fair order](super::stale_views), and changes
+//! collect meanwhile. A view that does not read the user runs once for all watchers.
+//! A value is pushed if it has changed and this node still owns the room.
 //!
 //! In a granted room, each round first checks its watchers' current tokens, and their grants in the rows that the views will read. So no value shows a change that
 //! followed its watcher's revocation.
@@ -15,6 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
+use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_owner::errors;
 use roomkeeper_owner::host::{Owned, Tenure, View};
 use roomkeeper_owner::{
@@ -24,17 +26,18 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_types::{Action, AppName, AppVersion, RoomName, UserId};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::access::Subscribers;
 use super::rows::RoomRows;
+use super::stale_views::{StaleView, StaleWatch, in_turns};
 use super::{Executor, READ_MAX};
 
 /// Shortest pause between two rounds of one room's views.
 const PAUSE: Duration = Duration::from_millis(10);
-/// The pause after a round is at least this multiple of its views' CPU time, because events have priority in the worker. The time to push
+/// The microseconds of CPU time that one room's views may take in a second, because events have priority in the worker. The time to push
 /// values to watchers does not count.
-const PAUSE_PART: u32 = 3;
+const CPU_RATE: Rate = Rate::new(250_000).expect("views may run");
 /// Most views of one room that wait for the worker at a time.
 const AT_ONCE_MAX: usize = 64;
 /// Pause before another attempt when the ownership is in doubt, or rows cannot be read.
@@ -72,10 +75,26 @@ pub(super) type AllViews = Mutex<HashMap<(Tenure, RoomName), Arc<RoomViews>>>;
 struct Viewers {
     all: BTreeMap<u64, Entry>,
     next: u64,
+    /// Counts the results of views.
+    results: u64,
+    /// The number of each user's last result.
+    last_results: HashMap<UserId, u64>,
+}
+
+impl Viewers {
+    /// Numbers a new result. Forgets the users once most of them have left.
+    fn count_result(&mut self) -> u64 {
+        if self.last_results.len() > 2 * self.all.len() {
+            self.last_results = HashMap::new();
+        }
+        self.results += 1;
+        self.results
+    }
 }
 
 struct Entry {
     view: Arc<ViewId>,
+    user: UserId,
     reader: CurrentReader,
     /// Until it has the first value.
     first: Option<FirstValue>,
@@ -84,12 +103,8 @@ struct Entry {
     seen: Option<Arc<Fingerprint>>,
     /// Whether the view has to run for it.
     is_stale: bool,
-}
-
-/// A view that has to run, and for whom: the ids of the viewers, by reader.
-struct Stale {
-    view: Arc<ViewId>,
-    viewers: BTreeMap<Reader, Vec<u64>>,
+    /// The number of its last result.
+    last_result: u64,
 }
 
 /// What a run of a view led to, as far as it is remembered.
@@ -143,6 +158,7 @@ impl Executor {
         viewer: Viewer,
         most: usize,
     ) -> Option<Watching> {
+        let user = (viewer.reader)().user;
         let mut all = self.views.lock();
         let views = all.entry((owned.tenure(), view.room.clone())).or_insert_with(|| {
             let (room, rows) = (view.room.clone(), self.hub.watch_rows(&view.room));
@@ -163,7 +179,16 @@ impl Executor {
         let id = viewers.next;
         viewers.next += 1;
         let Viewer { reader, first, show } = viewer;
-        let entry = Entry { view, reader, first: Some(first), show, seen: None, is_stale: true };
+        let entry = Entry {
+            view,
+            user,
+            reader,
+            first: Some(first),
+            show,
+            seen: None,
+            is_stale: true,
+            last_result: 0,
+        };
         viewers.all.insert(id, entry);
         drop(viewers);
         views.rows.wake();
@@ -254,9 +279,10 @@ impl RoomViews {
     async fn run(self: Arc<Self>, apps: Arc<Executor>) {
         let (mut lost, mut loaded) = (self.owned.lost(), apps.loaded.subscribe());
         let mut subscribers = Subscribers::default();
+        let mut cpu_time = Bucket::default();
         loop {
             let round = async {
-                let is_done = self.round(&apps, &mut subscribers).await;
+                let is_done = self.round(&apps, &mut subscribers, &mut cpu_time).await;
                 if is_done {
                     tokio::select! {
                         () = self.rows.changed() => {}
@@ -282,90 +308,100 @@ impl RoomViews {
         }
     }
 
-    /// Runs the views that have to, and pauses. Returns whether all watchers are up to date.
-    async fn round(&self, apps: &Executor, subscribers: &mut Subscribers) -> bool {
-        let (mut stale, is_again) = self.take_stale();
-        if stale.is_empty() {
+    /// Runs stale views for one turn, and pauses. Returns whether all watchers are up to date.
+    async fn round(&self, apps: &Executor, subscribers: &mut Subscribers, cpu_time: &mut Bucket) -> bool {
+        let (mut watches, is_again) = self.take_stale();
+        if watches.is_empty() {
             return true;
         }
-        let (mut ran, mut is_done, mut at_once) = (Duration::ZERO, true, 1);
+        let mut is_shown = true;
         let mut snapshot = apps.snapshot(&self.owned, &self.room).await;
         if let Ok(Snapshot { rows, room, .. }) = &snapshot {
-            let readers = stale.iter().flat_map(|stale| stale.viewers.keys()).collect();
+            let readers = watches.iter().map(|watch| &watch.reader).collect();
             match subscribers.find_denied(apps, rows, room, readers).await {
-                Ok(denied) => is_done &= self.deny(apps, &mut stale, &denied),
+                Ok(denied) => is_shown &= self.deny(apps, &mut watches, &denied),
                 Err(error) => snapshot = Err(error),
             }
         }
-        let run = async |stale: Stale| {
-            let reader = stale.viewers.keys().next().expect("a stale view has a viewer");
+        let run = async |stale: StaleView| {
             let computed = match &snapshot {
-                Ok(snapshot) => apps.run_view(snapshot, &stale.view, &reader.user).await,
+                Ok(snapshot) => apps.run_view(snapshot, stale.view(), stale.user()).await,
                 Err(error) => Computed::unavailable(error.clone()),
             };
             (stale, computed)
         };
-        while !stale.is_empty() {
-            let mut running: FuturesUnordered<_> = stale.drain(..at_once.min(stale.len())).map(run).collect();
+        let mut waiting = in_turns(watches);
+        let mut ran = Duration::ZERO;
+        let mut at_once = 1;
+        while !waiting.is_empty() && ran < TURN_MAX {
+            let mut running: FuturesUnordered<_> =
+                waiting.drain(..at_once.min(waiting.len())).map(run).collect();
             let mut longest = Duration::from_micros(1);
-            while let Some((Stale { view, mut viewers }, computed)) = running.next().await {
-                (ran, longest) = (ran + computed.time, longest.max(computed.time));
+            while let Some((mut stale, computed)) = running.next().await {
+                ran += computed.time;
+                longest = longest.max(computed.time);
                 if computed.reads.from {
-                    // It ran for the first user. Each of the others needs a run of their own.
-                    while viewers.len() > 1 {
-                        stale.push_back(Stale {
-                            view: view.clone(),
-                            viewers: viewers.pop_last().into_iter().collect(),
-                        });
-                    }
+                    // It is the turn of the other users too, and each needs a run.
+                    stale.split_off_other_users().into_iter().rev().for_each(|run| waiting.push_front(run));
                 }
-                is_done &= self.show(apps, &view, viewers.into_values().flatten(), computed);
+                is_shown &= self.show(apps, stale.view(), stale.ids(), computed);
             }
             // In steps, as one quick view says little about the next ones.
-            at_once = (TURN_MAX.div_duration_f32(longest) as usize).clamp(1, AT_ONCE_MAX.min(4 * at_once));
+            let fitting = TURN_MAX.saturating_sub(ran).div_duration_f32(longest) as usize;
+            at_once = fitting.clamp(1, AT_ONCE_MAX.min(4 * at_once));
         }
-        // Newcomers wait for their answers one after the other anyway.
-        match (is_done, is_again) {
-            (false, _) => sleep(RETRY).await,
-            (true, true) => sleep(PAUSE.max(ran * PAUSE_PART)).await,
-            (true, false) => {}
+        self.leave_stale(&waiting);
+        if !is_shown {
+            sleep(RETRY).await;
+        } else if is_again {
+            // Newcomers are not paced: they wait for their answers one after the other anyway.
+            let now = Instant::now();
+            cpu_time.owe(CPU_RATE, u64::try_from(ran.as_micros()).unwrap_or(u64::MAX), now);
+            sleep(PAUSE.max(cpu_time.debt(now))).await;
         }
-        is_done
+        is_shown && waiting.is_empty()
     }
 
-    /// Takes the viewers of these readers out of `stale`, and sends them the error. Returns as [`RoomViews::show`] does.
-    fn deny(&self, apps: &Executor, stale: &mut VecDeque<Stale>, denied: &BTreeSet<Reader>) -> bool {
-        let mut is_done = true;
-        stale.retain_mut(|Stale { view, viewers }| {
-            let mut ids = Vec::new();
-            viewers.retain(|reader, own| {
-                let is_denied = denied.contains(reader);
-                if is_denied {
-                    ids.append(own);
-                }
-                !is_denied
-            });
-            is_done &= ids.is_empty() || self.show(apps, view, ids.into_iter(), Computed::denied());
-            !viewers.is_empty()
-        });
-        is_done
+    /// Takes the watches of these readers out of `watches`, and sends them the error. Returns as [`RoomViews::show`] does.
+    fn deny(&self, apps: &Executor, watches: &mut Vec<StaleWatch>, denied: &BTreeSet<Reader>) -> bool {
+        let mut is_shown = true;
+        for watch in watches.extract_if(.., |watch| denied.contains(&watch.reader)) {
+            is_shown &= self.show(apps, &watch.view, std::iter::once(watch.id), Computed::denied());
+        }
+        is_shown
     }
 
-    /// For which viewers views have to run, and whether any of them has seen an older value.
-    fn take_stale(&self) -> (VecDeque<Stale>, bool) {
+    /// The watches whose views have to run, and whether any of them has seen an older value.
+    fn take_stale(&self) -> (Vec<StaleWatch>, bool) {
         let changed = self.rows.take();
         let may_change = |fingerprint: &Arc<Fingerprint>| match &changed {
             ChangedRows::All => true,
             ChangedRows::Keys(keys) => keys.iter().any(|key| fingerprint.reads.includes(key)),
         };
-        let (mut stale, mut is_again) = (HashMap::<_, BTreeMap<_, Vec<_>>>::new(), false);
-        for (id, entry) in &mut self.viewers.lock().all {
+        let mut watches = Vec::new();
+        let mut is_again = false;
+        let Viewers { all, last_results, .. } = &mut *self.viewers.lock();
+        for (id, entry) in all {
             if std::mem::take(&mut entry.is_stale) || entry.seen.as_ref().is_some_and(may_change) {
                 is_again |= entry.seen.is_some();
-                stale.entry(entry.view.clone()).or_default().entry((entry.reader)()).or_default().push(*id);
+                watches.push(StaleWatch {
+                    id: *id,
+                    view: entry.view.clone(),
+                    reader: (entry.reader)(),
+                    last_result: entry.last_result,
+                    last_result_of_user: last_results.get(&entry.user).copied().unwrap_or(0),
+                });
             }
         }
-        (stale.into_iter().map(|(view, viewers)| Stale { view, viewers }).collect(), is_again)
+        (watches, is_again)
+    }
+
+    /// Leaves views that did not fit into a round to the next one.
+    fn leave_stale(&self, views: &VecDeque<StaleView>) {
+        let mut viewers = self.viewers.lock();
+        for id in views.iter().flat_map(StaleView::ids) {
+            viewers.all.entry(id).and_modify(|entry| entry.is_stale = true);
+        }
     }
 
     /// Sends a value to the watchers that have not seen it. `false`: it cannot be sent now, or may change soon.
@@ -384,9 +420,13 @@ impl RoomViews {
         });
         let fingerprint = Arc::new(Fingerprint { hash, reads });
         let (mut first, mut again) = (Vec::new(), Vec::new());
-        let mut all = self.viewers.lock();
+        let mut locked = self.viewers.lock();
+        let result = locked.count_result();
+        let Viewers { all, last_results, .. } = &mut *locked;
         for id in viewers {
-            let Some(entry) = all.all.get_mut(&id) else { continue };
+            let Some(entry) = all.get_mut(&id) else { continue };
+            entry.last_result = result;
+            last_results.insert(entry.user.clone(), result);
             entry.is_stale = !is_current || is_to_be_repeated;
             if !is_current {
                 continue;
@@ -395,14 +435,14 @@ impl RoomViews {
             if let Some(waiting) = entry.first.take() {
                 first.push(waiting);
                 if value.is_err() {
-                    all.all.remove(&id);
+                    all.remove(&id);
                 }
             } else if before.is_none_or(|before| before.hash != hash) {
                 again.push(entry.show.clone());
             }
         }
         // They lock what belongs to their clients.
-        drop(all);
+        drop(locked);
         // Not each time that it fails in the same way.
         if let Some((app, fault)) = fault.filter(|_| !(first.is_empty() && again.is_empty())) {
             apps.log(&app, Some(&self.room), fault);

@@ -344,6 +344,31 @@ async fn slow_watcher_gets_the_newest_value_and_not_all_of_them() {
     }
 }
 
+/// Each of Eve's views takes a whole round, because it runs until it is stopped.
+#[tokio::test(start_paused = true)]
+async fn view_passes_another_users_many_views_which_all_run_later() {
+    let (cluster, node) = one_node().await;
+    let views = "views: {
+        endless({ n }) { if (rows.get('k')) { console.log('eve'); for (;;); } return n; },
+        quick() { if (rows.get('k')) console.log('ann'); return rows.get('k'); },";
+    cluster.deploy("board", &BOARD.replace("views: {", views));
+    let mut ann = node.client("/v1/ws?user=ann").await;
+    let mut eve = node.client("/v1/ws?user=eve").await;
+    set(&mut ann, "board:a", "k", 0).await;
+    for n in 0..5 {
+        eve.ok("watch", json!({ "room": "board:a", "view": "endless", "args": { "n": n } })).await;
+    }
+    ann.ok("watch", json!({ "room": "board:a", "view": "quick" })).await;
+    set(&mut node.client("/v1/ws").await, "board:a", "k", 1).await;
+    assert_eq!(shown(&mut ann).await, 1);
+    for _ in 0..5 {
+        assert!(eve.push().await.unwrap()["view"]["error"].is_object());
+    }
+    let ahead =
+        node.lines().iter().take_while(|line| line.text != "ann").filter(|line| line.text == "eve").count();
+    assert!(ahead <= 2, "{ahead} views ran first");
+}
+
 /// Counts turns, not time: apps take turns at the worker, and the log shows in which order their code ran.
 #[tokio::test(start_paused = true)]
 async fn views_of_many_users_wait_for_few_turns_of_a_busy_app() {
