@@ -283,11 +283,12 @@ impl RoomViews {
         loop {
             let round = async {
                 let is_done = self.round(&apps, &mut subscribers, &mut cpu_time).await;
-                if is_done {
-                    tokio::select! {
-                        () = self.rows.changed() => {}
-                        Ok(()) = loaded.changed() => self.viewers.lock().all.values_mut().for_each(|it| it.is_stale = true),
-                    }
+                // A deploy also counts while views are always left for the next round.
+                tokio::select! {
+                    biased;
+                    Ok(()) = loaded.changed() => self.viewers.lock().all.values_mut().for_each(|it| it.is_stale = true),
+                    () = self.rows.changed(), if is_done => {}
+                    () = std::future::ready(()), if !is_done => {}
                 }
             };
             tokio::select! {
