@@ -206,7 +206,7 @@ browsers-short soak-browsers: programs
 dependencies:
 	scripts/dependencies.sh
 
-# Every scenario, once: about 25 minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
+# Every scenario, once: about 20 minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
 # also builds the release that the scenario `upgrade` starts from.
 chaos: programs
 	rm -rf chaos-runs/suite
