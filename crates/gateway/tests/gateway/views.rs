@@ -364,9 +364,10 @@ async fn view_passes_another_users_many_views_which_all_run_later() {
     for _ in 0..5 {
         assert!(eve.push().await.unwrap()["view"]["error"].is_object());
     }
-    let ahead =
-        node.lines().iter().take_while(|line| line.text != "ann").filter(|line| line.text == "eve").count();
-    assert!(ahead <= 2, "{ahead} views ran first");
+    let lines = node.lines();
+    let runs: Vec<&str> =
+        lines.iter().map(|line| line.text.as_str()).filter(|text| ["ann", "eve"].contains(text)).collect();
+    assert!(matches!(runs.iter().position(|user| *user == "ann"), Some(1..=2)), "{runs:?}");
 }
 
 /// Counts turns, not time: apps take turns at the worker, and the log shows in which order their code ran.
