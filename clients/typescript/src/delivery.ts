@@ -1,19 +1,20 @@
 /** Publishes the queue: for each room in order, with one publish in flight. */
-import { closed, unsupported } from "./connection.js";
+
 import type { Connection } from "./connection.js";
+import { closed, unsupported } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import type { Extras } from "./extras.js";
 import { Uploads, waitForDisk } from "./files/uploads.js";
-import { isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
+import { isPart, NEEDS } from "./group.js";
 import type { KnownRooms } from "./known.js";
-import { isEqual } from "./outbox/disk.js";
 import { continuationOf, currentOf } from "./lineage.js";
-import { withoutEarlyChanges } from "./outbox/amend.js";
+import { repeatRedactions, withLastEdits, withoutEarlyChanges } from "./outbox/amend.js";
 import { end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./outbox/changes.js";
+import { isEqual } from "./outbox/disk.js";
 import type { Transaction } from "./outbox/transaction.js";
-import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
+import { errorOf } from "./queue.js";
 import { asWaited } from "./roles.js";
 import type { Tabs } from "./tabs.js";
 import { within } from "./time.js";
@@ -312,6 +313,7 @@ export class Delivery {
     const tried = this.connection.now();
     const attempt = batch.map((group) => ({ ...group, tried }));
     for (const group of attempt) outbox.put(group);
+    if (!this.tabs.isExclusive) repeatRedactions(outbox, room, attempt);
     return attempt;
   }
 
@@ -344,7 +346,7 @@ export class Delivery {
     const batch: Group[] = [];
     let count = 0;
     let bytes = 0;
-    for (const group of this.#sendable(outbox, room)) {
+    for (const group of withLastEdits(this.#sendable(outbox, room))) {
       count += group.messages.length;
       bytes += new TextEncoder().encode(JSON.stringify(group.messages)).length;
       const isOther = batch[0]?.tried !== group.tried || differ("life", batch, group) || differ("user", batch, group);

@@ -15,6 +15,22 @@ const STEPS = 24;
 const RELEASE = "ef52f7c";
 const sdk = await import(`../../../chaos-tests/tests/releases/${RELEASE}/npm/client.js`);
 
+type Action = "send" | "edit" | "redact" | "discard" | "retry" | "network" | "disk";
+const USUAL: readonly Action[] = ["send", "send", "edit", "edit", "edit", "redact", "discard", "retry", "retry", "network", "disk"];
+const DELETING: readonly Action[] = [
+  "send",
+  "send",
+  "redact",
+  "redact",
+  "redact",
+  "redact",
+  "redact",
+  "send",
+  "send",
+  "network",
+  "network",
+];
+
 interface Device {
   readonly lacksLocks?: true;
   readonly hasOwnStorage?: true;
@@ -23,6 +39,7 @@ interface Device {
   readonly reloads?: true;
   /** A fourth tab runs this release. The user does nothing in it. */
   readonly release?: typeof createClient;
+  readonly actions?: readonly Action[];
 }
 
 interface Tab {
@@ -152,19 +169,7 @@ class Schedule {
     const browser = this.#browser;
     const { client, actor } = tab;
     const room = client.room<Text>("a");
-    const action = browser.pick([
-      "send",
-      "send",
-      "edit",
-      "edit",
-      "edit",
-      "redact",
-      "discard",
-      "retry",
-      "retry",
-      "network",
-      "disk",
-    ] as const);
+    const action = browser.pick(this.device.actions ?? USUAL);
     const message = browser.pick(room.getSnapshot().messages.slice(-3));
     if (action === "network") browser.pick([client.connect, client.disconnect])();
     else if (action === "disk") actor.isDiskFull = !actor.isDiskFull && this.device.fillsUp === true;
@@ -221,7 +226,9 @@ class Schedule {
     if (isRedacted) return ["kept after its redaction"];
     const text = (items.findLast(({ ref }) => ref === stored.id)?.content ?? stored.data) as Text;
     if (text.version !== version) return ["old text"];
-    const earlier = this.#intents.slice(0, key).filter((other) => other.writer === writer);
+    // A tab of a release may publish a deleted message late, from its memory.
+    const hasPlace = (other: Intent) => !(this.device.release && other.isRedacted);
+    const earlier = this.#intents.slice(0, key).filter((other) => other.writer === writer && hasPlace(other));
     const hasOvertaken = items.slice(stored.offset).some((item) => earlier.some((other) => other.id === item.id));
     return hasOvertaken && !needsRetry ? ["out of order"] : [];
   }
@@ -248,6 +255,14 @@ it.each<[string, Device]>([
 
 it("a message from the journal does not overtake an earlier one that a blocked disk shows late", async () => {
   expect(await violations(createClient, { reloads: true }, [730_789])).toEqual([]);
+});
+
+it("an edit arrives although a tab of a release applied it in its memory and was paused", async () => {
+  expect(await violations(createClient, { release: sdk.createClient }, [15_010_784, 15_011_330])).toEqual([]);
+});
+
+it("a redaction arrives although a tab of a release applied it in its memory, or sent it too early", async () => {
+  expect(await violations(createClient, { release: sdk.createClient, actions: DELETING }, [631, 219])).toEqual([]);
 });
 
 it("the schedules find the faults of release ef52f7c, whose tabs decide from their memory", async () => {

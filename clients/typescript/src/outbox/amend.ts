@@ -1,6 +1,7 @@
 /** Applies edits and redactions to messages that are still in the outbox, so that their former content never leaves the device. */
 import { type Group, isPart } from "../group.js";
 import { successorOf } from "../uuid.js";
+import type { NewMessage } from "../wire.js";
 import { closeGaps, followRetry, refOf } from "./changes.js";
 import type { Transaction } from "./transaction.js";
 
@@ -10,6 +11,7 @@ import type { Transaction } from "./transaction.js";
  */
 export function amend(outbox: Transaction, room: string, withdrawn: ReadonlySet<string>): void {
   const isLocal = (group: Group) => (group.ended ? group.ended.state === "refused" && outbox.canReplace(group) : outbox.isUnsent(group));
+  reopenEarlyChanges(outbox, room);
   const groups = outbox.of(room);
   const changes = followRetries(outbox, groups);
   if (changes.length + withdrawn.size === 0) return;
@@ -53,6 +55,29 @@ export function amend(outbox: Transaction, room: string, withdrawn: ReadonlySet<
   outbox.takeBack(dependents.filter(isObsolete));
 }
 
+/**
+ * Gives untried messages the text of their last edit, for an attempt that `amend` could not prepare. The edit is still sent, because
+ * another tab may have published the former text. But a paused tab of an earlier release may have applied the edit in its memory, and
+ * deletes it when it wakes.
+ */
+export function withLastEdits(groups: readonly Group[]): readonly Group[] {
+  const edits = groups.filter((group) => group.action === "edit" && isOpenChange(group));
+  if (edits.length === 0) return groups;
+  const lastEdits = new Map(edits.map((edit) => [refOf(edit), edit.messages[0]!]));
+  const edited = (message: NewMessage): NewMessage => {
+    const edit = lastEdits.get(message.id);
+    return edit && !message.stream ? { ...message, data: edit.data } : message;
+  };
+  const isEdited = (group: Group) => isUntried(group) && group.messages.some(({ id }) => lastEdits.has(id));
+  return groups.map((group) => (isEdited(group) ? { ...group, messages: group.messages.map(edited) } : group));
+}
+
+/** Has these messages redacted again once they are stored, if their redaction waits. Such a paused tab deletes a redaction too. */
+export function repeatRedactions(outbox: Transaction, room: string, attempt: readonly Group[]): void {
+  const redactions = outbox.referring(room, idsOf(attempt)).filter((group) => group.action === "redact" && isOpenChange(group));
+  for (const redaction of redactions) outbox.deleted.add(refOf(redaction));
+}
+
 /** A room's waiting groups, without the changes whose message is sent after them, or is refused and cannot be changed yet. */
 export function withoutEarlyChanges(outbox: Transaction, room: string): Group[] {
   const groups = outbox.of(room);
@@ -63,6 +88,15 @@ export function withoutEarlyChanges(outbox: Transaction, room: string): Group[] 
     for (const { id } of group.messages) ahead.delete(id);
     return !isOpenChange(group) || !ahead.has(refOf(group));
   });
+}
+
+/** Queues again the changes that a tab of an earlier release has sent before their message, which its memory lacked. */
+function reopenEarlyChanges(outbox: Transaction, room: string): void {
+  const groups = outbox.of(room);
+  const refused = groups.filter(({ action, ended }) => action && ended?.code === "not_found");
+  if (refused.length === 0) return;
+  const untried = idsOf(groups.filter(isUntried));
+  for (const { ended, tried, ...change } of refused) if (untried.has(refOf(change))) outbox.put(change);
 }
 
 /**
@@ -87,6 +121,10 @@ function followRetries(outbox: Transaction, groups: readonly Group[]): Group[] {
 
 function isOpenChange({ action, ended, tried }: Group): boolean {
   return action !== undefined && !ended && tried === undefined;
+}
+
+function isUntried({ tried, mayBeStored, ended }: Group): boolean {
+  return tried === undefined && !mayBeStored && !ended;
 }
 
 function idsOf(groups: readonly Group[]): Set<string> {
