@@ -33,7 +33,7 @@ const KINDS: [&str; 4] = ["JWT", "at+jwt", "application/jwt", "application/at+jw
 #[derive(Debug, Clone)]
 pub struct Verifier {
     keys: BTreeMap<KeyId, VerifyingKey>,
-    /// Configured keys that a reload has removed. A key that was never here may be one that only other nodes have loaded yet.
+    /// Keys that a reload has removed, or the cluster has retired. A key that was never here may be one that only other nodes have loaded yet.
     removed: BTreeSet<KeyId>,
     issuer: Option<String>,
     audience: Option<String>,
@@ -176,7 +176,7 @@ impl Verifier {
     /// The same with the configured keys, the issuer and the audience of `newer`.
     #[must_use]
     pub fn with_configured_keys_of(&self, newer: Self) -> Self {
-        let known = self.keys.keys().chain(&self.removed);
+        let known = self.keys.keys().chain(&self.removed).chain(&newer.removed);
         let removed = known.filter(|id| !newer.keys.contains_key(*id)).cloned().collect();
         Self { removed, providers: self.providers.clone(), ..newer }
     }
@@ -198,7 +198,16 @@ impl Verifier {
                 changed.keys.entry(id.clone()).or_insert(key);
             }
         }
+        let retired = ring.keys().iter().filter(|key| key.is_retired && !changed.keys.contains_key(&key.id));
+        changed.removed.extend(retired.map(|key| key.id.clone()));
         changed
+    }
+
+    /// Whether a token names one of our own keys that was removed or retired.
+    #[must_use]
+    pub fn names_removed_key(&self, token: &str) -> bool {
+        let key = header(token, TOKEN_BYTES_MAX, &KINDS).ok().and_then(|header| header.kid);
+        key.is_some_and(|key| self.removed.contains(key.as_str()))
     }
 
     /// The place of the provider whose token this claims to be.

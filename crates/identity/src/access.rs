@@ -266,7 +266,7 @@ impl Access {
         Ok(if sabotage::is(Bug::TokenLivesOn) { identity.without_end() } else { identity })
     }
 
-    /// Verifies the token of a client of Centrifuge. `None`: it has expired or was revoked, so a new one may be valid.
+    /// Verifies the token of a client of Centrifuge. `None`: it has expired, was revoked or has lost its key, so a new one may be valid.
     ///
     /// # Errors
     /// As [`Access::by_token`].
@@ -286,7 +286,12 @@ impl Access {
         match verified {
             Ok(token) => Ok(self.is_valid(&token.identity).then_some(token)),
             Err(Unverified::Expired) => Ok(None),
-            Err(why) => Err(self.refusal(token, why, None)),
+            Err(why) => {
+                let refusal = self.refusal(token, why, None);
+                let is_outdated =
+                    self.tokens.as_ref().is_some_and(|it| it.verifier().names_removed_key(token));
+                if is_outdated { Ok(None) } else { Err(refusal) }
+            }
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use roomkeeper_auth::Subject;
+use roomkeeper_auth::{Algorithm, KeyRing, Subject, Verifier, VerifyingKey};
 use roomkeeper_owner::GatewayConfig;
 use serde_json::{Value, json};
 
-use super::{master, nodes, nodes_asking_within, nodes_with, now, open, rest};
-use crate::common::{API_KEY, Centrifuge, config, uuid};
+use super::{asking, master, nodes, nodes_asking_within, nodes_with, now, open, rest};
+use crate::common::{API_KEY, Centrifuge, Cluster, Served, config, uuid};
 
 fn subscribe(channel: &str, claims: Value) -> Value {
     json!({ "channel": channel, "token": Centrifuge::token(claims) })
@@ -55,6 +55,24 @@ async fn expired_token_of_a_former_key_asks_for_a_new_token() {
             assert_eq!(client.code("subscribe", json!({ "channel": "a", "token": token })).await, code);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unexpired_token_of_a_retired_key_asks_for_a_new_token() {
+    let key = VerifyingKey::read(Algorithm::Hs256, "the key that replaces the retired one").unwrap();
+    let restarted = Verifier::new([("k-2".parse().unwrap(), key)], None, None).unwrap();
+    let access = asking();
+    let mut ring = KeyRing::default();
+    let both =
+        [access.key_changes().unwrap().borrow().configured_keys(), restarted.configured_keys()].concat();
+    ring.retire(&"k".parse().unwrap(), &both).unwrap();
+    let access = access.with_tokens(restarted.clone(), true, Duration::from_secs(5));
+    access.replace_configured_keys(restarted.with_ring(&ring));
+    let cluster = Cluster::new(4);
+    let node = Served::guarded(&cluster, config(), access).await;
+
+    let mut client = Centrifuge::open(&node).await;
+    assert_eq!(client.code("connect", json!({ "token": master("ann") })).await, 109);
 }
 
 #[tokio::test(start_paused = true)]
