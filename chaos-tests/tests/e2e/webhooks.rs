@@ -117,6 +117,10 @@ async fn webhook_shows_its_backlog_and_delivers_it_after_a_restore() {
     until("the deletion arrives", async || receiver.lock().accepted[2..] == ["deletion"]).await;
     let replace = ["webhook", "add", "search", "--rooms", "chat:*", "--url", &url, "--replace"];
     assert!(run(&restored, &replace).await.contains("former secret no longer signs"));
+    let push = ["webhook", "add", "push", "--rooms", "chat:*", "--url", &url, "--notify"];
+    run(&restored, &[&push[..], &["--no-content"]].concat()).await;
+    assert!(run(&restored, &[&push[..], &["--replace"]].concat()).await.contains(", with content."));
+    run(&restored, &["webhook", "remove", "push"]).await;
     run(&restored, &["webhook", "remove", "search"]).await;
     assert!(run(&restored, &["webhook", "list"]).await.contains("no webhooks"));
 }

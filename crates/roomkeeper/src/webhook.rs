@@ -166,6 +166,10 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             let reply = admin.ask_with(&connect, Method::PUT, &format!("{PATH}/{name}"), &add).await?;
             if reply == AdminReply::Done {
                 eprintln!("The webhook {name} now posts to {}", add.url);
+                // Options that the command omits have returned to their defaults.
+                if replace && let Some(options) = add.notify {
+                    eprintln!("It {}.", describe(options));
+                }
                 if secret_file.is_none() {
                     if replace {
                         eprintln!(
@@ -245,11 +249,19 @@ pub(crate) fn read_secret(file: &Path) -> Result<Secret> {
     input::value(&input::read(file)?).map_err(|why| anyhow!("{}: {why}", file.display()))
 }
 
+fn span(ms: u64) -> String {
+    humantime::format_duration(Duration::from_secs(ms / 1_000)).to_string()
+}
+
+fn describe(NotifyOptions { delay_ms, repeat_ms, content }: NotifyOptions) -> String {
+    let content = if content { "with" } else { "without" };
+    format!("notifies after {}, repeats after {}, {content} content", span(delay_ms), span(repeat_ms))
+}
+
 fn show(Listing { webhooks, unanswered, time }: &Listing) {
     if webhooks.is_empty() {
         return println!("There are no webhooks. `roomkeeper webhook add` adds one.");
     }
-    let span = |ms: u64| humantime::format_duration(Duration::from_secs(ms / 1_000)).to_string();
     let mut table =
         print::table(["NAME", "ROOMS", "URL", "STATE", ">DELIVERED", ">PENDING", ">LAG", ">MISSED"]);
     for Listed { name, rooms, url, progress, .. } in webhooks {
@@ -261,13 +273,8 @@ fn show(Listing { webhooks, unanswered, time }: &Listing) {
     }
     print::show(&table);
     for Listed { name, notify, progress, .. } in webhooks {
-        if let Some(NotifyOptions { delay_ms, repeat_ms, content }) = *notify {
-            let content = if content { "with" } else { "without" };
-            println!(
-                "{name}: notifies after {}, repeats after {}, {content} content",
-                span(delay_ms),
-                span(repeat_ms)
-            );
+        if let Some(options) = *notify {
+            println!("{name}: {}", describe(options));
         }
         for (what, incident) in [("last error", &progress.last_error), ("last missed", &progress.last_missed)]
         {
