@@ -21,6 +21,8 @@ use crate::config::Config;
 use crate::token_keys::{Generation, known_ring};
 
 const DEFAULT_USER: &str = "operator";
+/// The user of commands that sign their own token. Revoking the user of a leaked profile must not stop them.
+const COMMAND_USER: &str = "local-operator";
 const DEFAULT_TTL: &str = "365d";
 /// The life of a token that a command signs for itself.
 const COMMAND_TTL: Duration = Duration::from_secs(600);
@@ -174,7 +176,7 @@ pub(super) fn connect(folder: &Folder, config: &Config) -> Result<ConnectArgs> {
         urls.dedup();
     }
     let place = DirArg { dir: folder.dir().to_owned() };
-    let args = CreateArgs { sub: DEFAULT_USER.parse()?, role: Role::Admin, ttl: COMMAND_TTL, place };
+    let args = CreateArgs { sub: COMMAND_USER.parse()?, role: Role::Admin, ttl: COMMAND_TTL, place };
     let ca = config.tls.ca.as_ref().map(|_| config.roots()).transpose()?;
     Ok(ConnectArgs { urls, token: Some(Token::from(token(config, &args)?)), ca, ..ConnectArgs::nowhere() })
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use reqwest::Method;
 use roomkeeper_auth::{KeyId, KeyRing};
 use roomkeeper_client::Error;
+use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_datadir::{TOKEN_KEYS, has_format_5};
 use toml::Table;
 
@@ -48,17 +49,13 @@ struct Cluster {
 impl Cluster {
     /// `None`, after a warning: only this machine can be changed.
     async fn find(folder: &Folder, config: &Config) -> Result<Option<Self>> {
-        let only_here = |why: String| {
-            eprintln!("warning: ONLY THIS NODE IS CHANGED, because {why}");
-            Ok(None)
-        };
         let data_dir = &config.data_dir;
         if !has_format_5(data_dir).with_context(|| format!("cannot read {}", data_dir.display()))? {
-            return only_here("it has never run, or has not yet been upgraded to format 5".to_owned());
+            return Ok(only_here("it has never run, or has not yet been upgraded to format 5"));
         }
         let connect = match profile::connect(folder, config) {
             Ok(connect) => connect,
-            Err(error) => return only_here(format!("{error:#}")),
+            Err(error) => return Ok(only_here(&format!("{error:#}"))),
         };
         match connect.map().await {
             Ok(map) => {
@@ -68,7 +65,7 @@ impl Cluster {
             Err(error @ Error::Server(_)) => {
                 Err(error).context("the cluster refuses this machine, so nothing was changed")
             }
-            Err(error) => only_here(format!("the cluster does not answer: {error}")),
+            Err(error) => Ok(only_here(&format!("the cluster does not answer: {error}"))),
         }
     }
 
@@ -85,12 +82,27 @@ impl Cluster {
     }
 }
 
+fn only_here(why: &str) -> Option<Cluster> {
+    eprintln!("warning: ONLY THIS NODE IS CHANGED, because {why}");
+    None
+}
+
+fn is_unauthorized(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Error::Server(refusal)) if refusal.code == ErrorCode::Unauthorized)
+}
+
 /// Adds a key. Profiles stay as they are.
 pub(crate) async fn rotate_key(args: RotateArgs) -> Result<()> {
     let (folder, config) = open(&args.place)?;
     let keys = Keys::read(&folder.path(CA_CERTIFICATE), &folder.path(CA_KEY))
         .context("token keys are derived from the authority's key; without it, add one from `roomkeeper token key` to auth.keys")?;
-    let cluster = Cluster::find(&folder, &config).await?;
+    let cluster = match Cluster::find(&folder, &config).await {
+        // All keys may be revoked. Only a new one then lets an operator in again.
+        Err(error) if is_unauthorized(&error) => {
+            only_here(&format!("the cluster refuses its token: {}", error.root_cause()))
+        }
+        found => found?,
+    };
     let mut ring = known_ring(&config)?;
     if let Some(Cluster { admin, connect }) = &cluster {
         ring.merge(&admin.get::<Listing>(connect, PATH).await?.ring_keys());

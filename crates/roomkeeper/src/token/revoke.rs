@@ -12,6 +12,7 @@ use roomkeeper_gateway::admin::{Revoke, Revoked};
 use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
+use crate::token_keys::{self, Listing};
 
 const PATH: &str = "/v1/revocations";
 
@@ -111,7 +112,30 @@ pub(super) async fn revoke(args: RevokeArgs) -> Result<u8> {
         Some(before) => format!("{subject}: tokens issued before {} are refused", moment(before.min(until))),
         None => format!("{subject}: all tokens are refused until {}", moment(until)),
     };
-    tell(args.admin.send(&args.connect, Method::POST, &path, &body).await?, &done)
+    let code = tell(args.admin.send(&args.connect, Method::POST, &path, &body).await?, &done)?;
+    if code == FINE
+        && let Subject::Key(key) = &subject
+    {
+        warn_about_key(key, &args).await;
+    }
+    Ok(code)
+}
+
+/// Says if a revoked key was mistyped, or has signed the operator's own token.
+async fn warn_about_key(key: &str, args: &RevokeArgs) {
+    let id = key.strip_prefix("auth.keys/").unwrap_or(key);
+    match args.admin.get::<Listing>(&args.connect, token_keys::PATH).await {
+        Ok(Listing { keys, .. }) => {
+            let is_of_provider = id.contains('/');
+            if !is_of_provider && keys.iter().all(|listed| listed.key.id.as_str() != id) {
+                eprintln!("warning: {id} is none of the keys that `roomkeeper token keys` lists");
+            }
+        }
+        Err(error) => eprintln!(
+            "warning: the cluster's keys cannot be listed now: {error:#}\nIf the key has signed your own token, and no other key \
+             remains, run `sudo roomkeeper token rotate-key` on a node."
+        ),
+    }
 }
 
 /// Ends a revocation. Exit code 1: there is none.
