@@ -190,4 +190,29 @@ async fn cluster_survives_a_lost_zone_a_rotation_an_erasure_and_a_restore() {
     assert_refuses(&load.nodes[0], &old).await;
     site.until("node1", "roomkeeper status");
     assert_kept(&with_token(&load.nodes[0], &new), &backed_up).await;
+
+    let restore = "rm -r etc/data; roomkeeper init node2.example --restore ../backups";
+    let said = run("node2", restore);
+    assert!(said.contains("The backup 20") && said.contains("once 2 more nodes have joined"), "{said}");
+}
+
+#[test]
+fn operator_gets_back_in_after_revoking_the_only_key_or_the_own_user() {
+    let site = Site::new();
+    let run = |command: &str| {
+        let (code, said) = site.run("node1", command);
+        assert_eq!(code, 0, "{command}\n{said}");
+        said
+    };
+    run("roomkeeper init node1.example --nodes 1");
+    site.until("node1", "roomkeeper token keys");
+    assert!(run("roomkeeper token revoke --key mian").contains("mian is none of the keys"));
+
+    assert!(run("roomkeeper token revoke --key main").contains("token rotate-key"));
+    assert!(run("roomkeeper token rotate-key").contains("ONLY THIS NODE IS CHANGED"));
+    run("roomkeeper profile create | roomkeeper profile import");
+    site.until("node1", "roomkeeper token keys");
+
+    run("roomkeeper token revoke --user operator");
+    assert!(run("roomkeeper token rotate-key").contains("The cluster has the key main-3"));
 }

@@ -116,8 +116,7 @@ impl RestoreArgs {
         peers: &TcpListener,
         stop: &CancellationToken,
     ) -> Result<Vec<String>, Error> {
-        if let Some(restored) = RestoreDir::restored_from(&node.data_dir)
-            && let Some((id, from)) = restored.trim_end().split_once(' ')
+        if let Some(Origin { id, place: from }) = Origin::of(&node.data_dir)
             && from == place.to_string()
             && self.backup.is_none_or(|wanted| wanted.to_string() == id)
         {
@@ -172,6 +171,20 @@ impl RestoreArgs {
             tracing::warn!("{warning}");
         }
         Ok(warnings)
+    }
+}
+
+/// The backup that a data directory was restored from.
+pub(crate) struct Origin {
+    pub(crate) id: String,
+    pub(crate) place: String,
+}
+
+impl Origin {
+    pub(crate) fn of(data_dir: &Path) -> Option<Self> {
+        let recorded = RestoreDir::restored_from(data_dir)?;
+        let (id, place) = recorded.trim_end().split_once(' ')?;
+        Some(Self { id: id.to_owned(), place: place.to_owned() })
     }
 }
 

@@ -80,7 +80,9 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
         set_up_peer(&args, &machine, keys).await?;
         return args.machine.start.run(&machine, &args.restore.flags()).await;
     }
-    let usual_nodes = former.as_ref().map_or(3, |former| former.cluster.initial_nodes.max(1));
+    // Only the founder's set-up records how many nodes the cluster began with.
+    let founder = former.as_ref().filter(|former| former.cluster.join.is_empty());
+    let usual_nodes = founder.map_or(3, |founder| founder.cluster.initial_nodes.max(1));
     let nodes = args.nodes.unwrap_or(u8::try_from(usual_nodes)?);
     let keys = match &former {
         Some(former) => reuse_setup(&args, &machine, former)?,
