@@ -200,6 +200,13 @@ impl DataDir {
         self.path.join(SCRATCH)
     }
 
+    /// The folder with the databases that could not be opened, if it has any. Blocks.
+    pub fn damaged_databases(&self) -> std::io::Result<Option<PathBuf>> {
+        let aside = self.path.join(ASIDE);
+        let has_any = aside.try_exists()? && fs::read_dir(&aside)?.next().is_some();
+        Ok(has_any.then_some(aside))
+    }
+
     /// Whether a node's directory may have an entry of this name.
     pub fn creates(name: &str) -> bool {
         let is_named =

@@ -98,6 +98,14 @@ impl Node {
         self.shared.dir.scratch()
     }
 
+    /// The folder with the databases that this node could not open, if it has any. Blocks.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn damaged_databases(&self) -> std::io::Result<Option<PathBuf>> {
+        self.shared.dir.damaged_databases()
+    }
+
     /// What the node counts. Costs about as much as [`Node::map`].
     #[must_use]
     pub fn counts(&self) -> Counts {

@@ -114,6 +114,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     for (&node, report) in &all {
         findings.extend(clock(node, report));
         findings.extend(low_space(node, report));
+        findings.extend(damaged_databases(node, report));
         findings.extend(requests::upload_space(node, report));
         let warn =
             |warning| Finding::problem(Topic::SpaceOrCertificate, &[node], format!("{node}: {warning}"), "");
@@ -348,6 +349,15 @@ fn clock(node: NodeId, report: &Report) -> Option<Finding> {
     (off >= CLOCK_OFF_MS).then(|| Finding::problem(Topic::Clock, &[node], text, advice))
 }
 
+fn damaged_databases(node: NodeId, report: &Report) -> Option<Finding> {
+    let folder = report.damaged_databases.as_ref()?;
+    let text = format!(
+        "{node} could not open a database, and has moved it to {folder}. Erasures do not reach it there."
+    );
+    let advice = "Check the disk. Delete that folder once `roomkeeper status` says healthy.";
+    Some(Finding::problem(Topic::Disk, &[node], text, advice))
+}
+
 /// A full disk is among the node's warnings instead.
 fn low_space(node: NodeId, report: &Report) -> Option<Finding> {
     let is_low = (1..report.disk_size_bytes / DISK_LOW_PART).contains(&report.disk_left_bytes);
@@ -381,7 +391,13 @@ fn backup(reports: &Reports, are_all: bool) -> Option<Finding> {
     );
     match failed {
         Some((node, error)) => {
-            let text = format!("{age} The last attempt of {node} failed: {error}.");
+            let failure = format!("The last attempt of {node} failed: {error}.");
+            // The failure may have hidden the backups that exist.
+            let text = if age_s.is_some() {
+                format!("{age} {failure}")
+            } else {
+                format!("The scheduled backups fail. {failure}")
+            };
             Some(Finding::problem(
                 Topic::Backup,
                 &[node],

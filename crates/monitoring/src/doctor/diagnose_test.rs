@@ -170,6 +170,21 @@ fn disk_is_named_before_it_is_full() {
 }
 
 #[test]
+fn damaged_database_is_named_until_it_is_deleted() {
+    let mut cluster = Cluster::new();
+    cluster.report(2).damaged_databases = Some("/data/aside".to_owned());
+    cluster.assert_only(Topic::Disk, &[2], "/data/aside");
+}
+
+#[test]
+fn failure_that_hides_the_backups_does_not_deny_them() {
+    let mut cluster = Cluster::new();
+    let failing = ScheduleState { every_s: 86_400, age_s: None, error: Some("wrong key".to_owned()) };
+    (1..=3).for_each(|node| cluster.report(node).backup = Some(failing.clone()));
+    cluster.assert_only(Topic::Backup, &[1], "The scheduled backups fail. The last attempt");
+}
+
+#[test]
 fn backup_is_old_only_if_no_node_knows_a_newer_one() {
     let mut cluster = Cluster::new();
     let old = ScheduleState { every_s: 86_400, age_s: Some(300_000), error: None };

@@ -64,6 +64,12 @@ impl Reading {
     }
 }
 
+/// What a test of the disk has found.
+struct DiskState {
+    sync_time: Duration,
+    damaged_databases: Option<std::path::PathBuf>,
+}
+
 /// Measures one node.
 pub struct Monitor {
     node: Node,
@@ -121,12 +127,18 @@ impl Monitor {
     }
 
     async fn measure(&self) -> Report {
-        let (folder, only_test) = (self.node.scratch_folder(), self.disk_test.clone());
         let test = async {
-            let only_test = only_test.lock_owned().await;
-            tokio::task::spawn_blocking(move || (test_disk(&folder), only_test).0).await?
+            let only_test = self.disk_test.clone().lock_owned().await;
+            let node = self.node.clone();
+            let blocking = move || {
+                let _only_test = only_test;
+                let sync_time = test_disk(&node.scratch_folder())?;
+                Ok::<_, std::io::Error>(DiskState { sync_time, damaged_databases: node.damaged_databases()? })
+            };
+            tokio::task::spawn_blocking(blocking).await?
         };
-        let disk = timeout(DISK_TEST_MAX, test).await.ok().transpose();
+        let tested = timeout(DISK_TEST_MAX, test).await.ok().transpose();
+        let disk = tested.as_ref().ok().and_then(Option::as_ref);
         // After the disk test, which a pause may have lengthened.
         let counts = self.node.counts();
         let expires = self.node.connections().encryption().expires();
@@ -138,8 +150,10 @@ impl Monitor {
             checks: now.checks_since(then),
             failures: self.rooms.metrics().failures.recent(),
             jobs: self.node.jobs().statuses(),
-            disk_error: disk.as_ref().err().map(ToString::to_string),
-            disk_test_ms: disk.ok().flatten().map(millis),
+            disk_error: tested.as_ref().err().map(ToString::to_string),
+            disk_test_ms: disk.map(|disk| millis(disk.sync_time)),
+            damaged_databases: disk
+                .and_then(|disk| Some(disk.damaged_databases.as_ref()?.display().to_string())),
             pauses: counts.pauses.count,
             paused_ms: millis(counts.pauses.total),
             longest_pause_ms: millis(counts.pauses.longest),

@@ -77,6 +77,8 @@ pub struct Report {
     pub disk_test_ms: Option<f64>,
     /// Why the test failed.
     pub disk_error: Option<String>,
+    /// The folder with the databases that it could not open, if it has any.
+    pub damaged_databases: Option<String>,
     /// How often the process did not run for 50 ms or more in the last minute.
     pub pauses: usize,
     /// The sum of those pauses.
