@@ -32,7 +32,13 @@ impl Origins {
     /// Those of the setting. Where it is empty, those of this machine, or any where clients need a token: what a page
     /// may do is then up to the token that it has.
     pub(crate) fn new(allowed: &[String], is_token_needed: bool) -> Self {
-        let mut allowed = allowed.to_vec();
+        for origin in allowed.iter().filter(|origin| *origin != ANY && origin.contains(ANY)) {
+            tracing::warn!(
+                origin,
+                "gateway.allowed_origins: * is no wildcard within an origin, so list each site"
+            );
+        }
+        let mut allowed: Vec<String> = allowed.iter().map(|origin| as_browsers_send(origin)).collect();
         if allowed.is_empty() && is_token_needed {
             allowed.push(ANY.to_owned());
         }
@@ -45,7 +51,8 @@ impl Origins {
         // Some libraries write a whole URL.
         let origin = origin.trim_end_matches('/');
         let site = origin.split_once("://").map(|(_, site)| site);
-        let is_allowed = |allowed: &String| allowed == ANY || allowed.eq_ignore_ascii_case(origin);
+        let usual = as_browsers_send(origin);
+        let is_allowed = |allowed: &String| allowed == ANY || *allowed == usual;
         self.allowed.iter().any(is_allowed)
             || (self.local && site.and_then(host_of).is_some_and(|host| is_loopback(&host)))
             // The node's own page.
@@ -93,6 +100,17 @@ pub(crate) fn check_near(headers: &HeaderMap, own: &[&str]) -> Result<(), Error>
     Err(forbidden(format!(
         "Host {host}: call the node localhost, 127.0.0.1 or what it advertises, as {instead}"
     )))
+}
+
+/// An origin in lower case, and without its scheme's default port.
+fn as_browsers_send(origin: &str) -> String {
+    let origin = origin.to_ascii_lowercase();
+    let default_port = match origin.split_once("://") {
+        Some(("https", _)) => ":443",
+        Some(("http", _)) => ":80",
+        _ => return origin,
+    };
+    origin.strip_suffix(default_port).unwrap_or(&origin).to_owned()
 }
 
 fn forbidden(text: String) -> Error {
@@ -184,6 +202,7 @@ mod tests {
         assert_eq!(allowed(&listed, false), [1, 1, 1, 1, 1, 0, 0]);
         assert_eq!(allowed(&listed, true), [1, 1, 0, 0, 1, 0, 0]);
         assert_eq!(allowed(&[ANY.to_owned()], false), [1; 7]);
+        assert_eq!(allowed(&["https://App.example:443".to_owned()], true), [1, 0, 0, 0, 1, 0, 0]);
         let refused = Origins::new(&[], false).check(&headers(&[("origin", "https://evil.example")]));
         assert!(refused.unwrap_err().message.contains("gateway.allowed_origins"));
     }
