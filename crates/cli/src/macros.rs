@@ -12,14 +12,14 @@ macro_rules! formatted {
 /// As `std::print!`, with harmless arguments.
 #[macro_export]
 macro_rules! print {
-    ($($all:tt)+) => { std::print!("{}", $crate::formatted!($($all)+)) };
+    ($($all:tt)+) => { $crate::print::write(&$crate::formatted!($($all)+)) };
 }
 
 /// As `std::println!`, with harmless arguments.
 #[macro_export]
 macro_rules! println {
-    () => { std::println!() };
-    ($($all:tt)+) => { std::println!("{}", $crate::formatted!($($all)+)) };
+    () => { $crate::print::write("\n") };
+    ($($all:tt)+) => { $crate::print::write(&($crate::formatted!($($all)+) + "\n")) };
 }
 
 /// As `std::eprintln!`, with harmless arguments.

@@ -1,11 +1,14 @@
 //! Output: tables and numbers for people, one JSON object for programs.
 
+use std::io::{Write, stdout};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 use comfy_table::{CellAlignment, presets};
 pub use roomkeeper_bench::numbers::{count, grouped as number};
 use serde::Serialize;
+
+use crate::trouble::NO_ANSWER;
 
 /// A table whose cells are [`harmless`].
 pub struct Table(comfy_table::Table);
@@ -72,6 +75,14 @@ pub fn harmless_arguments(template: &str, text: &str) -> String {
     let behind = template.len() - template.trim_end_matches('\n').len();
     let end = text.len() - behind;
     [&text[..before], &harmless(&text[before..end]), &text[end..]].concat()
+}
+
+/// Writes to standard output. If that fails, as on a full disk, the program ends with an error where `std` would panic.
+pub fn write(text: &str) {
+    if let Err(error) = stdout().write_all(text.as_bytes()) {
+        eprintln!("error: cannot write to standard output: {error}");
+        std::process::exit(NO_ANSWER.into());
+    }
 }
 
 /// Prints several lines. Other people's text in them must be [`harmless`] already, or it could add lines.

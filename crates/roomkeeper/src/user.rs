@@ -79,6 +79,9 @@ pub(crate) async fn run(UserArgs { command, connect }: UserArgs) -> Result<u8> {
             eprintln!("Exported {name} to {to}.");
         }
         UserCommand::Erase { names, yes, revoke_for, admin } => {
+            for name in names.iter().filter(|name| name.as_str().contains(',')) {
+                eprintln!("warning: {name} is one user's name. Separate several users by blanks");
+            }
             if !yes {
                 confirm(&names)?;
             }

@@ -50,6 +50,15 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[test]
+fn full_disk_under_standard_output_is_an_error() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roomkeeper"));
+    command.env_clear().args(["config", "check"]).stdout(std::fs::File::create("/dev/full").unwrap());
+    let output = command.output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(2) && said.contains("cannot write to standard output"), "{said}");
+}
+
+#[test]
 fn configuration_and_key_saved_on_windows_are_found_at_home_in_a_folder_with_a_blank() {
     let home = Home::new();
     home.write("my keys/clean", SECRET);

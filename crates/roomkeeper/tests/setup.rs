@@ -270,7 +270,10 @@ fn nodes_rotate_to_the_same_token_key_and_accept_the_former_until_it_is_retired(
     machine.refuses("roomkeeper token retire-key main", "is the only key");
     machine.succeeds("echo '# my remark' >>other/roomkeeper.toml");
 
-    assert!(machine.succeeds("roomkeeper token rotate-key").contains("rotate-key main-2"));
+    fs::rename(machine.path("etc/roomkeeper.toml"), machine.path("etc/managed.toml")).unwrap();
+    std::os::unix::fs::symlink("managed.toml", machine.path("etc/roomkeeper.toml")).unwrap();
+    let said = machine.succeeds("roomkeeper token rotate-key");
+    assert!(said.contains("rotate-key main-2") && said.contains("managed.toml is no longer read"), "{said}");
     let new = token_in(machine.succeeds("roomkeeper profile create 2>/dev/null"));
     assert!(!is_accepted(&new));
     for _ in 0..2 {

@@ -1,10 +1,12 @@
 //! `roomkeeper room set`: changes the limits of an existing room.
 
 use std::fmt::Display;
+use std::io::{IsTerminal, Write, stdin, stdout};
 use std::num::{NonZeroU32, NonZeroU64};
 use std::str::FromStr;
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use roomkeeper_client::Client;
 use roomkeeper_client::types::{OptionsChange, RoomName};
@@ -22,6 +24,9 @@ pub(super) struct SetArgs {
     room: RoomName,
     #[command(flatten)]
     limits: LimitArgs,
+    /// In a terminal, do not ask before --retain deletes messages
+    #[arg(long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -29,7 +34,7 @@ pub(super) struct SetArgs {
 #[derive(Debug, Args)]
 #[group(required = true)]
 struct LimitArgs {
-    /// Trim messages older than this: 7d, 12h, 30m, or none
+    /// Trim messages older than this: 6months, 7d, 12h, 30min, or none
     #[arg(long, value_name = "TIME")]
     retain: Option<Limit<humantime::Duration>>,
     /// Keep only the newest N messages, or none for no limit; edits, reactions and grants count too
@@ -69,8 +74,27 @@ pub(crate) fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
     Ok(Limit(Some(bytes)))
 }
 
+/// Spells the time out, because `6m` means minutes and not months.
+fn confirm_retention(room: &RoomName, time: Duration) -> Result<()> {
+    let age = roomkeeper_text::duration_text(time.as_secs_f64() * 1_000.0);
+    print!("Delete the messages of {room} for good once they are {age} old? [y/N] ");
+    stdout().flush()?;
+    let mut typed = String::new();
+    stdin().read_line(&mut typed)?;
+    ensure!(matches!(typed.trim().to_lowercase().as_str(), "y" | "yes"), "nothing was changed");
+    Ok(())
+}
+
 pub(super) async fn set(client: &Client, connect: &ConnectArgs, args: SetArgs, json: bool) -> Result<()> {
-    let SetArgs { room, limits, admin } = args;
+    let SetArgs { room, limits, yes, admin } = args;
+    // Scripts are not asked.
+    if let Some(Limit(Some(time))) = &limits.retain
+        && !yes
+        && stdin().is_terminal()
+        && stdout().is_terminal()
+    {
+        confirm_retention(&room, **time)?;
+    }
     let millis = |time: humantime::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let mut change = OptionsChange::default();
     change.retain_ms = limits.retain.map(|limit| limit.0.map(millis));

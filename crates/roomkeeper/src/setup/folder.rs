@@ -154,6 +154,13 @@ impl Folder {
             staged.push((self.stage(&path, text, *access).with_context(|| context(&path))?, path));
         }
         for (new, path) in staged {
+            if let Ok(target) = fs::read_link(&path) {
+                eprintln!(
+                    "warning: a file replaces the link {}, so {} is no longer read. Copy the file there, and link it again",
+                    path.display(),
+                    target.display()
+                );
+            }
             let sync = |_| fs::File::open(path.parent().unwrap_or(&self.dir))?.sync_all();
             new.persist(&path).map_err(|error| error.error).and_then(sync).with_context(|| context(&path))?;
         }
