@@ -4,7 +4,7 @@ import type { UnreadThread } from "../conversation/types.js";
 import type { Group } from "../group.js";
 import { type Continuation, toRestore } from "../lineage.js";
 import { Log } from "../log.js";
-import { tailOf } from "../roles.js";
+import { isCounted, tailOf } from "../roles.js";
 import { isRemoval, type Reader, type Row, scrub, toItem } from "../rows.js";
 import type { Entry, Item, Message, Restore } from "../types.js";
 import type { Undelivered } from "../window/unsent.js";
@@ -56,6 +56,13 @@ export class RoomCopy<T> {
 
   get unread(): number {
     return this.log.othersAfter(this.position);
+  }
+
+  /** The offset of the first unread message, or an earlier one if the log lacks it. The user's own messages may lie in between. */
+  get unreadFrom(): number {
+    const { log, position, reader } = this;
+    const first = log.rows(position + 1).find((row) => isCounted(row) && !reader.isOwn(row.from));
+    return first && log.othersAfter(first.offset - 1) >= this.unread ? first.offset : position + 1;
   }
 
   get mentions(): number {

@@ -316,7 +316,7 @@ export class LiveWindow<T> {
     if (this.#focus !== undefined) return Number.isFinite(this.#focus) ? { offset: this.#focus } : "latest";
     if (around !== undefined) return { id: around };
     if (time !== undefined) return { time: Math.max(0, Math.floor(time)) };
-    return unread && copy.unread > 0 ? { offset: copy.position + 1 } : "latest";
+    return unread && copy.unread > 0 ? { offset: copy.unreadFrom } : "latest";
   }
 
   /** Reads messages again whose counts or parts the items do not tell. */
