@@ -24,12 +24,14 @@ export function namedIn({ firstMembers = [], memberCount, meta }: RoomInfo, user
   return memberCount === 2 || !textOf(meta?.["title"]) ? firstMembers.filter((member) => member !== user) : [];
 }
 
-export function headingOf(info: RoomInfo, { user, options, formats }: ChatState, personOf: (id: string) => Person): Heading {
+export function headingOf(info: RoomInfo, { user, options, formats, texts }: ChatState, personOf: (id: string) => Person): Heading {
   const { name, meta = {}, memberCount = 0 } = info;
   const custom = options.describeRoom?.(info);
   const others = namedIn(info, user);
   const names = others.map((id) => personOf(id).name);
-  const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || name);
+  // A direct conversation's name is a hash.
+  const fallback = meta["direct"] === true ? texts.onlyYou : name;
+  const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || fallback);
   const partner = memberCount === 2 ? others[0] : undefined;
   const face = partner === undefined ? { name: title } : personOf(partner);
   const partnerName = face.name === title || custom?.title !== undefined ? "" : face.name;

@@ -20,6 +20,7 @@ export const ENGLISH = {
   unreadReplies: (count: number) => counted(count, "unread reply", "unread replies"),
   muted: "Muted",
   you: "You",
+  onlyYou: "Only you",
   search: "Search",
   searching: "Searching…",
   searchOffline: "Searching needs a connection.",
@@ -52,6 +53,7 @@ export const ENGLISH = {
   replyCount: (count: number): string => (count > 0 ? counted(count, "reply", "replies") : "No replies yet"),
   newReplyCount: (count: number) => `${count > 99 ? "99+" : count} new`,
   mentionedInThread: (name: string) => `${name} mentioned you in a thread:`,
+  repliedInThread: (name: string) => `${name} replied to an earlier message:`,
 
   // A message
   edited: "(edited)",

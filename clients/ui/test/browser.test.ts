@@ -231,6 +231,42 @@ test("an unfinished edit survives a visit to a distant message, and to another c
   expect(await ann.getByLabel("Edit message").count()).toBe(0);
 });
 
+test("a message that is being edited stays on the screen while others arrive", async () => {
+  await create("class:busy", { title: "Busy" });
+  await post("ann", "class:busy", "A typo");
+  const ann = await open("ann", "class:busy");
+  await act(ann, "A typo", "Edit");
+  await ann.getByLabel("Edit message").fill("No typo");
+  const messages = Array.from({ length: 40 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call(BOB, "POST", "class:busy/messages", { messages });
+  await button(ann, /new messages$/).waitFor();
+  expect((await ann.getByLabel("Edit message").boundingBox()).y).toBeGreaterThan(0);
+});
+
+test("a message is seen although its answer came from elsewhere, and the conversation keeps a name when the partner leaves", async () => {
+  await create("dm:seen", { direct: true });
+  await post("ann", "dm:seen", "Are you there?");
+  await post(BOB, "dm:seen", "Yes, by mail.");
+  const ann = await open("ann", "dm:seen");
+  await open(BOB, "dm:seen");
+  await ann.getByText("Seen", { exact: true }).waitFor();
+  await call(BOB, "POST", "dm:seen/revoke", {});
+  await ann.getByRole("heading", { name: "Only you" }).waitFor();
+});
+
+test("a room opens at an unread reply to an old message, after many own messages", async () => {
+  await create("class:news", { title: "Announcements" });
+  const messages = Array.from({ length: 250 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call("ann", "POST", "class:news/messages", { messages });
+  await post(BOB, "class:news", "A late answer", { ref: messages[0].id });
+  const ann = await open("ann", "class:news");
+  const line = ann.getByRole("link", { name: "Bob Ray replied to an earlier message: A late answer" });
+  await line.waitFor();
+  await inspect(ann, "reply-line");
+  await line.click();
+  await message(thread(ann), "A late answer").waitFor();
+});
+
 test("offline, a conversation that the device lacks shows what the user sends", async () => {
   await create("class:7", { title: "Unopened" });
   const ann = await open("ann", "");

@@ -37,6 +37,7 @@ test.each([
   ["@ann, @all and @eve", { users: ["a"], all: true }],
   ["@Ann Lee and @Émile (tutor)", { users: ["al", "e"], all: false }],
   ["ann@bob.example @Anna", undefined],
+  ["@Annさん、＠all你好", { users: ["a"], all: true }],
   ["`@Bob` **@Ann**\n```\n@all\n```", { users: ["a"], all: false }],
 ])("finds the mentions in %j", (text, expected) => {
   expect(mentionsIn(text, PEOPLE)).toEqual(expected);

@@ -13,6 +13,8 @@ import { useScroll } from "./scroll.js";
 
 /** The next page is loaded when the screen is this close to an end of the list. */
 const PRELOAD_ROWS = 15;
+/** So many rows above a reply's place are probably on the screen with it. */
+const NEAR_ROWS = 5;
 /** Space above the "new messages" line, for the end of what was read. */
 const CONTEXT_PX = 80;
 const ROWS_BY_KEY: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, PageUp: -10, PageDown: 10, Home: -Infinity, End: Infinity };
@@ -35,13 +37,24 @@ interface LogProps {
 /** 0 for an unsent message. */
 const offsetOf = (item: WindowItem) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
 
-/** Replies stay in their threads. One that mentions the user also gets a line here, because it counts in the inbox until that is seen. */
-const isInConversation = (user: string, item: WindowItem) => !item.ref || isMentioned(user, item);
+/**
+ * Replies stay in their threads. Some count in the inbox until the conversation is seen, so they also get a line there: mentions of the
+ * user, and replies without `thread` whose first message is too far up to show them.
+ */
+function rowsOfConversation(user: string, items: readonly WindowItem[]): WindowItem[] {
+  const rows: WindowItem[] = [];
+  for (const item of items) {
+    const countsHere = item.kind === "message" && !item.own && !item.thread && item.unread !== false;
+    const isNearRoot = () => rows.slice(-NEAR_ROWS).some(({ id }) => id === item.ref);
+    if (!item.ref || isMentioned(user, item) || (countsHere && !isNearRoot())) rows.push(item);
+  }
+  return rows;
+}
 
 export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
   const { user, texts } = useChat();
   const { items, root, hasOlder, hasNewer, read } = view;
-  const rows = useMemo(() => (scope.thread ? items : items.filter((item) => isInConversation(user, item))), [scope.thread, items, user]);
+  const rows = useMemo(() => (scope.thread ? items : rowsOfConversation(user, items)), [scope.thread, items, user]);
   const unread = scope.thread ? (root?.unreadReplies ?? 0) : view.unread;
   const lastOwn = scope.hasReceipts && !hasNewer ? rows.findLast((row) => row.kind === "message" && row.own) : undefined;
   const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
@@ -49,6 +62,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
   const [activeId, setActiveId] = useState<string>();
   const [editedId, setEditedId] = useState<string>();
   const lastSeenId = useRef<string>(undefined);
+  const markedId = useRef<string>(undefined);
   const openedAs = useRef<typeof view.status>(undefined);
   const lastRequest = useRef<string>(undefined);
   const connection = useConnection();
@@ -67,7 +81,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     if (unread === 0) return undefined;
     if (scope.thread) return hasNewer ? undefined : rows[Math.max(0, rows.length - unread)]?.id;
     const first = firstUnread(
-      view.messages.filter((item) => isInConversation(user, item)),
+      rows.filter((row) => row.kind === "message"),
       read,
     );
     return hasOlder && first === items[0] ? undefined : first?.id;
@@ -103,9 +117,13 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     if (start.around && !isFollowing && (above ? offsetOf(above) > read : hasOlder)) return;
     // The device's copy may begin after the first unread message.
     if (openedAs.current !== "live" && !firstUnreadId()) return;
+    // An own answer leaves nothing unread, but only a mark shows "Seen" to the others.
+    const lastOfOthersId = rows.findLast((row) => row.kind === "message" && !row.own)?.id;
     // This includes replies that count as unread without being shown here, as an app's answers do.
-    if (unread > 0 && isAtEnd) view.markRead();
-    else if (unread > 0 || seen.some((row) => isMentioned(user, row))) view.markReadUpTo(Math.max(0, ...seen.map(offsetOf)));
+    if (isAtEnd && (unread > 0 || markedId.current !== lastOfOthersId)) {
+      markedId.current = lastOfOthersId;
+      view.markRead();
+    } else if (unread > 0 || seen.some((row) => isMentioned(user, row))) view.markReadUpTo(Math.max(0, ...seen.map(offsetOf)));
   }
 
   function focusRow(index: number): void {

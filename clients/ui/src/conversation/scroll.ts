@@ -103,6 +103,8 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
     committed.current = { rows, report };
     // Following the end of an incomplete list would load and skip every page.
     if (hasNewer && goal.current === "end") setGoal(undefined);
+    // New rows would push a message off the screen while the user edits it.
+    if (hasNewEnd && goal.current === "end" && viewport.current?.querySelector("textarea:focus")) setGoal(undefined);
     // The virtualiser compensates for a change at one end only. A full window also drops rows at the other.
     if (hasNewStart && hasNewEnd) goal.current ??= topRow.current;
     if (hasChanged || goal.current !== "end") approachGoal();

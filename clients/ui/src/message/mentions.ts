@@ -6,6 +6,8 @@ import { escapeMarkup, proseOf } from "./markdown.js";
 /** Roomkeeper's limit. */
 const MENTIONS_MAX = 50;
 const SUGGESTIONS_MAX = 6;
+/** Scripts that put no space after a name. */
+const UNSPACED = "[\\p{sc=Han}\\p{sc=Hiragana}\\p{sc=Katakana}\\p{sc=Hangul}\\p{sc=Thai}]";
 
 export interface Candidate {
   /** Undefined for everybody. */
@@ -24,10 +26,10 @@ export const fold = (text: string): string =>
 
 /** Splits a text so that the mentioned names are at the odd positions. An email address or a path mentions nobody. */
 export function splitAtMentions(text: string, names: readonly string[]): string[] {
-  if (names.length === 0 || !text.includes("@")) return [text];
+  if (names.length === 0 || !/[@＠]/.test(text)) return [text];
   const longestFirst = names.toSorted((one, other) => other.length - one.length);
   const choices = longestFirst.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")).join("|");
-  return text.split(new RegExp(`(?<![\\w./-])@(${choices})(?![\\p{L}\\p{N}_-])`, "iu"));
+  return text.split(new RegExp(`(?<![\\w./-])[@＠](${choices})(?:(?![\\p{L}\\p{N}_-])|(?=${UNSPACED}))`, "iu"));
 }
 
 /** A name as Markdown that shows it unchanged. */

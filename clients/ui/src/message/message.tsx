@@ -51,21 +51,22 @@ function Receipt({ scope, offset }: { scope: Scope; offset: number }) {
   return <small className="rk-receipt">{readers > 0 ? seen : texts.sent}</small>;
 }
 
-/** A reply that mentions the user, as its conversation shows it. */
-function MentionLine({ scope, message, isActive }: RowProps & { message: WindowMessage }) {
-  const { texts } = useChat();
+/** A reply as its conversation shows it. */
+function ReplyLine({ scope, message, isActive }: RowProps & { message: WindowMessage }) {
+  const { user, texts } = useChat();
+  const isMention = isMentioned(user, message);
   const { id, from, ref } = message;
   const { name } = usePeople([from])(from);
   return (
     <PlaceLink
       to={{ room: scope.room, thread: ref, message: id }}
-      className="rk-reply rk-mentioned"
+      className={isMention ? "rk-reply rk-mentioned" : "rk-reply"}
       data-id={id}
       tabIndex={isActive ? 0 : -1}
     >
       <Icon name="thread" />
       <span>
-        <b dir="auto">{texts.mentionedInThread(name)}</b> <bdi>{previewOf(message)}</bdi>
+        <b dir="auto">{isMention ? texts.mentionedInThread(name) : texts.repliedInThread(name)}</b> <bdi>{previewOf(message)}</bdi>
       </span>
     </PlaceLink>
   );
@@ -190,7 +191,7 @@ export const Row = memo(function Row(props: RowProps) {
       {isNewDay && <h3 className="rk-line">{formats.day(time)}</h3>}
       {isFirstUnread && <h3 className="rk-line rk-new">{texts.newMessages}</h3>}
       {message?.ref && !scope.thread ? (
-        <MentionLine {...props} message={message} />
+        <ReplyLine {...props} message={message} />
       ) : (
         <FullMessage {...props} hasHeading={!isContinued || isNewDay || isFirstUnread || isLinked} />
       )}
