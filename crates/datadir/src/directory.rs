@@ -138,10 +138,11 @@ impl DataDir {
         let (log_options, data_options) = budget.options(path).map_err(|source| io(path, source))?;
         let log_path = path.join(LOG);
         let open_log = || {
-            LogEngine::open_with(
-                &log_path,
-                LogOptions { open_tables_max: files.log_tables, ..log_options.clone() },
-            )
+            let options = LogOptions { open_tables_max: files.log_tables, ..log_options.clone() };
+            let log = LogEngine::open_with(&log_path, options)?;
+            // RocksDB reads no blocks when it opens, and no node starts without this list.
+            log.replicas()?;
+            Ok(log)
         };
         let log = open_or_set_aside(path, (&LogEngine::database_in(&log_path), LOG), open_log)?;
         let data_path = path.join(DATA);

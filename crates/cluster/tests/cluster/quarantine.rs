@@ -120,6 +120,21 @@ async fn log_database_that_cannot_be_opened_is_set_aside_and_the_node_rebuilt() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_database_with_a_damaged_first_block_is_set_aside_and_the_node_rebuilt() {
+    damaged_node_comes_back(|dir| {
+        // Opening the database turns its write-ahead log into a table.
+        drop(roomkeeper_storage::LogEngine::open(&dir.join("log")).unwrap());
+        let files = fs::read_dir(dir.join("log/db")).unwrap().map(|entry| entry.unwrap().path());
+        for table in files.filter(|path| path.extension().is_some_and(|it| it == "sst")) {
+            let mut bytes = fs::read(&table).unwrap();
+            bytes[10] ^= 0xff;
+            fs::write(&table, bytes).unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_copy_of_a_directory_is_found_by_the_memory_of_peers() {
     let rooms = rooms(16);
     let mut sites = three_with(&rooms).await;
