@@ -199,6 +199,15 @@ async fn service_is_added_called_restored_replaced_and_removed() {
     assert!(run(&restored, &["service", "list"], 0).await.contains("no services"));
     ask(&restored, 6, false).await;
     assert_eq!(results(&restored, 6).await[5], json!([6, "not_configured"]));
+
+    let is_reported =
+        async || restored.roomkeeper(&["doctor"]).await.unwrap().1.contains("a missing service");
+    assert!(is_reported().await);
+    run(&restored, &add(&[]), 0).await;
+    let begun = Instant::now();
+    while is_reported().await {
+        assert!(begun.elapsed() < LIMIT, "doctor still misses the service");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

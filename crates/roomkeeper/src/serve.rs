@@ -374,6 +374,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         ));
     }
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(roomkeeper_services::forget_removed(node.clone())));
     let checks = roomkeeper_services::checks::start(
         node.clone(),
         rooms.checks().clone(),

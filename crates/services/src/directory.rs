@@ -28,6 +28,15 @@ impl Directory {
     }
 }
 
+/// After each change of the services, drops the statuses of removed ones, and that of calls to missing ones.
+pub async fn forget_removed(node: Node) {
+    let mut changes = node.watch_records(&[RecordTable::Services]);
+    while let Some(records) = changes.next_change().await {
+        let exists = |name: &str| records.contains_key(&(RecordTable::Services, name.to_owned()));
+        node.jobs().retain(JobKind::Call, exists);
+    }
+}
+
 impl Services for Directory {
     fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, String> {
         let record = self.node.records().borrow().get(&(RecordTable::Services, name.to_owned())).cloned();

@@ -11,4 +11,4 @@ mod definition;
 
 pub use admin::{Listed, Listing, PATH, routes};
 pub use definition::{AddService, Definition, ServiceName};
-pub use directory::{Directory, HttpService, Signer};
+pub use directory::{Directory, HttpService, Signer, forget_removed};

@@ -126,6 +126,11 @@ impl JobRegistry {
         Job { registry: self.clone(), key: (kind, name.to_owned()) }
     }
 
+    /// Drops the jobs of one kind whose names no longer exist.
+    pub fn retain(&self, kind: JobKind, exists: impl Fn(&str) -> bool) {
+        self.0.lock().retain(|(own, name), _| *own != kind || exists(name));
+    }
+
     /// The [times](Job::observe) of the jobs of one kind, by name.
     #[must_use]
     pub fn times(&self, kind: JobKind) -> BTreeMap<String, Times> {

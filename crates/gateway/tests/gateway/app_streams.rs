@@ -222,6 +222,7 @@ async fn stream_ends_if_its_room_takes_no_delta_for_a_minute() {
     cluster.deploy("bot", BOT);
     assert_eq!(ending(&owner, 1).await, json!(["interrupted", "a"]));
     deltas(&owner, &id, "a").await;
+    assert_eq!(owner.jobs.statuses()[0].error, None, "the service works");
 }
 
 #[tokio::test(start_paused = true)]

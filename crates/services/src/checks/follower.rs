@@ -26,8 +26,6 @@ struct Follower {
     metrics: CheckMetrics,
     /// The record whose checks apply. Empty if there is none.
     applied: watch::Sender<Bytes>,
-    /// The names of those checks.
-    names: Vec<String>,
 }
 
 /// Applies the cluster's checks on this node until `stop`, and returns their routes for the admin port. Call it before the node serves
@@ -44,7 +42,7 @@ pub fn start(
     metrics.register(registry);
     let (applied, shown) = watch::channel(Bytes::new());
     node.serve_progress(TABLE, move || shown.borrow().clone());
-    let follower = Follower { node: node.clone(), checks, client, metrics, applied, names: Vec::new() };
+    let follower = Follower { node: node.clone(), checks, client, metrics, applied };
     tokio::spawn(stop.run_until_cancelled_owned(follower.run()));
     admin::routes(node)
 }
@@ -65,10 +63,7 @@ impl Follower {
         let Some(definitions) = decode_and_report(record.as_deref(), jobs) else {
             return self.checks.suspend();
         };
-        for removed in self.names.iter().filter(|name| !definitions.contains_key(*name)) {
-            jobs.job(JobKind::Check, removed).remove();
-        }
-        self.names = definitions.keys().cloned().collect();
+        jobs.retain(JobKind::Check, |name| definitions.contains_key(name));
         let mut checks: Vec<Arc<dyn Check>> = Vec::with_capacity(definitions.len());
         for (name, definition) in definitions {
             let service = self.service(records, &definition);

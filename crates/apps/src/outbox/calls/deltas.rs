@@ -117,7 +117,8 @@ impl<'a> Deltas<'a> {
                 }
                 _ => CallOutcome::Interrupted,
             };
-            return Err(Ending::failed(outcome, format!("the room takes no delta: {}", failure.error)));
+            let ending = Ending::failed(outcome, format!("the room takes no delta: {}", failure.error));
+            return Err(Ending { is_by_room: true, ..ending });
         }
         self.count += 1;
         self.written.text.push_str(&delta.text);

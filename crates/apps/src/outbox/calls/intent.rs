@@ -57,11 +57,13 @@ pub(super) struct Ending {
     pub(super) details: Option<Box<Details>>,
     /// For the app's log.
     pub(super) reason: Option<String>,
+    /// The room has ended the call, through no fault of the service.
+    pub(super) is_by_room: bool,
 }
 
 impl Ending {
     pub(super) fn new(outcome: CallOutcome) -> Self {
-        Self { outcome, status: None, body: None, details: None, reason: None }
+        Self { outcome, status: None, body: None, details: None, reason: None, is_by_room: false }
     }
 
     pub(super) fn failed(outcome: CallOutcome, reason: impl Into<String>) -> Self {

@@ -79,6 +79,7 @@ impl Calls {
         let has_failed = match ending.outcome {
             CallOutcome::Cancelled => return,
             CallOutcome::Ok | CallOutcome::TooLarge => false,
+            CallOutcome::Interrupted if ending.is_by_room => false,
             CallOutcome::Status => ending
                 .status
                 .is_some_and(|status| is_transient(status) || matches!(status, 300..=399 | 401 | 403..=407)),
