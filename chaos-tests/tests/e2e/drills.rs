@@ -213,6 +213,11 @@ fn operator_gets_back_in_after_revoking_the_only_key_or_the_own_user() {
     run("roomkeeper profile create | roomkeeper profile import");
     site.until("node1", "roomkeeper token keys");
 
+    run("roomkeeper token keys | grep '^main  *revoked'");
+
+    run("roomkeeper token rotate-key && roomkeeper token revoke --key main-3");
+    run("roomkeeper token retire-key main-3");
+
     run("roomkeeper token revoke --user operator");
-    assert!(run("roomkeeper token rotate-key").contains("The cluster has the key main-3"));
+    assert!(run("roomkeeper token rotate-key").contains("The cluster has the key main-4"));
 }

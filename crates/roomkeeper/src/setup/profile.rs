@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use nix::unistd::{Uid, User};
 use roomkeeper_auth::{Actions, Claims, KeyId, Role, Scope, SigningKey};
+use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_types::{Timestamp, Token, UserId};
 
 use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
@@ -120,6 +121,11 @@ fn without_token(config: &Config) -> Result<Profile> {
 
 /// Signs a token with the last of the cluster's keys that is here, or can be derived.
 fn token(config: &Config, args: &CreateArgs) -> Result<String> {
+    Ok(tokens(config, args)?.swap_remove(0))
+}
+
+/// A token for each such key, the last key first. There is at least one.
+fn tokens(config: &Config, args: &CreateArgs) -> Result<Vec<String>> {
     ensure!(args.ttl >= Duration::from_secs(1), "--ttl: expected at least 1s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let all_rooms = Scope { rooms: "*".parse()?, actions: Actions::ALL };
@@ -135,14 +141,16 @@ fn token(config: &Config, args: &CreateArgs) -> Result<String> {
         cluster_role: Some(args.role),
     };
     let config = &Config { auth: config.auth.with_ring(&known_ring(config)?), ..config.clone() };
+    let mut tokens = Vec::new();
     let mut failures = Vec::new();
     for key in config.auth.keys.iter().rev() {
         match sign(config, &args.place.dir, &key.id, &claims, Timestamp(now * 1_000)) {
-            Ok(token) => return Ok(token),
+            Ok(token) => tokens.push(token),
             Err(error) => failures.push(format!("; {}: {error:#}", key.id)),
         }
     }
-    bail!("this machine has no private key for auth.keys{}", failures.concat())
+    ensure!(!tokens.is_empty(), "this machine has no private key for auth.keys{}", failures.concat());
+    Ok(tokens)
 }
 
 /// Signs as the key `id`, and checks that the node would accept the token. A key that the operator made is expected in `token.key`.
@@ -167,8 +175,9 @@ fn sign(config: &Config, dir: &Path, id: &KeyId, claims: &Claims, now: Timestamp
     }
 }
 
-/// Connects to the cluster of this set-up as an admin, for one command.
-pub(super) fn connect(folder: &Folder, config: &Config) -> Result<ConnectArgs> {
+/// Connects to the cluster of this set-up as an admin, for one command. If the cluster refuses the last key, as after its revocation,
+/// an earlier one signs.
+pub(super) async fn connect(folder: &Folder, config: &Config) -> Result<ConnectArgs> {
     let mut urls = vec![config.validate()?.advertise.client_url];
     let path = folder.path(FILE);
     if path.exists() {
@@ -178,7 +187,25 @@ pub(super) fn connect(folder: &Folder, config: &Config) -> Result<ConnectArgs> {
     let place = DirArg { dir: folder.dir().to_owned() };
     let args = CreateArgs { sub: COMMAND_USER.parse()?, role: Role::Admin, ttl: COMMAND_TTL, place };
     let ca = config.tls.ca.as_ref().map(|_| config.roots()).transpose()?;
-    Ok(ConnectArgs { urls, token: Some(Token::from(token(config, &args)?)), ca, ..ConnectArgs::nowhere() })
+    let with = |token: &String| ConnectArgs {
+        urls: urls.clone(),
+        token: Some(Token::from(token.clone())),
+        ca: ca.clone(),
+        ..ConnectArgs::nowhere()
+    };
+    let tokens = tokens(config, &args)?;
+    if tokens.len() > 1 {
+        for connect in tokens.iter().map(with) {
+            if !connect.map().await.is_err_and(|error| is_unauthorized(&error)) {
+                return Ok(connect);
+            }
+        }
+    }
+    Ok(with(&tokens[0]))
+}
+
+pub(super) fn is_unauthorized(error: &roomkeeper_client::Error) -> bool {
+    matches!(error, roomkeeper_client::Error::Server(refusal) if refusal.code == ErrorCode::Unauthorized)
 }
 
 /// Writes the operator's profile into a set-up folder that has everything else.

@@ -8,7 +8,6 @@ use clap::Args;
 use reqwest::Method;
 use roomkeeper_auth::{KeyId, KeyRing};
 use roomkeeper_client::Error;
-use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_datadir::{TOKEN_KEYS, has_format_5};
 use toml::Table;
 
@@ -53,7 +52,7 @@ impl Cluster {
         if !has_format_5(data_dir).with_context(|| format!("cannot read {}", data_dir.display()))? {
             return Ok(only_here("it has never run, or has not yet been upgraded to format 5"));
         }
-        let connect = match profile::connect(folder, config) {
+        let connect = match profile::connect(folder, config).await {
             Ok(connect) => connect,
             Err(error) => return Ok(only_here(&format!("{error:#}"))),
         };
@@ -87,10 +86,6 @@ fn only_here(why: &str) -> Option<Cluster> {
     None
 }
 
-fn is_unauthorized(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(Error::Server(refusal)) if refusal.code == ErrorCode::Unauthorized)
-}
-
 /// Adds a key. Profiles stay as they are.
 pub(crate) async fn rotate_key(args: RotateArgs) -> Result<()> {
     let (folder, config) = open(&args.place)?;
@@ -98,7 +93,7 @@ pub(crate) async fn rotate_key(args: RotateArgs) -> Result<()> {
         .context("token keys are derived from the authority's key; without it, add one from `roomkeeper token key` to auth.keys")?;
     let cluster = match Cluster::find(&folder, &config).await {
         // All keys may be revoked. Only a new one then lets an operator in again.
-        Err(error) if is_unauthorized(&error) => {
+        Err(error) if error.downcast_ref().is_some_and(profile::is_unauthorized) => {
             only_here(&format!("the cluster refuses its token: {}", error.root_cause()))
         }
         found => found?,

@@ -14,7 +14,7 @@ use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::token_keys::{self, Listing};
 
-const PATH: &str = "/v1/revocations";
+pub(super) const PATH: &str = "/v1/revocations";
 
 /// Which tokens.
 #[derive(Debug, Args)]
@@ -93,7 +93,7 @@ fn parse_time(text: &str) -> Result<Timestamp, String> {
     Ok(timestamp(time))
 }
 
-fn timestamp(time: SystemTime) -> Timestamp {
+pub(super) fn timestamp(time: SystemTime) -> Timestamp {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
