@@ -26,14 +26,17 @@ pub const USER_HEADER: &str = "roomkeeper-user";
 pub const CONNECTION_HEADER: &str = "roomkeeper-connection";
 /// The milliseconds that the relaying node still waits for the response.
 pub const TIMEOUT_HEADER: &str = "roomkeeper-relay-timeout";
+/// The address of the client for whom a node relays, for the audit log.
+pub const CLIENT_HEADER: &str = "roomkeeper-relay-client";
 /// In a response to a relayed request: the cause of a refusal.
 pub const CAUSE_HEADER: &str = "roomkeeper-relay-cause";
 
 /// Headers of a client that are passed on to the room's owner.
-const REQUEST_HEADERS: [HeaderName; 6] = [
+const REQUEST_HEADERS: [HeaderName; 7] = [
     ACCEPT,
     AUTHORIZATION,
     CONTENT_TYPE,
+    HeaderName::from_static(CLIENT_HEADER),
     HeaderName::from_static(CONNECTION_HEADER),
     HeaderName::from_static(USER_HEADER),
     HeaderName::from_static(TRACEPARENT_HEADER),

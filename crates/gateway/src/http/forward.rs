@@ -13,7 +13,7 @@ use roomkeeper_owner::host::{Owner, Route};
 use roomkeeper_owner::metrics::{RelayKind, ServedBy};
 use roomkeeper_owner::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, errors};
 use roomkeeper_protocol::Error;
-use roomkeeper_relay::{Forwarded, Relayed, TIMEOUT_HEADER};
+use roomkeeper_relay::{CLIENT_HEADER, Forwarded, Relayed, TIMEOUT_HEADER};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
@@ -64,9 +64,12 @@ impl HttpCall {
         }
     }
 
-    /// The client's address, unless another node relays for it.
+    /// The client's address, also if another node relays for it.
     pub(crate) fn address(&self) -> Option<IpAddr> {
-        credentials::address(&self.parts).filter(|_| !self.ask.relayed)
+        if !self.ask.relayed {
+            return credentials::address(&self.parts);
+        }
+        self.parts.headers.get(CLIENT_HEADER)?.to_str().ok()?.parse().ok()
     }
 
     /// Counts the request's messages against its user's rate, unless a relaying node has done so.
@@ -143,10 +146,16 @@ impl HttpCall {
             return Ok(redirect(&hint, &self.parts.uri, self.ask.hops, false));
         }
         rooms.metrics().relayed(RelayKind::Http);
+        let mut headers = self.parts.headers.clone();
+        // The owner trusts this header, so the client's own must not reach it.
+        headers.remove(CLIENT_HEADER);
+        if let Some(address) = self.address().and_then(|address| address.to_string().parse().ok()) {
+            headers.insert(CLIENT_HEADER, address);
+        }
         let forwarded = Forwarded {
             method: self.parts.method.clone(),
             path: relay_path(&self.parts.uri),
-            headers: self.parts.headers.clone(),
+            headers,
             body: self.body.clone(),
             behalf: Behalf::Client,
         };

@@ -63,7 +63,7 @@ async fn deletion_of_a_room_is_recorded_once_whichever_way_it_came() {
     let (_cluster, owner, other) = nodes().await;
     let bob = master("bob");
     let mut expected = Vec::new();
-    for (node, from) in [(&owner, json!("127.0.0.1")), (&other, Value::Null)] {
+    for (node, address_of_socket) in [(&owner, json!("127.0.0.1")), (&other, Value::Null)] {
         let mut socket = open(node, "/v1/ws", &bob).await;
         socket.ok("create", json!({ "room": "chat" })).await;
         socket.ok("delete", json!({ "room": "chat" })).await;
@@ -74,9 +74,8 @@ async fn deletion_of_a_room_is_recorded_once_whichever_way_it_came() {
                 status
             );
         }
-        expected.extend(
-            ["chat", "~bob:…"].map(|room| json!([format!("DELETE /v1/rooms/{room}"), "bob", from, 200])),
-        );
+        expected.push(json!(["DELETE /v1/rooms/chat", "bob", address_of_socket, 200]));
+        expected.push(json!(["DELETE /v1/rooms/~bob:…", "bob", "127.0.0.1", 200]));
     }
     assert_eq!(acts(&owner.url, &["request", "user", "from", "status"]).await, Value::from(expected));
 }

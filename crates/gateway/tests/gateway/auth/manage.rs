@@ -23,6 +23,16 @@ async fn change_of_options_needs_manage_and_delete_and_is_recorded() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn relayed_change_of_options_is_recorded_with_the_clients_real_address() {
+    let (_cluster, owner, other) = nodes().await;
+    rest(&owner, Some(&master("ann"))).put("/v1/rooms/chat").await;
+    let ann = rest(&other, Some(&master("ann"))).with("roomkeeper-relay-client", "192.0.2.1");
+    let body = json!({ "options": { "retain_messages": 5 } }).to_string();
+    assert_eq!(ann.send(Method::PATCH, "/v1/rooms/chat?route=proxy", &body).await.status, 200);
+    assert_eq!(acts(&owner.url, &["from"]).await, json!([["127.0.0.1"]]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn rows_need_the_role_admin_and_history_also_in_a_private_room() {
     let (_cluster, node, _other) = nodes().await;
     for (role, room, code) in [
