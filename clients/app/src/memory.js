@@ -23,6 +23,11 @@ function byKey([a], [b]) {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
+/** The grammar of crates/types/src/name.rs. A user's own room begins with ~ and the user's name. */
+function isRoomName(name) {
+  return /^(?:~[^:\p{Cc}]+:|(?!~))[\w.~:-]+$/u.test(name) && !/^\.\.?$/.test(name) && Buffer.byteLength(name) <= 128;
+}
+
 /** The host of the library: rows and effects of whatever event runs. */
 export class Memory {
   /** `{ rows, grants, is_view, written, tells, sends, changes, refused }` of the event that runs. */
@@ -68,6 +73,7 @@ export class Memory {
 
   tell(room, event, after_ms) {
     const { tells } = this.#writes();
+    if (!isRoomName(room)) throw new RangeError(`tell("${room}"): a room's name has 1 to 128 letters, digits and . _ ~ : -`);
     fewer(tells.push({ room, event: fits(event, "an event"), after_ms }));
   }
 
@@ -106,15 +112,23 @@ export class Memory {
     // A refusal stands even if the app caught it.
     if (turn.refused !== undefined) throw new Refused(turn.refused);
     if (is_view) return turn;
-    const parts = [...turn.written].map((name) => name + (rows.get(name) ?? "")).concat(turn.sends, turn.tells.map(({ event }) => event));
+    const parts = [...turn.written]
+      .map((name) => name + (rows.get(name) ?? ""))
+      .concat(
+        turn.sends,
+        turn.tells.map(({ event }) => event),
+      );
     if (turn.result !== undefined) parts.push(fits(turn.result, "the answer"));
     const bytes = parts.reduce((sum, part) => sum + Buffer.byteLength(part) + PART_BYTES, 0);
-    if (bytes > EVENT_MAX) throw new RangeError(`the app wrote, sent and told ${bytes} bytes at one event: at most ${EVENT_MAX} are allowed`);
+    if (bytes > EVENT_MAX)
+      throw new RangeError(`the app wrote, sent and told ${bytes} bytes at one event: at most ${EVENT_MAX} are allowed`);
     return turn;
   }
 
   rooms(library, apps, { now = Date.parse("2026-01-01T00:00:00Z") } = {}) {
-    const opened = new Map(Object.entries(apps).map(([kind, app]) => [kind, { ...library.open(app), access: app.access, inputs: app.inputs }]));
+    const opened = new Map(
+      Object.entries(apps).map(([kind, app]) => [kind, { ...library.open(app), access: app.access, inputs: app.inputs }]),
+    );
     const states = new Map();
     const sent = new Map();
     const due = [];
@@ -177,7 +191,11 @@ export class Memory {
       for (const [index, json] of change ? [] : events.entries()) {
         messages.set(ids[index], { from, via, json: inputs === "private" ? undefined : json });
       }
-      const [result, tells, sends] = [turns.map((turn) => turn.result), turns.flatMap((turn) => turn.tells), turns.flatMap((turn) => turn.sends)];
+      const [result, tells, sends] = [
+        turns.map((turn) => turn.result),
+        turns.flatMap((turn) => turn.tells),
+        turns.flatMap((turn) => turn.sends),
+      ];
       sentOf(room).push(...sends.map((data) => parse(data)));
       for (const tell of tells) {
         if (tell.room === CALLS) calls.take(room, parse(tell.event));
@@ -195,6 +213,11 @@ export class Memory {
         due.splice(due.indexOf(next), 1);
         now = Math.max(now, next.at);
         const { room, event, from, ref } = next;
+        // No app can have such a name, so the event becomes a message. Any other name may be that of a forgotten app.
+        if (!opened.has(room.split(":")[0]) && (room.startsWith("~") || !room.includes(":"))) {
+          sentOf(room).push(parse(event));
+          continue;
+        }
         try {
           run(room, [event], from, from === room ? "timer" : "room", { ref });
         } catch (error) {
@@ -206,7 +229,13 @@ export class Memory {
     };
 
     const submit = (room, events, from, options) => {
-      const answers = run(room, events.map((event) => stringify(event)), from, "client", options);
+      const answers = run(
+        room,
+        events.map((event) => stringify(event)),
+        from,
+        "client",
+        options,
+      );
       deliver(now);
       return answers;
     };
@@ -297,5 +326,6 @@ function fits(text, what, keyBytes = 0) {
 }
 
 function fewer(parts) {
-  if (parts > PARTS_MAX) throw new RangeError(`more than ${PARTS_MAX} rows, messages or events at one event: tell the room itself to go on`);
+  if (parts > PARTS_MAX)
+    throw new RangeError(`more than ${PARTS_MAX} rows, messages or events at one event: tell the room itself to go on`);
 }

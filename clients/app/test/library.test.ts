@@ -3,6 +3,15 @@ import { app, refuse, rooms, send, table, tell, value } from "../src/index.js";
 
 const rows = table<unknown>("rows");
 
+test("an event for a room that can have no app becomes a message, and a wrong name is refused", () => {
+  const { publish, sent } = rooms({ test: app({ on: { go: ({ to }) => tell(to, { type: "hello" }) } }) });
+  for (const to of ["audit-log", "~ann@example.com:inbox"]) {
+    publish("test:1", { type: "go", to });
+    expect(sent(to)).toEqual([{ type: "hello" }]);
+  }
+  for (const to of ["test:ann@example.com", "~ann", "..", ""]) expect(() => publish("test:1", { type: "go", to })).toThrow("tell(");
+});
+
 test("only JSON values are stored, and an error says which part is none", () => {
   const cyclic: Record<string, unknown> = {};
   cyclic.self = cyclic;
@@ -58,17 +67,20 @@ test("lists are sorted by key, and limited at the end that is asked for", () => 
 });
 
 test("tells wait for their time, arrive in order, and refused ones are listed", () => {
-  const { publish, advance, sent, lost } = rooms({
-    test: app({
-      on: {
-        begin(_, { room }) {
-          tell(room, { type: "later" }, 1_000);
-          tell("test:2", { type: "never" });
+  const { publish, advance, sent, lost } = rooms(
+    {
+      test: app({
+        on: {
+          begin(_, { room }) {
+            tell(room, { type: "later" }, 1_000);
+            tell("test:2", { type: "never" });
+          },
         },
-      },
-      told: { later: (_, { now, via }) => send({ now, via }), never: () => refuse("never") },
-    }),
-  }, { now: 5_000 });
+        told: { later: (_, { now, via }) => send({ now, via }), never: () => refuse("never") },
+      }),
+    },
+    { now: 5_000 },
+  );
   publish("test:1", { type: "begin" });
   advance(999);
   expect(sent("test:1")).toEqual([]);
@@ -78,10 +90,16 @@ test("tells wait for their time, arrive in order, and refused ones are listed", 
 });
 
 test("a delay that has passed means at once, and a fraction is rounded up", () => {
-  const { publish, advance, sent } = rooms({
-    test: app({ on: { begin: ({ ms }, { room }) => tell(room, { type: "tick" }, ms) }, told: { tick: (_, { now }) => send(now) } }),
-  }, { now: 5_000 });
-  publish("test:1", [{ type: "begin", ms: 10.2 }, { type: "begin", ms: -2_000 }]);
+  const { publish, advance, sent } = rooms(
+    {
+      test: app({ on: { begin: ({ ms }, { room }) => tell(room, { type: "tick" }, ms) }, told: { tick: (_, { now }) => send(now) } }),
+    },
+    { now: 5_000 },
+  );
+  publish("test:1", [
+    { type: "begin", ms: 10.2 },
+    { type: "begin", ms: -2_000 },
+  ]);
   advance(100);
   expect(sent("test:1")).toEqual([5_000, 5_011]);
 });

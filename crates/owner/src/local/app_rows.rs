@@ -42,7 +42,9 @@ impl LocalRoom {
         let view = self.current_view().await?;
         let info = self.find_in(&view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
         if info.app.is_none() {
-            return Err(Error::bad_request("the room has no app, so it has no rows"));
+            return Err(Error::bad_request(
+                "the room has no app, or its app has had no event yet, so it has no rows",
+            ));
         }
         let prefix = query.table.as_ref().map_or(String::new(), |table| format!("{table}{SEPARATOR}"));
         // The smallest key after that one.
