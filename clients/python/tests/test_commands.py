@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+from datetime import UTC, datetime
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -25,6 +26,7 @@ def test_messages_and_pages(admin: Client) -> None:
     admin.publish("chat", "+1", ref=first.id, unread=False)
     edited, redacted = admin.page("chat", id=first.id, direction="forward", limit=2)["items"]
     assert (edited["data"], edited["sent"], redacted["redacted"]) == ("Hello", 5, True)
+    assert admin.page("chat", time=datetime(2020, 1, 1, tzinfo=UTC), direction="forward")["items"][0] == edited
     assert admin.page("chat", ref=first.id, only="reactions")["items"][0]["data"] == "+1"
     opened = admin.publish("chat", "a", stream="open")
     with pytest.raises(RefusedError, match="lacks an earlier part"):

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import IO, Any, ClassVar, Literal, Self, cast
 from uuid import UUID
@@ -20,7 +21,7 @@ from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
 from ._tokens import check_user
 from ._upload import Uploads
-from ._wire import Request, encode_fields, encode_json, encode_list, read_body
+from ._wire import Request, encode_fields, encode_json, encode_list, encode_time, read_body
 
 TRANSFER_SILENCE_SECONDS = 120.0
 
@@ -194,7 +195,7 @@ class AsyncClient(ConversationCommands, FileCommands):
         *,
         start: int | Literal["beginning", "latest"] | None = None,
         id: str | UUID | None = None,
-        time: int | None = None,
+        time: int | datetime | None = None,
         last: int | None = None,
         direction: Literal["forward", "backward", "around"] | None = None,
         limit: int | None = None,
@@ -207,7 +208,7 @@ class AsyncClient(ConversationCommands, FileCommands):
 
         With `threads`, messages have `unread_replies`.
         """
-        position = {"from": start, "id": id, "time": time, "last": last, "direction": direction}
+        position = {"from": start, "id": id, "time": encode_time(time), "last": last, "direction": direction}
         query = {**position, "current": True, "limit": limit, "ref": ref, "only": only, "threads": threads or None, "life": life}
         request = Request("GET", ["rooms", room, "messages"], query, feature="conversations" if threads else None)
         return cast(types.Page, await self._call(request))
