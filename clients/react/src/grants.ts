@@ -44,7 +44,10 @@ const PAGE = 100;
 const RETRY_MS = 1_000;
 const NO_GRANTS: Loaded = { status: "loading", grants: [], hasMore: false };
 
-/** Joins a granted room and returns who may use it. The list is loaded again after each change. */
+/**
+ * Joins a granted room and returns who may use it. The list is loaded again after each change of a grant, after the hook's own
+ * `restrict`, and when a restriction ends. Another client's restriction appears with the next load.
+ */
 export function useGrants(name: string): Grants {
   const room = useClient()?.room(name);
   const { status, error, accessChanges, restored } = useReadable(room, undefined) ?? {};
@@ -64,8 +67,9 @@ export function useGrants(name: string): Grants {
     const run = async () => {
       const list = await load(room, pages);
       if (isOver) return;
-      if (list.error?.retry) timer = setTimeout(run, Math.min(list.error.retryAfterMs ?? RETRY_MS, 2 ** 31 - 1));
-      else setLoaded({ room, list });
+      if (!list.error?.retry) setLoaded({ room, list });
+      const ms = list.error?.retry ? (list.error.retryAfterMs ?? RETRY_MS) : untilRestrictionEnds(list.grants);
+      if (Number.isFinite(ms)) timer = setTimeout(run, Math.min(ms, 2 ** 31 - 1));
     };
     void run();
     return () => {
@@ -88,6 +92,13 @@ export function useGrants(name: string): Grants {
     const list = loaded && loaded.room === room ? loaded.list : NO_GRANTS;
     return { ...list, ...(list.status === "live" && status !== "live" && { status: "stale" }), ...actions };
   }, [room, status, error, loaded, loadMore, restrict]);
+}
+
+/** Infinite without a restriction. This device's clock may be ahead, so one that seems over is looked at again after a pause. */
+function untilRestrictionEnds(grants: readonly Grant[]): number {
+  const end = Math.min(...grants.map(({ restrictedUntil }) => restrictedUntil ?? Number.POSITIVE_INFINITY));
+  const left = end - Date.now();
+  return left > 0 ? left : Math.max(RETRY_MS, -left);
 }
 
 async function load(room: Room, pages: number): Promise<Loaded> {

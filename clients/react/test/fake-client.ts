@@ -48,6 +48,7 @@ export class FakeRoom {
   entered = 0;
   /** The users with a grant, sorted. */
   users = ["ann"];
+  restriction = {};
   readonly room: Room;
 
   constructor(name: string) {
@@ -62,7 +63,7 @@ export class FakeRoom {
       send: (data: Json) => this.add(data),
       grants: async ({ after = "", limit = 100 } = {}) => {
         const rest = this.users.filter((user) => user > after);
-        const grants = rest.slice(0, limit).map((user) => ({ user, actions: [], since: 1 }));
+        const grants = rest.slice(0, limit).map((user) => ({ user, actions: [], since: 1, ...this.restriction }));
         return { grants, ...(rest.length > limit && { next: grants.at(-1)!.user }) };
       },
       enter: () => {

@@ -1,10 +1,21 @@
 import { type Client, createClient, memoryStorage } from "@roomkeeper/client";
-import { act, StrictMode, type ReactNode } from "react";
+import { act, type ReactNode, StrictMode } from "react";
 import { createRoot, hydrateRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
-import { RoomkeeperProvider, useConnection, useEnter, useGrantedRooms, useGrants, useMessages, usePresence, useUnsent, useView, useWindow } from "../src/index.js";
+import {
+  RoomkeeperProvider,
+  useConnection,
+  useEnter,
+  useGrantedRooms,
+  useGrants,
+  useMessages,
+  usePresence,
+  useUnsent,
+  useView,
+  useWindow,
+} from "../src/index.js";
 import { FakeClient } from "./fake-client.js";
 
 let fake: FakeClient;
@@ -72,7 +83,13 @@ test("a window's markRead is not the room's", async () => {
     return null;
   }
   const root = createRoot(page);
-  await act(async () => root.render(<App client={client}><Hit /></App>));
+  await act(async () =>
+    root.render(
+      <App client={client}>
+        <Hit />
+      </App>,
+    ),
+  );
   expect(markRead).toBe(client.room("a").window({ time: 1 }).markRead);
   await act(async () => root.unmount());
   await client.close();
@@ -216,6 +233,22 @@ test("shows the user's rooms, and a room's grants after each change until the us
   expect(page.textContent).toBe("1 stale 150 false");
   await act(async () => room.state.set({ status: "failed", revoked: true }));
   expect(page.textContent).toBe("1 failed 0 false");
+  await act(async () => root.unmount());
+});
+
+test("a room's grants lose a restriction when it ends", async () => {
+  const Restricted = () => `${useGrants("a").grants[0]?.restrictedUntil !== undefined}`;
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const room = fake.room("a");
+  room.restriction = { restrictedUntil: Date.now() + 60_000 };
+  const root = createRoot(page);
+  await act(async () => root.render(App({ client: fake.client, children: <Restricted /> })));
+  await act(async () => room.state.set({ status: "live" }));
+  expect(page.textContent).toBe("true");
+  room.restriction = {};
+  await act(() => vi.advanceTimersByTimeAsync(60_000));
+  expect(page.textContent).toBe("false");
   await act(async () => root.unmount());
 });
 
