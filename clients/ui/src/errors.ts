@@ -28,6 +28,7 @@ export function explain(error: unknown, chat: Pick<ChatState, "texts" | "formats
   const [, index, limit] = /^files\[(\d+)\] .* at most (\d+)$/.exec(message) ?? [];
   const large = code === "too_large" && files[Number(index)];
   if (large) return texts.fileTooLarge(large.name, formats.size(Number(limit)));
+  if (code === "too_large" && message.startsWith("stored bytes of ")) return texts.errorNoSpace;
   const until = /^restricted until (\d+)/.exec(message)?.[1];
   return until ? texts.restricted(formats.exactly(Number(until))) : texts[SENTENCES[code] ?? "errorOther"];
 }

@@ -117,6 +117,7 @@ export const ENGLISH = {
   errorForbidden: "You are not allowed to do this.",
   errorGone: "The conversation or the message no longer exists.",
   errorTooLarge: "This is too large to send.",
+  errorNoSpace: "The space for messages is used up.",
   errorTooFast: "That was too much at once. Try again in a moment.",
   errorDeviceFull: "This device has no space for more unsent files. Wait for the uploads, or cancel some.",
   errorOther: "Something went wrong. Please try again.",

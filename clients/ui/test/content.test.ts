@@ -61,6 +61,7 @@ test.each([
   ["forbidden", "restricted until 1798866620244: …", [], /^You cannot write here until .*\d:\d\d/],
   ["forbidden", `restricted until ${Number.MAX_SAFE_INTEGER}: …`, [], /^You cannot write here until/],
   ["client_storage_full", "the outbox holds at most 9 bytes of files", [], /cancel some/],
+  ["too_large", "stored bytes of the prefix dm:: at most 9; …", [], /^The space for messages/],
   ["bad_request", "q: expected …", [], /^Something went wrong/],
 ])("the error %s (%s) becomes a sentence", (code, message, items, sentence) => {
   expect(explain(new RoomkeeperError(code, message, false, { items }), { texts: ENGLISH, formats: formatsFor("en") })).toMatch(sentence);

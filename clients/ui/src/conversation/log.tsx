@@ -13,8 +13,6 @@ import { useScroll } from "./scroll.js";
 
 /** The next page is loaded when the screen is this close to an end of the list. */
 const PRELOAD_ROWS = 15;
-/** So many rows above a reply's place are probably on the screen with it. */
-const NEAR_ROWS = 5;
 /** Space above the "new messages" line, for the end of what was read. */
 const CONTEXT_PX = 80;
 const ROWS_BY_KEY: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, PageUp: -10, PageDown: 10, Home: -Infinity, End: Infinity };
@@ -39,14 +37,14 @@ const offsetOf = (item: WindowItem) => (item.kind === "gap" ? item.last : (item.
 
 /**
  * Replies stay in their threads. Some count in the inbox until the conversation is seen, so they also get a line there: mentions of the
- * user, and replies without `thread` whose first message is too far up to show them.
+ * user, and replies without `thread` that do not directly follow their first message, which may be off the screen.
  */
 function rowsOfConversation(user: string, items: readonly WindowItem[]): WindowItem[] {
   const rows: WindowItem[] = [];
   for (const item of items) {
     const countsHere = item.kind === "message" && !item.own && !item.thread && item.unread !== false;
-    const isNearRoot = () => rows.slice(-NEAR_ROWS).some(({ id }) => id === item.ref);
-    if (!item.ref || isMentioned(user, item) || (countsHere && !isNearRoot())) rows.push(item);
+    const followsRoot = rows.at(-1)?.id === item.ref;
+    if (!item.ref || isMentioned(user, item) || (countsHere && !followsRoot)) rows.push(item);
   }
   return rows;
 }
