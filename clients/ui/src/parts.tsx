@@ -43,11 +43,10 @@ export function Problem({ children }: { children: ReactNode }) {
 }
 
 export function Loading() {
-  return (
-    <div className="rk-empty">
-      <small className="rk-pending">{useChat().texts.loading}</small>
-    </div>
-  );
+  const { texts } = useChat();
+  // After a sign-out, nothing will load.
+  const isClosed = useConnection().status === "closed";
+  return <div className="rk-empty">{!isClosed && <small className="rk-pending">{texts.loading}</small>}</div>;
 }
 
 /** The outermost element of a public component. Its children can rely on a client and a browser. */

@@ -59,6 +59,7 @@ export const ENGLISH = {
   edited: "(edited)",
   messageDeleted: "This message was deleted",
   messageUnreadable: "This message cannot be shown",
+  messageIncomplete: "This message is incomplete",
   messageMissing: "This message does not exist, or you cannot read it.",
   sent: "Sent",
   seen: "Seen",

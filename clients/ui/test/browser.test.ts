@@ -164,6 +164,7 @@ test("offline, a reloaded conversation has its photo and its members; signing ou
     expect(await isOnDisk(page, "A meadow")).toBe(false);
     expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain("roomkeeper-ui");
   }
+  await expect.poll(() => ann.getByText("Loading…").count()).toBe(0);
 });
 
 test("a draft keeps its file during a look at the inbox, and leaves the other tab when it is sent", async () => {
@@ -241,6 +242,34 @@ test("a message that is being edited stays on the screen while others arrive", a
   await call(BOB, "POST", "class:busy/messages", { messages });
   await button(ann, /new messages$/).waitFor();
   expect((await ann.getByLabel("Edit message").boundingBox()).y).toBeGreaterThan(0);
+});
+
+test.for(["offline", "hidden"])("a reader who was %s returns to the first message that arrived meanwhile", async (how) => {
+  const room = `class:${how}`;
+  await create(room, { title: `Away ${how}` });
+  await post(BOB, room, "Hello");
+  const ann = await open("ann", room);
+  const unread = async () => (await call("ann", "GET", `${room}/cursors/read`)).unread;
+  await expect.poll(unread).toBe(0);
+  async function setAway(isAway) {
+    if (how === "offline") return ann.context().setOffline(isAway);
+    await ann.evaluate((value) => {
+      Object.defineProperty(document, "hidden", { value, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"));
+    }, isAway);
+  }
+
+  await setAway(true);
+  if (how === "offline") await ann.getByText("You are offline").waitFor();
+  const messages = Array.from({ length: 250 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call(BOB, "POST", `${room}/messages`, { messages });
+  if (how === "hidden") await button(ann, /^Away hidden.*Note 249/).waitFor();
+  await setAway(false);
+  await expect.poll(unread).toBeLessThan(250);
+  expect(await unread()).toBeGreaterThan(200);
+  await ann.getByRole("heading", { name: "New messages" }).waitFor();
+  await button(ann, /new messages$/).click();
+  await expect.poll(unread).toBe(0);
 });
 
 test("a message is seen although its answer came from elsewhere, and the conversation keeps a name when the partner leaves", async () => {

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 
 import { explain } from "../src/errors.js";
 import { formatsFor } from "../src/formats.js";
-import { reactionsOf } from "../src/message/content.js";
+import { isIncomplete, reactionsOf } from "../src/message/content.js";
 import { EVERYBODY, mentionsIn, suggest, typedName } from "../src/message/mentions.js";
 import { ENGLISH } from "../src/texts.js";
 
@@ -41,6 +41,11 @@ test.each([
   ["`@Bob` **@Ann**\n```\n@all\n```", { users: ["a"], all: false }],
 ])("finds the mentions in %j", (text, expected) => {
   expect(mentionsIn(text, PEOPLE)).toEqual(expected);
+});
+
+test("a failed answer and an abandoned stream are incomplete", () => {
+  const answer = (ok: boolean) => ({ via: "room", data: { type: "delta", call: "1", text: "Half" }, parts: [{ call: "1", ok }] });
+  expect([answer(true), answer(false), { data: "Half", progress: "abandoned" }].map(isIncomplete)).toEqual([false, true, true]);
 });
 
 test("the chosen suggestion decides between people of one name", () => {

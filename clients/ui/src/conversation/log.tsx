@@ -62,6 +62,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
   const lastSeenId = useRef<string>(undefined);
   const markedId = useRef<string>(undefined);
   const openedAs = useRef<typeof view.status>(undefined);
+  const lastStatus = useRef<typeof view.status>(undefined);
   const lastRequest = useRef<string>(undefined);
   const connection = useConnection();
   const wasAllRead = useRef(true);
@@ -91,7 +92,8 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
       setActiveId(isFollowing ? undefined : lastSeenId.current);
     // The first page is about to replace the device's copy.
     if (openedAs.current !== "live" && connection.status === "online") return;
-    markSeen(first, last);
+    // After a lost connection, the list is about to move to the first message that the user has missed.
+    if (view.status === "live" || connection.status !== "online") markSeen(first, last);
     if (hasOlder && first < PRELOAD_ROWS) loadBeyond(items[0], view.loadOlder);
     else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(items.at(-1), view.loadNewer);
   }
@@ -141,11 +143,16 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     const last = rows.at(-1);
     if (unread === 0 && last?.kind === "message" && last.own) setLineId(undefined);
     if (unread === 0) wasAllRead.current = true;
+    const hasCaughtUp = lastStatus.current !== "live";
+    lastStatus.current = view.status;
     const id = wasAllRead.current && view.status === "live" ? firstUnreadId() : undefined;
     if (!id) return;
     wasAllRead.current = false;
     const isHidden = document.hidden || getComputedStyle(viewport.current!).visibility === "hidden";
-    if (openedAs.current !== "live" || !isFollowing || isHidden) setLineId(id);
+    const isMissed = isHidden || hasCaughtUp;
+    if (isMissed || !isFollowing) setLineId(id);
+    // Following the end would mark a backlog that was never on the screen.
+    if (isMissed && isFollowing && openedAs.current === "live") scrollTo({ id, align: "start", offset: -CONTEXT_PX });
   });
 
   // The device's copy may be outdated, so the list finds its start again in the first live snapshot.

@@ -112,8 +112,8 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
   });
 
   useEffect(() => {
-    document.addEventListener("visibilitychange", reportSoon);
-    return () => document.removeEventListener("visibilitychange", reportSoon);
+    document.addEventListener("visibilitychange", approachGoal);
+    return () => document.removeEventListener("visibilitychange", approachGoal);
   });
 
   return {

@@ -4,7 +4,7 @@ import { Component, type ReactNode } from "react";
 
 import { useChat } from "../context.js";
 import { Attachments } from "./attachments.js";
-import { textOf } from "./content.js";
+import { isIncomplete, textOf } from "./content.js";
 import { Text } from "./text.js";
 
 interface BodyProps {
@@ -13,7 +13,7 @@ interface BodyProps {
   tabIndex: number;
 }
 
-export function Notice({ text }: { text: "messageDeleted" | "messageUnreadable" }) {
+export function Notice({ text }: { text: "messageDeleted" | "messageUnreadable" | "messageIncomplete" }) {
   return <div className="rk-body rk-notice">{useChat().texts[text]}</div>;
 }
 
@@ -33,7 +33,13 @@ function Content({ room, message, tabIndex }: BodyProps) {
         {files && <Attachments room={room} files={files} tabIndex={tabIndex} />}
       </>
     );
-  return options.renderMessage ? <div>{options.renderMessage({ room, message, body })}</div> : body;
+  if (options.renderMessage) return <div>{options.renderMessage({ room, message, body })}</div>;
+  return (
+    <>
+      {body}
+      {isIncomplete(message) && <Notice text="messageIncomplete" />}
+    </>
+  );
 }
 
 interface BodyState {

@@ -1,5 +1,5 @@
 /** The data of messages and reactions. Any member can store any JSON, so nothing here trusts a shape. */
-import { answerOf, type Item, type Json, type ReactionTally, type Relations, tallyReactions } from "@roomkeeper/client";
+import { answerOf, type Item, type Json, type ReactionTally, type Relations, tallyReactions, type WindowMessage } from "@roomkeeper/client";
 
 export const REACTIONS: readonly string[] = ["👍", "❤️", "🚀", "🎉", "👀"];
 
@@ -32,6 +32,11 @@ export function textOf({ data, via = "", parts = [] }: Readable): string | undef
   const answer = answerOf({ data, via, parts: parts as readonly Json[] });
   if (answer) return answer.text;
   return parts.length > 0 ? [data, ...parts].map(ownTextOf).join("") : ownTextOf(data);
+}
+
+/** Whether a stream was abandoned, or is the answer of a call that failed. */
+export function isIncomplete(message: Pick<WindowMessage, "data" | "via" | "parts" | "progress">): boolean {
+  return message.progress === "abandoned" || answerOf(message)?.result?.ok === false;
 }
 
 /** Unknown for a message that cannot be read. */
