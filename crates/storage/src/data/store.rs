@@ -308,7 +308,12 @@ impl Database {
     pub(super) fn write_default(&self, batch: WriteBatch) -> Result<(), Error> {
         let mut options = WriteOptions::default();
         options.set_sync(true);
-        self.hold_up(|| self.db.write_opt(batch, &options).map_err(Error::rocks("writing a row of the node")))
+        let action = "writing a row of the node";
+        match self.hold_up(|| self.db.write_opt(batch, &options).map_err(Error::rocks(action))) {
+            // After a compaction has met damage, RocksDB refuses all writes until a restart. No new replica would fare better.
+            Err(Error::Corrupt { reason, .. }) => Err(Error::Io { action, reason }),
+            written => written,
+        }
     }
 
     /// Writes a replica's rows, or fails at once if RocksDB has stalled.

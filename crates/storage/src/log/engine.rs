@@ -21,10 +21,12 @@ use super::tail::Recovered;
 use super::writer::{Counters, Writer};
 use super::{GroupLog, LogOptions, recover};
 use crate::rocks::Db;
-use crate::{Error, Extent, scrub};
+use crate::{Error, Extent, read_checked, scrub};
 
 const DB_FOLDER: &str = "db";
 const MARKS_FILE: &str = "marks";
+/// In the database's folder, with the damage that has stopped the writer. RocksDB would open again, and stop at its next compaction.
+const DAMAGE_FILE: &str = "DAMAGED";
 
 /// The raft log database of a node. Cheap to clone.
 ///
@@ -60,7 +62,7 @@ impl LogEngine {
     /// its threads.
     ///
     /// # Errors
-    /// [`Error::Open`], also when another process has it open.
+    /// [`Error::Open`], also when another process has it open; [`Error::Corrupt`], also when an earlier write has met damage.
     pub fn open(path: &Path) -> Result<Self, Error> {
         Self::open_with(path, LogOptions::default())
     }
@@ -74,6 +76,9 @@ impl LogEngine {
     /// [`LogEngine::open`] with other sizes.
     pub fn open_with(path: &Path, options: LogOptions) -> Result<Self, Error> {
         std::fs::create_dir_all(path).map_err(Error::io("making the folder of the raft log"))?;
+        if let Some(reason) = read_checked(&Self::database_in(path).join(DAMAGE_FILE))? {
+            return Err(Error::corrupt("the raft log", String::from_utf8_lossy(&reason)));
+        }
         let db = Arc::new(disk::open(&path.join(DB_FOLDER), &options)?);
         let marks = Marks::open(&path.join(MARKS_FILE))?;
         let disk = RocksDisk::new(Arc::clone(&db));
@@ -103,6 +108,7 @@ impl LogEngine {
             counters: Arc::clone(&counters),
             run_bytes: options.run_bytes,
             full_disk_timeout: options.full_disk_timeout,
+            damage_file: Self::database_in(path).join(DAMAGE_FILE),
         };
         let writer = std::thread::Builder::new()
             .name("raft-log".to_owned())

@@ -1,5 +1,6 @@
 //! The writer thread: takes all waiting jobs, writes them as one batch, syncs once, and answers the callers in order.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use super::disk::Disk;
 use super::group::CacheShare;
 use super::marks::Marks;
 use super::queue::{Gate, Job, Message, Op};
-use crate::Error;
+use crate::{Error, write_checked};
 
 /// Between two attempts of a write that finds the disk full.
 const SPACE_PAUSE: Duration = Duration::from_millis(50);
@@ -55,6 +56,8 @@ pub(super) struct Writer<D> {
     pub counters: Arc<Counters>,
     pub run_bytes: usize,
     pub full_disk_timeout: Duration,
+    /// Where it records damage, for the next start.
+    pub damage_file: PathBuf,
 }
 
 impl<D: Disk> Writer<D> {
@@ -164,6 +167,11 @@ impl<D: Disk> Writer<D> {
     /// proves nothing: the kernel may have dropped the pages.
     fn fail(self, error: Error, run: Vec<Job>, jobs: &Receiver<Message>) {
         tracing::error!(%error, jobs = run.len(), "raft log write failed, stopping the writer");
+        if let Error::Corrupt { reason, .. } = &error
+            && let Err(error) = write_checked(&self.damage_file, reason.as_bytes())
+        {
+            tracing::error!(%error, "the next start will not know that the raft log is damaged");
+        }
         self.gate.fail(error.to_string());
         for job in run {
             job.ack.fire(Err(error.clone()));

@@ -1,6 +1,5 @@
 //! The engine over a disk that tests hold up, watch and break.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
@@ -21,6 +20,7 @@ use crate::rocks::Db;
 enum Verdict {
     Write,
     Fail,
+    Damaged,
     Full,
 }
 
@@ -45,6 +45,7 @@ impl Disk for GatedDisk {
         match self.verdicts.recv().unwrap_or(Verdict::Write) {
             Verdict::Write => self.inner.write(run, sync),
             Verdict::Full => Err(Error::NoSpace { action: "writing", reason: "no block is free".to_owned() }),
+            Verdict::Damaged => Err(Error::corrupt("the database", "block checksum mismatch")),
             Verdict::Fail => Err(Error::Io { action: "syncing", reason: "the disk is gone".to_owned() }),
         }
     }
@@ -67,7 +68,7 @@ struct Gated {
     verdicts: Sender<Verdict>,
     engine: LogEngine,
     seen: Arc<Mutex<Vec<Seen>>>,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Gated {
@@ -79,8 +80,8 @@ impl Gated {
         let seen = Arc::default();
         let inner = RocksDisk::new(Arc::clone(&db));
         let disk = GatedDisk { inner, verdicts: waiting, seen: Arc::clone(&seen) };
-        let engine = LogEngine::start(Path::new("gated"), db, disk, marks, options).unwrap();
-        Self { engine, verdicts, seen, _dir: dir }
+        let engine = LogEngine::start(dir.path(), db, disk, marks, options).unwrap();
+        Self { engine, verdicts, seen, dir }
     }
 
     fn group(&self, replica: u64) -> GroupLog {
@@ -275,6 +276,17 @@ async fn truncation_vote_and_removal_alone_are_synced() {
     let seen = gated.seen.lock().clone();
     assert_eq!(seen.len(), 4);
     assert!(seen.iter().all(|write| write.sync), "{seen:?}");
+}
+
+#[tokio::test]
+async fn log_whose_write_has_met_damage_does_not_open_again() {
+    let gated = Gated::new(&LogOptions::default());
+    gated.verdicts.send(Verdict::Damaged).unwrap();
+    gated.group(1).save_vote(entry(1)).await.unwrap_err();
+    let Gated { engine, dir, .. } = gated;
+    drop(engine);
+    let opened = LogEngine::open(dir.path());
+    assert!(matches!(opened, Err(Error::Corrupt { .. })), "{opened:?}");
 }
 
 #[tokio::test]
@@ -482,7 +494,7 @@ async fn last_handle_dropped_in_a_callback_ends_the_writer() {
         sender.send(()).unwrap();
     });
     log.append(LogIndex(1), entries(1..2), done).await.unwrap();
-    let Gated { engine, verdicts, seen, _dir } = gated;
+    let Gated { engine, verdicts, seen, dir: _dir } = gated;
     drop((log, engine));
     verdicts.send(Verdict::Write).unwrap();
     dropped.recv().unwrap();

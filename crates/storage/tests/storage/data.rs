@@ -418,6 +418,7 @@ fn damage_met_while_compacting_is_put_down_to_the_replica_that_has_it() {
     innocent.flush().unwrap_err();
     assert!(store.damage().borrow().is_some(), "nobody knows whose it is");
     assert!(innocent.damage().borrow().is_none(), "put down to another replica");
+    assert!(matches!(data.replica(ReplicaId(3)), Err(Error::Io { .. })), "a new replica is not to blame");
 }
 
 #[test]
