@@ -127,10 +127,12 @@ pub(crate) async fn rotate_key(args: RotateArgs) -> Result<()> {
     } else {
         println!("This node has the key {id}, and keeps its earlier keys.");
         service::reload(&folder.path(CONFIG)).await?;
-        println!("On each other node, run: sudo roomkeeper token rotate-key {id}");
+        println!("On each node that lacks it, run: sudo roomkeeper token rotate-key {id}");
     }
     println!("\n1. Sign tokens with {} and the id {id}.", folder.path(&new.private_file()).display());
-    println!("2. Once the earlier tokens are replaced, run: sudo roomkeeper token retire-key ID");
+    println!(
+        "2. Once the earlier tokens are replaced, retire their key: sudo roomkeeper token retire-key FORMER-ID"
+    );
     Ok(())
 }
 
@@ -152,6 +154,9 @@ pub(crate) async fn retire_key(RetireArgs { id, place }: RetireArgs) -> Result<(
         service::reload(&folder.path(CONFIG)).await?;
     }
     profile::remember(&folder, profile::store(&folder)?);
+    println!(
+        "The new profile is that of the admin `operator`. `roomkeeper profile create` makes one for another user or role."
+    );
     Ok(())
 }
 

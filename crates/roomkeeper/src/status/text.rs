@@ -250,8 +250,9 @@ fn of_shards(shards: &[ShardState]) -> String {
     };
     if few > 0 {
         text += &format!(
-            "; {few} shards have fewer voters than cluster.replicas, and the next node that dies may take them down: \
-             add a node (`roomkeeper invite` or `roomkeeper node join`)"
+            "; {} with fewer voters than cluster.replicas, which the next node that dies may take down: unless a replica is being \
+             rebuilt, add a node (`roomkeeper invite` or `roomkeeper node join`)",
+            print::count(few as u64, "shard")
         );
     }
     let moving = count(&|shard| shard.moving_to.is_some());
