@@ -21,6 +21,7 @@ mod login;
 mod manual;
 mod node;
 mod outbound;
+mod prompt;
 mod provider;
 mod recover;
 mod replay;

@@ -1,7 +1,6 @@
 //! `roomkeeper room set`: changes the limits of an existing room.
 
 use std::fmt::Display;
-use std::io::{IsTerminal, Write, stdin, stdout};
 use std::num::{NonZeroU32, NonZeroU64};
 use std::str::FromStr;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use super::options_in_words;
 use super::own_rooms::Retry;
 use crate::cli::admin::AdminArgs;
 use crate::cli::{ConnectArgs, print};
+use crate::prompt;
 
 /// Flags of `room set`.
 #[derive(Debug, Args)]
@@ -24,7 +24,7 @@ pub(super) struct SetArgs {
     room: RoomName,
     #[command(flatten)]
     limits: LimitArgs,
-    /// In a terminal, do not ask before --retain deletes messages
+    /// In a terminal, do not ask before a --retain of less than an hour
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -74,26 +74,26 @@ pub(crate) fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
     Ok(Limit(Some(bytes)))
 }
 
-/// Spells the time out, because `6m` means minutes and not months.
-fn confirm_retention(room: &RoomName, time: Duration) -> Result<()> {
+/// Asks before a retention of less than an hour, because `6m` means minutes and not months.
+async fn confirm_retention(room: &RoomName, time: Duration) -> Result<()> {
+    if time >= Duration::from_hours(1) {
+        return Ok(());
+    }
     let age = roomkeeper_text::duration_text(time.as_secs_f64() * 1_000.0);
-    print!("Delete the messages of {room} for good once they are {age} old? [y/N] ");
-    stdout().flush()?;
-    let mut typed = String::new();
-    stdin().read_line(&mut typed)?;
+    let question = format!(
+        "Delete the messages of {room} for good once they are {age} old? Type yes or no. Silence for a minute means yes: "
+    );
+    let Some(typed) = prompt::ask(&question).await? else { return Ok(()) };
     ensure!(matches!(typed.trim().to_lowercase().as_str(), "y" | "yes"), "nothing was changed");
     Ok(())
 }
 
 pub(super) async fn set(client: &Client, connect: &ConnectArgs, args: SetArgs, json: bool) -> Result<()> {
     let SetArgs { room, limits, yes, admin } = args;
-    // Scripts are not asked.
     if let Some(Limit(Some(time))) = &limits.retain
         && !yes
-        && stdin().is_terminal()
-        && stdout().is_terminal()
     {
-        confirm_retention(&room, **time)?;
+        confirm_retention(&room, **time).await?;
     }
     let millis = |time: humantime::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let mut change = OptionsChange::default();

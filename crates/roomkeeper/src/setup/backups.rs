@@ -1,42 +1,24 @@
 //! The offer of `init` to schedule backups.
 
-use std::io::{IsTerminal, stderr, stdin};
-use std::time::Duration;
-
-use anyhow::{Context, Result};
+use anyhow::Result;
 use roomkeeper_backup::Place;
-use tokio::sync::oneshot;
-use tokio::time::timeout;
 use toml::Table;
 
 use crate::cli::backups::place;
 use crate::cli::input;
 use crate::config::set;
-
-/// A script that runs in a terminal continues after this time.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+use crate::prompt;
 
 /// Asks for a place, if a person is at the terminal. `None`: they want no schedule.
 pub(super) async fn ask_for_place() -> Result<Option<Place>> {
-    if !stdin().is_terminal() || !stderr().is_terminal() {
-        return Ok(None);
-    }
-    loop {
-        eprint!(
-            "Where should the nodes store a daily backup? Enter /FOLDER, s3://BUCKET/PREFIX, or nothing to decide later: "
-        );
-        let (sender, line) = oneshot::channel();
-        // The runtime would wait at its end for a blocking task that gets no answer.
-        std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
-        let Ok(line) = timeout(ANSWER_MAX, line).await else {
-            eprintln!();
-            return Ok(None);
-        };
-        match parse_answer(&line?.context("cannot read the answer")?.unwrap_or_default()) {
+    let question = "Where should the nodes store a daily backup? Enter /FOLDER, s3://BUCKET/PREFIX, or nothing to decide later: ";
+    while let Some(line) = prompt::ask(question).await? {
+        match parse_answer(&line) {
             Ok(place) => return Ok(place),
             Err(why) => eprintln!("error: {why}"),
         }
     }
+    Ok(None)
 }
 
 /// Refuses relative paths, so that "yes" or "no" does not become a folder.
