@@ -112,23 +112,15 @@ export class Memory {
     // A refusal stands even if the app caught it.
     if (turn.refused !== undefined) throw new Refused(turn.refused);
     if (is_view) return turn;
-    const parts = [...turn.written]
-      .map((name) => name + (rows.get(name) ?? ""))
-      .concat(
-        turn.sends,
-        turn.tells.map(({ event }) => event),
-      );
+    const parts = [...turn.written].map((name) => name + (rows.get(name) ?? "")).concat(turn.sends, turn.tells.map(({ event }) => event));
     if (turn.result !== undefined) parts.push(fits(turn.result, "the answer"));
     const bytes = parts.reduce((sum, part) => sum + Buffer.byteLength(part) + PART_BYTES, 0);
-    if (bytes > EVENT_MAX)
-      throw new RangeError(`the app wrote, sent and told ${bytes} bytes at one event: at most ${EVENT_MAX} are allowed`);
+    if (bytes > EVENT_MAX) throw new RangeError(`the app wrote, sent and told ${bytes} bytes at one event: at most ${EVENT_MAX} are allowed`);
     return turn;
   }
 
   rooms(library, apps, { now = Date.parse("2026-01-01T00:00:00Z") } = {}) {
-    const opened = new Map(
-      Object.entries(apps).map(([kind, app]) => [kind, { ...library.open(app), access: app.access, inputs: app.inputs }]),
-    );
+    const opened = new Map(Object.entries(apps).map(([kind, app]) => [kind, { ...library.open(app), access: app.access, inputs: app.inputs }]));
     const states = new Map();
     const sent = new Map();
     const due = [];
@@ -191,11 +183,7 @@ export class Memory {
       for (const [index, json] of change ? [] : events.entries()) {
         messages.set(ids[index], { from, via, json: inputs === "private" ? undefined : json });
       }
-      const [result, tells, sends] = [
-        turns.map((turn) => turn.result),
-        turns.flatMap((turn) => turn.tells),
-        turns.flatMap((turn) => turn.sends),
-      ];
+      const [result, tells, sends] = [turns.map((turn) => turn.result), turns.flatMap((turn) => turn.tells), turns.flatMap((turn) => turn.sends)];
       sentOf(room).push(...sends.map((data) => parse(data)));
       for (const tell of tells) {
         if (tell.room === CALLS) calls.take(room, parse(tell.event));
@@ -229,13 +217,7 @@ export class Memory {
     };
 
     const submit = (room, events, from, options) => {
-      const answers = run(
-        room,
-        events.map((event) => stringify(event)),
-        from,
-        "client",
-        options,
-      );
+      const answers = run(room, events.map((event) => stringify(event)), from, "client", options);
       deliver(now);
       return answers;
     };
@@ -326,6 +308,5 @@ function fits(text, what, keyBytes = 0) {
 }
 
 function fewer(parts) {
-  if (parts > PARTS_MAX)
-    throw new RangeError(`more than ${PARTS_MAX} rows, messages or events at one event: tell the room itself to go on`);
+  if (parts > PARTS_MAX) throw new RangeError(`more than ${PARTS_MAX} rows, messages or events at one event: tell the room itself to go on`);
 }

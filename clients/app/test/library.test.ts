@@ -67,20 +67,17 @@ test("lists are sorted by key, and limited at the end that is asked for", () => 
 });
 
 test("tells wait for their time, arrive in order, and refused ones are listed", () => {
-  const { publish, advance, sent, lost } = rooms(
-    {
-      test: app({
-        on: {
-          begin(_, { room }) {
-            tell(room, { type: "later" }, 1_000);
-            tell("test:2", { type: "never" });
-          },
+  const { publish, advance, sent, lost } = rooms({
+    test: app({
+      on: {
+        begin(_, { room }) {
+          tell(room, { type: "later" }, 1_000);
+          tell("test:2", { type: "never" });
         },
-        told: { later: (_, { now, via }) => send({ now, via }), never: () => refuse("never") },
-      }),
-    },
-    { now: 5_000 },
-  );
+      },
+      told: { later: (_, { now, via }) => send({ now, via }), never: () => refuse("never") },
+    }),
+  }, { now: 5_000 });
   publish("test:1", { type: "begin" });
   advance(999);
   expect(sent("test:1")).toEqual([]);
@@ -90,16 +87,10 @@ test("tells wait for their time, arrive in order, and refused ones are listed", 
 });
 
 test("a delay that has passed means at once, and a fraction is rounded up", () => {
-  const { publish, advance, sent } = rooms(
-    {
-      test: app({ on: { begin: ({ ms }, { room }) => tell(room, { type: "tick" }, ms) }, told: { tick: (_, { now }) => send(now) } }),
-    },
-    { now: 5_000 },
-  );
-  publish("test:1", [
-    { type: "begin", ms: 10.2 },
-    { type: "begin", ms: -2_000 },
-  ]);
+  const { publish, advance, sent } = rooms({
+    test: app({ on: { begin: ({ ms }, { room }) => tell(room, { type: "tick" }, ms) }, told: { tick: (_, { now }) => send(now) } }),
+  }, { now: 5_000 });
+  publish("test:1", [{ type: "begin", ms: 10.2 }, { type: "begin", ms: -2_000 }]);
   advance(100);
   expect(sent("test:1")).toEqual([5_000, 5_011]);
 });

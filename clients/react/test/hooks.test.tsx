@@ -1,21 +1,10 @@
 import { type Client, createClient, memoryStorage } from "@roomkeeper/client";
-import { act, type ReactNode, StrictMode } from "react";
+import { act, StrictMode, type ReactNode } from "react";
 import { createRoot, hydrateRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
-import {
-  RoomkeeperProvider,
-  useConnection,
-  useEnter,
-  useGrantedRooms,
-  useGrants,
-  useMessages,
-  usePresence,
-  useUnsent,
-  useView,
-  useWindow,
-} from "../src/index.js";
+import { RoomkeeperProvider, useConnection, useEnter, useGrantedRooms, useGrants, useMessages, usePresence, useUnsent, useView, useWindow } from "../src/index.js";
 import { FakeClient } from "./fake-client.js";
 
 let fake: FakeClient;
@@ -83,13 +72,7 @@ test("a window's markRead is not the room's", async () => {
     return null;
   }
   const root = createRoot(page);
-  await act(async () =>
-    root.render(
-      <App client={client}>
-        <Hit />
-      </App>,
-    ),
-  );
+  await act(async () => root.render(<App client={client}><Hit /></App>));
   expect(markRead).toBe(client.room("a").window({ time: 1 }).markRead);
   await act(async () => root.unmount());
   await client.close();

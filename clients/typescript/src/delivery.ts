@@ -1,20 +1,19 @@
 /** Publishes the queue: for each room in order, with one publish in flight. */
-
-import type { Connection } from "./connection.js";
 import { closed, unsupported } from "./connection.js";
+import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import type { Extras } from "./extras.js";
 import { Uploads, waitForDisk } from "./files/uploads.js";
-import type { Group } from "./group.js";
 import { isPart, NEEDS } from "./group.js";
+import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
+import { isEqual } from "./outbox/disk.js";
 import { continuationOf, currentOf } from "./lineage.js";
 import { repeatRedactions, withLastEdits, withoutEarlyChanges } from "./outbox/amend.js";
 import { end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./outbox/changes.js";
-import { isEqual } from "./outbox/disk.js";
 import type { Transaction } from "./outbox/transaction.js";
-import type { Draft, Queue } from "./queue.js";
 import { errorOf } from "./queue.js";
+import type { Draft, Queue } from "./queue.js";
 import { asWaited } from "./roles.js";
 import type { Tabs } from "./tabs.js";
 import { within } from "./time.js";
