@@ -68,10 +68,10 @@ impl Results {
         Ok(results)
     }
 
-    /// The setup in two lines, for a plot.
-    pub(crate) fn source(&self) -> [String; 2] {
-        let Setup { commit, build, machine, load, text } = &self.setup;
-        [format!("Source: {build} build of {commit}, with {load} and {text}"), machine.clone()]
+    /// The caption of a plot.
+    pub(crate) fn source(&self) -> String {
+        let Setup { commit, build, load, text, .. } = &self.setup;
+        format!("Source: {build} build of {commit}, with {load} and {text}")
     }
 
     /// Whether `--resume` skips this measurement, because the file has it with the same setup.

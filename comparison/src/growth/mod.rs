@@ -65,13 +65,8 @@ impl Series {
     }
 }
 
-/// Measures the series that the command line names, and writes a plot of each, with the lines of `source` below it.
-pub(crate) async fn measure(
-    args: &Args,
-    program: &Path,
-    settings: &Settings,
-    source: &[String],
-) -> Result<()> {
+/// Measures the series that the command line names, and writes a plot of each, with `source` below it.
+pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings, source: &str) -> Result<()> {
     std::fs::create_dir_all(&args.plots).context("--plots: cannot create the folder")?;
     for &series in &args.growth {
         let sizes = if args.sizes.is_empty() { series.default_sizes() } else { &args.sizes };

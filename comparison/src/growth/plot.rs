@@ -14,7 +14,7 @@ pub(super) struct Panel {
 }
 
 /// `unit` names what `sizes` count.
-pub(super) fn render(unit: &str, sizes: &[usize], panels: &[Panel], source: &[String]) -> String {
+pub(super) fn render(unit: &str, sizes: &[usize], panels: &[Panel], source: &str) -> String {
     let width = PANEL_WIDTH * panels.len() as f64;
     let mut lines = vec![
         format!(
@@ -41,10 +41,8 @@ pub(super) fn render(unit: &str, sizes: &[usize], panels: &[Panel], source: &[St
             lines.push(text(x, BASELINE + 18.0, &format_size(size)));
         }
     }
-    for (line, y) in source.iter().zip([208, 221]) {
-        let line = line.replace('&', "&amp;").replace('<', "&lt;");
-        lines.push(format!(r#"<text x="{MARGIN}" y="{y}" font-size="10" text-anchor="start">{line}</text>"#));
-    }
+    let source = source.replace('&', "&amp;").replace('<', "&lt;");
+    lines.push(format!(r#"<text x="{MARGIN}" y="215" font-size="10" text-anchor="start">{source}</text>"#));
     lines.join("\n") + "\n</svg>\n"
 }
 
@@ -63,7 +61,7 @@ mod tests {
     #[test]
     fn bars_start_at_zero_and_show_their_values() {
         let panels = [Panel { title: "CPU", values: vec![12.5, 50.0] }];
-        let svg = render("rooms", &[10, 100_000], &panels, &["R&D".to_owned()]);
+        let svg = render("rooms", &[10, 100_000], &panels, "R&D");
         assert!(svg.contains(">R&amp;D<"), "{svg}");
         for part in [r#"height="25.0""#, r#"height="100.0""#, ">12.5<", ">50.0<", ">10<", ">100,000<"] {
             assert!(svg.contains(part), "{part} in {svg}");
