@@ -139,9 +139,8 @@ pub(crate) async fn large_room(members: usize, program: &Path, servers: &mut Ser
             Figure::OwnerChanges,
             (servers.count_in_logs("kind=StepDown")? - step_downs_before) as f64,
         );
-        sleep(SETTLE).await;
-        let room = http(survivor, "GET", &format!("/v1/rooms/{ROOM}?route=proxy")).await?;
-        ensure!(room["members"] == members, "the new owner counts {} members", room["members"]);
+        let counted = count_members(survivor).await?;
+        ensure!(counted == members as u64, "the new owner counts {counted} members");
         servers.restart(owner)?;
         Ok(figures)
     };
@@ -186,6 +185,19 @@ fn publish() -> Value {
 
 fn signal() -> Value {
     json!({"id": 1, "signal": {"room": ROOM, "data": "typing"}})
+}
+
+/// Waits for the count, which a new owner omits until the room's presence has settled.
+async fn count_members(node: SocketAddr) -> Result<u64> {
+    let began = Instant::now();
+    loop {
+        let room = http(node, "GET", &format!("/v1/rooms/{ROOM}?route=proxy")).await?;
+        if let Some(members) = room["members"].as_u64() {
+            return Ok(members);
+        }
+        ensure!(began.elapsed() < COMMAND_TIMEOUT, "the room's presence has not settled");
+        sleep(Duration::from_millis(200)).await;
+    }
 }
 
 /// Repeats a command on new connections until it succeeds.
