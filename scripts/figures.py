@@ -14,7 +14,6 @@ TEMPLATES = "comparison/tables.txt"
 RESULTS = "docs/benchmarks.jsonl"
 PASSAGE = re.compile(r"<!-- (awaiting|generated) figures: (\S+) -->\n.*?<!-- end of figures -->\n", re.DOTALL)
 OURS = "Roomkeeper"
-CONDITIONAL_LINE = re.compile(r"^\{if (\S+) at (\w+)\} (.*\n)", re.MULTILINE)
 
 
 class Missing(Exception):
@@ -48,37 +47,25 @@ def group_names(results: dict[str, Any], label: str) -> dict[str, str]:
     return {setup: ", ".join(names) for setup, names in groups.items()}
 
 
-def describe_setup(results: dict[str, Any], label: str) -> str:
-    """Names the results only if their labels differ."""
-    groups = group_names(results, label)
-    return "; ".join(setup if len(groups) == 1 else f"{setup} for {names}" for setup, names in groups.items())
-
-
 def tabulate_setups(results: dict[str, Any]) -> str:
-    groups = group_names(results, "{commit} | {build} | `{load}` | {text}")
+    groups = group_names(results, "`{load}` | {text}")
     return "\n".join(f"| {setup} | {names} |" for setup, names in sorted(groups.items()))
 
 
-class Passage:
-    """Fills one template, and remembers the measurements that it has used."""
+class Figures:
+    """Fills templates from the results."""
 
     def __init__(self, results: dict[str, Any]) -> None:
         self.results = results
-        self.used: dict[str, Any] = {}
-        self.peers: set[str] = set()
 
     def fill(self, template: str) -> str:
-        template = CONDITIONAL_LINE.sub(self.keep_line_of_commit, template)
-        filled = re.sub(r"\{(?!source\})(.+?)\}", lambda match: self.field(match[1]), template)
-        return filled.replace("{source}", self.source())
-
-    def keep_line_of_commit(self, match: re.Match[str]) -> str:
-        name, commit, line = match.groups()
-        return line if name in self.results and self.results[name]["setup"]["commit"] == commit else ""
+        return re.sub(r"\{(.+?)\}", lambda match: self.field(match[1]), template)
 
     def field(self, text: str) -> str:
-        if text == "machine":
-            return describe_setup(self.results, "{machine}")
+        if text in ("commit", "build", "machine"):
+            return str(next(iter(self.results.values()))["setup"][text])
+        if text == "peers":
+            return " and ".join(sorted({f"`{result['peer']}`" for result in self.results.values() if result["peer"]}))
         if text == "setups":
             return tabulate_setups(self.results)
         if text.startswith("range "):
@@ -108,13 +95,10 @@ class Passage:
         of_peer = system.endswith(".peer")
         if name not in self.results:
             raise Missing(name)
-        self.used[name] = self.results[name]
         runs = self.results[name]["runs"].get(self.peer(name) if of_peer else OURS, [])
         values = [run[figure] for run in runs if run.get(figure) is not None]
         if not values:
             raise Missing(f"{name}:{figure}")
-        if of_peer:
-            self.peers.add(self.results[name]["peer"])
         return values
 
     def peer(self, name: str) -> str:
@@ -126,10 +110,6 @@ class Passage:
         ratio = f"{ours / theirs:.2f}" if theirs else ""
         return f"{format_number(ours)} | {self.peer(name)} {format_number(theirs)} | {ratio}"
 
-    def source(self) -> str:
-        builds = describe_setup(self.used, "{commit} ({build})")
-        return " ".join([f"Build: {builds}.", *(f"Peer: {peer}." for peer in sorted(self.peers))])
-
 
 def fill_page(page: str, templates: dict[str, str], results: dict[str, Any]) -> str:
     def replace(match: re.Match[str]) -> str:
@@ -137,7 +117,7 @@ def fill_page(page: str, templates: dict[str, str], results: dict[str, Any]) -> 
         if name not in templates:
             raise SystemExit(f'figures.py: {TEMPLATES} has no template "{name}"')
         try:
-            filled = Passage(results).fill(templates[name]).strip()
+            filled = Figures(results).fill(templates[name]).strip()
         except Missing as missing:
             if state == "generated":
                 raise SystemExit(f'figures.py: "{name}" needs {missing}, which {RESULTS} lacks; measure it again') from None
@@ -158,6 +138,12 @@ def main() -> None:
     _, *parts = re.split(r"^== (\S+)\n", (args.root / TEMPLATES).read_text(), flags=re.MULTILINE)
     templates = dict(zip(parts[::2], parts[1::2], strict=True))
     results = {result["name"]: result for result in map(json.loads, (args.root / RESULTS).read_text().splitlines())}
+    builds = group_names(results, "{commit} ({build}) on {machine}")
+    if len(builds) > 1:
+        print(f"The pages stay as they are until all of {RESULTS} is from one build and machine. It has:")
+        for build, names in builds.items():
+            print(f"  {build}: {names}")
+        raise SystemExit(1 if args.check else 0)
     for name in PAGES:
         page = (args.root / name).read_text()
         filled = fill_page(page, templates, results)
