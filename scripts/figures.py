@@ -143,6 +143,7 @@ def main() -> None:
         print(f"The pages stay as they are until all of {RESULTS} is from one build and machine. It has:")
         for build, names in builds.items():
             print(f"  {build}: {names}")
+        print(f"Measure the rest with `--resume`, or drop the new lines with `git restore {RESULTS}`.")
         raise SystemExit(1 if args.check else 0)
     for name in PAGES:
         page = (args.root / name).read_text()
