@@ -229,8 +229,8 @@ timing:
 	$(CARGO) build --locked --release --bin roomkeeper
 	$(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing
 
-# Roomkeeper, NATS JetStream and Redis in turns, and the trials: several hours. Saves the results in docs/benchmarks.jsonl, and fills
-# the manual's tables. ARGS=--help lists the flags; BINARY names a Roomkeeper binary to measure instead of a new release build.
+# Roomkeeper, NATS JetStream and Redis in turns, and the trials: several hours. ARGS=--help lists the flags, and docs/benchmarks.md
+# says how to renew the manual's figures. BINARY names a Roomkeeper binary to measure instead of a new release build.
 # ARGS=--real-users measures a chat's users instead, without the peers.
 compare: $(if $(BINARY),,build)
 	$(CARGO) build --locked --profile profiling --bin comparison --bin chaos-tests

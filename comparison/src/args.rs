@@ -60,13 +60,13 @@ pub(crate) struct Args {
     /// The sizes for --growth, instead of each series' own
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) sizes: Vec<usize>,
-    /// Folder for the plots of --growth
-    #[arg(long, value_name = "DIR", default_value = "docs/growth")]
-    pub(crate) plots: PathBuf,
+    /// Folder for the plots of --growth; the manual's is docs/growth [default: that of --data]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) plots: Option<PathBuf>,
     /// Chat logs with one message per line [default: generated text]
     #[arg(long, value_name = "FILE", num_args = 1..)]
     pub(crate) text: Vec<PathBuf>,
-    /// The result file [default: docs/benchmarks.jsonl; with --shrink, --against, flags after --, or a debug or unknown build: results.jsonl in --data]
+    /// The result file; the manual's is docs/benchmarks.jsonl [default: results.jsonl in --data]
     #[arg(long, value_name = "FILE")]
     pub(crate) results: Option<PathBuf>,
     /// Skip the rows and trials that the result file has with the same commit, build, machine, load and text

@@ -15,8 +15,6 @@ use crate::systems::System;
 use crate::table::format_number;
 use crate::text::Text;
 
-const PUBLISHED: &str = "docs/benchmarks.jsonl";
-
 /// What a figure depends on, apart from the code of this program.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Setup {
@@ -45,8 +43,7 @@ pub(crate) struct Results {
 impl Results {
     pub(crate) fn new(args: &Args, ours: &System, text: &Text) -> Result<Self> {
         let build = args.build.as_deref().or_else(|| build_of(&ours.program));
-        let default =
-            if is_for_manual(args, build) { PUBLISHED.into() } else { args.data.join("results.jsonl") };
+        let path = args.results.clone().unwrap_or_else(|| args.data.join("results.jsonl"));
         let commit = ours.version.split_once("commit ").and_then(|(_, rest)| rest.split([',', ')']).next());
         let lines = format_number(text.line_count() as f64);
         let setup = Setup {
@@ -62,7 +59,7 @@ impl Results {
                 format!("{lines} lines of chat logs")
             },
         };
-        let results = Self { path: args.results.clone().unwrap_or(default), setup, resumes: args.resume };
+        let results = Self { path, setup, resumes: args.resume };
         // A damaged file fails now, and not after the first measurement.
         results.read()?;
         Ok(results)
@@ -141,25 +138,9 @@ fn load_flags(args: &Args) -> String {
     flags.join(" ")
 }
 
-/// The manual's text describes the loads at their default sizes.
-fn is_for_manual(args: &Args, build: Option<&str>) -> bool {
-    let has_default_size = args.shrink == 1 && args.load_flags.is_empty();
-    build.is_some_and(|build| build != "debug") && has_default_size && args.against.is_none()
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-
-    #[test]
-    fn resized_load_does_not_replace_the_figures_of_the_manual() {
-        let is_published = |line: &str| is_for_manual(&Args::parse_from(line.split(' ')), Some("release"));
-        assert!(is_published("comparison --real-users"));
-        assert!(!is_published("comparison --real-users -- --users 200"));
-        assert!(!is_published("comparison --trials search --shrink 100"));
-    }
 
     #[test]
     fn resuming_keeps_only_what_was_saved_with_the_same_setup() {

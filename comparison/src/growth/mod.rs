@@ -67,7 +67,8 @@ impl Series {
 
 /// Measures the series that the command line names, and writes a plot of each, with `source` below it.
 pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings, source: &str) -> Result<()> {
-    std::fs::create_dir_all(&args.plots).context("--plots: cannot create the folder")?;
+    let folder = args.plots.as_ref().unwrap_or(&args.data);
+    std::fs::create_dir_all(folder).context("--plots: cannot create the folder")?;
     for &series in &args.growth {
         let sizes = if args.sizes.is_empty() { series.default_sizes() } else { &args.sizes };
         let mut runs = vec![Vec::new(); sizes.len()];
@@ -84,7 +85,7 @@ pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings, so
             Ok(Panel { title, values: medians.collect::<Option<_>>().context("a figure is missing")? })
         };
         let panels = series.panels().iter().map(panel).collect::<Result<Vec<_>>>()?;
-        let path = args.plots.join(format!("{}.svg", series.name()));
+        let path = folder.join(format!("{}.svg", series.name()));
         std::fs::write(&path, plot::render(series.name(), sizes, &panels, source))
             .with_context(|| format!("--plots: cannot write {path:?}"))?;
         println!("{}", path.display());
