@@ -80,6 +80,13 @@ impl Cluster {
         (0..self.size()).find(|k| self.url(*k) == *url)
     }
 
+    /// The node that should own a room.
+    pub(crate) async fn preferred_owner_of(&self, room: &RoomName) -> Result<usize> {
+        let (map, shard) = self.shard_of(room).await?;
+        let preferred = shard.preferred.and_then(|node| self.index_of(&map, node));
+        preferred.with_context(|| format!("room {room} has no preferred owner"))
+    }
+
     /// A running node that does not own a room.
     ///
     /// # Errors

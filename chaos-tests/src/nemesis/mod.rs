@@ -93,6 +93,8 @@ impl Attack {
 pub enum Target {
     /// The owner of one of the rooms with load.
     Owner,
+    /// The node that owns such a room when all nodes are healthy.
+    PreferredOwner,
     /// A node that does not own that room.
     Follower,
     /// Any one.
@@ -117,6 +119,10 @@ impl Target {
         ensure!(!running.is_empty(), "no node runs");
         Ok(match self {
             Self::Owner => vec![owner(field).await?],
+            Self::PreferredOwner => {
+                let room = choose_room(field)?;
+                vec![field.cluster.preferred_owner_of(&room).await?]
+            }
             Self::Follower => {
                 let owner = owner(field).await?;
                 running.retain(|k| *k != owner);
@@ -141,9 +147,13 @@ impl Target {
 }
 
 async fn owner(field: &mut Field) -> Result<usize> {
-    ensure!(!field.rooms.is_empty(), "there is no room with load");
-    let room = field.rooms[field.rng.random_range(0..field.rooms.len())].clone();
+    let room = choose_room(field)?;
     field.cluster.owner_of(&room).await
+}
+
+fn choose_room(field: &mut Field) -> Result<RoomName> {
+    ensure!(!field.rooms.is_empty(), "there is no room with load");
+    Ok(field.rooms[field.rng.random_range(0..field.rooms.len())].clone())
 }
 
 /// Count of nodes that ended though nothing entitled them to.

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use anyhow::Result;
+
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::machine::Need;
-use crate::nemesis::{Deploy, Kill, LostLog, LostQuorum, PowerOff, Target};
+use crate::nemesis::{Deploy, Field, Kill, LostLog, LostQuorum, PowerOff, Target};
 use crate::scenario::{Scenario, Step};
 use crate::workload::Plan;
 
@@ -15,6 +17,11 @@ const fn ms(ms: u64) -> Duration {
 
 fn appends(seed: u64) -> Plan {
     Plan { seed, retry_every: 2, ..Plan::new("r", 6) }
+}
+
+async fn wait_for_hand_back(field: &mut Field) -> Result<String> {
+    field.cluster.wait_owners_settled().await?;
+    Ok(String::new())
 }
 
 /// All of them. They are sound scenarios: a program without a bug is fine in each.
@@ -72,7 +79,7 @@ pub const DRILLS: &[Scenario] = &[
     },
     Scenario {
         name: "flushes",
-        about: "kill -9 of the owner, eight times, while large messages make the nodes flush",
+        about: "kill -9 of the preferred owner, sixteen times, while large messages make the nodes flush",
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
@@ -84,9 +91,12 @@ pub const DRILLS: &[Scenario] = &[
             retry_every: 60,
             ..Plan::new("r", 1).with_relaxed_clients()
         },
-        // Only an owner reads its old messages, so the killed nodes must own the room again.
-        steps: |_, _| (0..8).map(|_| Step::new(Kill(Target::Owner), ms(1_000))).collect(),
-        at_least: &[("faults.kill", 8)],
+        // Only the last owner reads its old messages, so the killed node must own the room again. The others stay whole, and repair it.
+        steps: |_, _| {
+            let kills = (0..16).map(|_| Step::new(Kill(Target::PreferredOwner), ms(1_000)));
+            kills.chain([Step::act("hand_back", |field| Box::pin(wait_for_hand_back(field)))]).collect()
+        },
+        at_least: &[("faults.kill", 16)],
         at_most: &[],
     },
     Scenario {

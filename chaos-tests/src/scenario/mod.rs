@@ -40,7 +40,10 @@ impl Step {
     }
 
     /// A step of a choreography. The next one begins when every room has had acks after it.
-    fn act(name: &'static str, act: impl for<'a> FnMut(&'a mut Field) -> Done<'a> + Send + 'static) -> Self {
+    pub(crate) fn act(
+        name: &'static str,
+        act: impl for<'a> FnMut(&'a mut Field) -> Done<'a> + Send + 'static,
+    ) -> Self {
         Self::new(Act::new(name, act), Duration::ZERO)
     }
 }
