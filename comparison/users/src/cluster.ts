@@ -91,6 +91,11 @@ export class Cluster {
     });
   }
 
+  /** Waits until the nodes have flushed all rows, which they do a minute after a write at the latest. */
+  waitUntilFlushed(): Promise<void> {
+    return waitFor("the nodes to flush their rows", async () => (await this.#sumMetric(/^roomkeeper_unflushed_bytes (\S+)$/m)) === 0);
+  }
+
   checkRunning(): void {
     for (const node of this.nodes) node.checkRunning();
   }
@@ -115,17 +120,19 @@ export class Cluster {
   }
 
   /** The Raft entries that the nodes have proposed for their shards since they started. */
-  async countEntries(): Promise<number> {
-    const count = async (node: Node): Promise<number> => {
-      const metrics = await this.get(`${node.adminUrl}/metrics`);
-      return Number(/^roomkeeper_write_stage_seconds_count\{.*stage="commit".*\} (\S+)$/m.exec(metrics)?.[1]);
-    };
-    return sum(await Promise.all(this.nodes.map(count)));
+  countEntries(): Promise<number> {
+    return this.#sumMetric(/^roomkeeper_write_stage_seconds_count\{.*stage="commit".*\} (\S+)$/m);
   }
 
   /** Each change of owner adds at least one. */
   async sumEpochs(): Promise<number> {
     return sum((await this.#shards()).map((shard) => shard.epoch));
+  }
+
+  /** Adds up a sample over all nodes. The first group of `line` is its value. */
+  async #sumMetric(line: RegExp): Promise<number> {
+    const read = async (node: Node): Promise<number> => Number(line.exec(await this.get(`${node.adminUrl}/metrics`))?.[1]);
+    return sum(await Promise.all(this.nodes.map(read)));
   }
 
   async #shards(): Promise<Shard[]> {

@@ -15,9 +15,7 @@ const MESSAGE_GAP_MS = 2_500;
 export async function measureOpening(company: Company): Promise<Counts> {
   const { cluster, users, options } = company;
   const memoryKib = (): number => sum(cluster.nodes.map((node) => node.memoryKib()));
-  // Lets the nodes finish the work of creating the rooms.
-  await sleep(options.durationMs / 4);
-  const empty = await count(company, () => sleep(options.durationMs));
+  const empty = await countAtRest(company);
   const kibBefore = memoryKib();
   report("No users: CPU, % of a core", (100 * empty.cpuMs) / empty.ms);
   report("No users: kB a second between nodes", empty.peerBytes / empty.ms);
@@ -25,7 +23,7 @@ export async function measureOpening(company: Company): Promise<Counts> {
   const opening = await count(company, () => company.resize(options.users));
   reportOpening("Opening on a new device", users, beyond(opening, empty));
 
-  const idle = await count(company, () => sleep(options.durationMs));
+  const idle = await countAtRest(company);
   reportCosts("Idle, per user and minute", beyond(idle, empty), (users.length * idle.ms) / 60_000);
   report("Memory of a user, KiB", (memoryKib() - kibBefore) / users.length);
   return idle;
@@ -64,6 +62,15 @@ async function measureRooms(company: Company, kind: ChatRoom["kind"], rate: numb
   const title = `A message to ${rooms[0]!.members.length}, with ${readers[0]!.length} reading`;
   note(`${title}: ${messages} messages; frames of each: ${describeFrames(users, framesBefore, messages)}`);
   reportCosts(title, beyond(counts, idle), messages);
+}
+
+/** Counts once the nodes have finished earlier work. A late flush would distort the small cost of idling. */
+async function countAtRest(company: Company): Promise<Counts> {
+  const { cluster, options } = company;
+  await cluster.waitUntilFlushed();
+  // Compactions follow a flush.
+  await sleep(options.durationMs / 4);
+  return count(company, () => sleep(options.durationMs));
 }
 
 /** Subtracts what the cluster does by itself in the same time. */
