@@ -1,5 +1,5 @@
 # The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests.
-CARGO := scripts/cargo.sh
+CARGO := tools/cargo.sh
 TARGET := target/build
 # Tests are selected from the whole workspace: a smaller selection has other features, and cargo would compile every
 # dependency again for it.
@@ -11,10 +11,10 @@ NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
 BIN := target/debug
 # BINARY=FILE gives the chaos tests another binary, such as target/pgo/roomkeeper.
 CHAOS := $(if $(BINARY),ROOMKEEPER_BIN="$(abspath $(BINARY))" )$(BIN)/chaos-tests
-NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper scripts/npm.sh
-PYTHON := tools=$$(scripts/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
+NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper tools/npm.sh
+PYTHON := tools=$$(tools/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
 # ONLY=failed repeats the phases that have not passed in the last run.
-PHASES := scripts/phases.sh $(if $(filter failed,$(ONLY)),--only-failed)
+PHASES := tools/phases.sh $(if $(filter failed,$(ONLY)),--only-failed)
 DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 # Without a SEED, the long runs draw their own.
@@ -35,15 +35,15 @@ NAME :=
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
 demo:
-	@exec scripts/demo.sh $(DEV)
+	@exec tools/demo.sh $(DEV)
 
 # Clippy for one crate and its tests: make check CRATE=owner
 check:
-	@scripts/crate.sh check "$(CRATE)"
+	@tools/crate.sh check "$(CRATE)"
 
 # The unit tests of one crate: make unit CRATE=room NAME=successor
 unit:
-	@PROPTEST_RNG_SEED=$(SEED) scripts/crate.sh unit "$(CRATE)" $(NAME)
+	@PROPTEST_RNG_SEED=$(SEED) tools/crate.sh unit "$(CRATE)" $(NAME)
 
 # The tests of one program in a folder `tests`: make one TEST=gateway NAME=presence::
 one: $(if $(filter e2e alerts,$(TEST)),server)
@@ -51,7 +51,7 @@ one: $(if $(filter e2e alerts,$(TEST)),server)
 
 # One file of TypeScript tests: make ts TEST=rooms.test NAME="part of a title"
 ts: server
-	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) scripts/ts-test.sh "$$TEST" "$$NAME"
+	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) tools/ts-test.sh "$$TEST" "$$NAME"
 
 # One chaos scenario: make scenario NAME=kills SEED=2
 scenario: server harness
@@ -72,12 +72,12 @@ harness:
 build:
 	$(CARGO) build --locked --release --bin roomkeeper
 	install -CD -t target/release $(TARGET)/release/roomkeeper
-	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
+	tools/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
 
 # The binary of the packages. Profile-guided optimisation makes it a tenth faster or more, and its build twice as long.
 build-pgo:
-	scripts/pgo.sh target/pgo/roomkeeper
+	tools/pgo.sh target/pgo/roomkeeper
 	@echo "built target/pgo/roomkeeper"
 
 # A binary for work on speed, which is built sooner and counts its allocations.
@@ -89,25 +89,25 @@ build-profiling:
 # Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image. BINARY=FILE packs that binary.
 # This target and `dist-test` continue after an interruption.
 dist: $(if $(BINARY),,build-pgo)
-	scripts/dist/all.sh "$(or $(BINARY),target/pgo/roomkeeper)" target/dist
+	tools/dist/all.sh "$(or $(BINARY),target/pgo/roomkeeper)" target/dist
 
 # Only the npm packages, which need no Rust.
 dist-npm:
-	scripts/dist/npm.sh target/dist
+	tools/dist/npm.sh target/dist
 
 # Only the Python wheel, which needs no Rust.
 dist-python:
-	scripts/dist/wheel.sh target/dist
+	tools/dist/wheel.sh target/dist
 
 # Installs and runs each package as a user would, in namespaces. Needs root.
 dist-test: dist-test-tools dist
-	scripts/dist/test.sh target/dist
+	tools/dist/test.sh target/dist
 
 # Reports a missing tool before the hours of `dist`.
 dist-test-tools:
-	scripts/dist/test.sh --prepare
+	tools/dist/test.sh --prepare
 
-# What every commit has to pass; scripts/phases.sh explains `+` and `,`.
+# What every commit has to pass; tools/phases.sh explains `+` and `,`.
 # The dependencies are last, as they may have to say that something was not checked.
 test:
 	@SEED=$(SEED) $(PHASES) test prepare programs web -- \
@@ -120,9 +120,9 @@ test-all:
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
-	scripts/setup.sh
+	tools/setup.sh
 	cargo clippy --version >/dev/null && cargo fmt --version >/dev/null || rustup component add clippy rustfmt
-	(scripts/setup.sh browser && scripts/npm.sh --version && scripts/python.sh) >/dev/null 2>&1 &
+	(tools/setup.sh browser && tools/npm.sh --version && tools/python.sh) >/dev/null 2>&1 &
 
 format:
 	$(CARGO) fmt --all --check
@@ -132,9 +132,9 @@ clippy:
 
 # Needs the binary, from which docs/reference is generated.
 lint: format programs
-	scripts/lint.sh
-	scripts/reference.py --check
-	scripts/figures.py --check
+	tools/lint.sh
+	tools/reference.py --check
+	tools/figures.py --check
 
 # Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
@@ -152,26 +152,26 @@ rust-all:
 doctests:
 	RUSTDOC=$(CURDIR)/scripts/rustdoc.sh $(CARGO_TEST) --doc --quiet
 
-# Builds what the binary contains after a change in console/ or clients/: console/dist and clients/typescript/bundle. The
+# Builds what the binary contains after a change in clients/: clients/console/dist and clients/typescript/bundle. The
 # result is committed.
 console:
-	scripts/npm.sh run bundle --workspaces --if-present
+	tools/npm.sh run bundle --workspaces --if-present
 
 # Builds the npm packages, and checks their types.
 web:
-	scripts/npm.sh run build
-	scripts/npm.sh run check
+	tools/npm.sh run build
+	tools/npm.sh run check
 
 # Tests them, with Node.js and Chromium against real nodes.
 sdk: $(SDK_PARTS)
 
 $(SDK_PARTS): sdk-%: programs web
-	scripts/setup.sh browser
-	$(TEST_SEED_IF_GIVEN) TEST_PART=$* $(NPM) exec --no -- vitest run --mode $(TIER)
+	tools/setup.sh browser
+	$(TEST_SEED_IF_GIVEN) TEST_PART=$* $(NPM) exec --no -- vitest run --config .config/vitest.config.ts --mode $(TIER)
 
 sdk-all:
-	scripts/setup.sh sdk
-	scripts/python.sh >/dev/null
+	tools/setup.sh sdk
+	tools/python.sh >/dev/null
 	$(MAKE) --keep-going --jobs=2 --output-sync=target sdk TIER=all
 
 # The Python package and its example. `python-all` adds the installed wheel across a killed owner, and Centrifugo's `cent`.
@@ -183,12 +183,12 @@ python-all: programs
 
 # centrifuge-python's own tests, against three nodes.
 centrifuge: programs
-	$(PYTHON) scripts/centrifuge-suite.py
+	$(PYTHON) tools/centrifuge-suite.py
 
 # The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
 model: programs
-	scripts/npm.sh run build -w clients/typescript
-	$(TEST_SEED_IF_GIVEN) MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model model.test
+	tools/npm.sh run build -w clients/typescript
+	$(TEST_SEED_IF_GIVEN) MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --config .config/vitest.config.ts --mode all --project model model.test
 
 # One chaos scenario, which needs no root.
 chaos-short: programs
@@ -199,18 +199,18 @@ chaos-short: programs
 .PHONY: browsers-short soak-browsers
 browsers-short: override DURATION = 0s
 browsers-short soak-browsers: programs
-	scripts/setup.sh browser
-	TEST_PART=browsers TEST_SEED=$(SEED) BROWSERS_DURATION=$(DURATION) $(NPM) exec --no -- vitest run
+	tools/setup.sh browser
+	TEST_PART=browsers TEST_SEED=$(SEED) BROWSERS_DURATION=$(DURATION) $(NPM) exec --no -- vitest run --config .config/vitest.config.ts
 
 # Licences and known vulnerabilities of what Roomkeeper is built from.
 dependencies:
-	scripts/dependencies.sh
+	tools/dependencies.sh
 
 # Every scenario, once: about 20 minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
 # also builds the release that the scenario `upgrade` starts from.
 chaos: programs
 	rm -rf chaos-runs/suite
-	release=$$(scripts/release-binary.sh ef52f7c) && \
+	release=$$(tools/release-binary.sh ef52f7c) && \
 		$(CHAOS) suite --release "$$release" $(SEED_IF_GIVEN) --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
@@ -220,7 +220,7 @@ soak: programs
 
 # Twenty clients with outboxes, in Rust and TypeScript, under faults at random: make soak-clients DURATION=30m
 soak-clients: programs
-	scripts/npm.sh run build
+	tools/npm.sh run build
 	rm -rf chaos-runs/soak-clients
 	$(CHAOS) run mix --duration $(DURATION) --clients 20 $(SEED_IF_GIVEN) --out chaos-runs/soak-clients
 
@@ -236,14 +236,14 @@ compare: $(if $(BINARY),,build)
 	$(CARGO) build --locked --profile profiling --bin comparison --bin chaos-tests
 	install -CD -t target/profiling $(TARGET)/profiling/comparison $(TARGET)/profiling/chaos-tests
 ifeq ($(filter --real-users,$(ARGS)),)
-	@NATS_SERVER=$$(scripts/peer.sh nats-server) && REDIS_SERVER=$$(scripts/peer.sh redis-server) && export NATS_SERVER REDIS_SERVER && \
+	@NATS_SERVER=$$(tools/peer.sh nats-server) && REDIS_SERVER=$$(tools/peer.sh redis-server) && export NATS_SERVER REDIS_SERVER && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
 else
-	scripts/npm.sh run build -w clients/typescript -w comparison/users
-	@NODE=$$(scripts/npm.sh exec --no -- node -p process.execPath) && export NODE && \
+	tools/npm.sh run build -w clients/typescript -w tools/comparison/users
+	@NODE=$$(tools/npm.sh exec --no -- node -p process.execPath) && export NODE && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
 endif
-	scripts/figures.py
+	tools/figures.py
 
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.
@@ -256,12 +256,12 @@ sabotage:
 
 # Each fuzz target for five minutes, or some of them: make fuzz FUZZ_TARGETS="frame row" FUZZ_SECONDS=60
 fuzz:
-	scripts/fuzz.sh $(FUZZ_TARGETS)
+	tools/fuzz.sh $(FUZZ_TARGETS)
 
 fix:
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty
-	scripts/lint.sh --fix
+	tools/lint.sh --fix
 	$(MAKE) programs
-	scripts/reference.py
-	scripts/figures.py
+	tools/reference.py
+	tools/figures.py

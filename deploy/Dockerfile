@@ -5,7 +5,7 @@ ARG BASE=debian:12-slim
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN make build && scripts/dist/tree.sh target/release/roomkeeper target/release/roomkeeper.cdx.json /tree
+RUN make build && tools/dist/tree.sh target/release/roomkeeper target/release/roomkeeper.cdx.json /tree
 
 FROM scratch AS tree
 COPY --from=build /tree /

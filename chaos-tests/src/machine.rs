@@ -84,7 +84,7 @@ impl Machine {
         let failed =
             |(need, attempt): (Need, Attempt)| probe(attempt).err().map(|error| (need, format!("{error:#}")));
         let release =
-            (Need::Release, format!("add --release \"$(scripts/release-binary.sh {PREVIOUS_RELEASE})\""));
+            (Need::Release, format!("add --release \"$(tools/release-binary.sh {PREVIOUS_RELEASE})\""));
         Self { lacks: tries.into_iter().filter_map(failed).chain([release]).collect(), release: None }
     }
 

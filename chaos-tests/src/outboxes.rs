@@ -79,7 +79,7 @@ impl Outboxes {
         let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/typescript");
         ensure!(
             package.join("dist/index.js").exists(),
-            "clients/typescript is not built: scripts/npm.sh run build"
+            "clients/typescript is not built: tools/npm.sh run build"
         );
         let settings = json!({
             "folder": folder, "rooms": ROOMS, "token": admission::token()?, "clients": typescript,

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
-import { bundleClient } from "../../console/test/bundle.js";
+import { bundleClient } from "../../clients/console/test/bundle.js";
 import { artifact, DIST, Program, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();

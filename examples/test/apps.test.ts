@@ -7,7 +7,7 @@ import { onDisk } from "../../clients/typescript/test/support/browser.js";
 import { Network } from "../../clients/typescript/test/support/network.js";
 import { allReady, itemsOf, killNode, killOwner, logOf, ownerOf, url } from "../../clients/typescript/test/support/nodes.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
-import { picture } from "../../console/test/chromium.js";
+import { picture } from "../../clients/console/test/chromium.js";
 import { PATIENCE_MS } from "./support/program.js";
 
 const MINUTE = 60_000;

@@ -1,4 +1,4 @@
-/** scripts/phases.sh decides whether `make test` passes, so a failure must never get lost in it. */
+/** tools/phases.sh decides whether `make test` passes, so a failure must never get lost in it. */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,8 +9,8 @@ import { expect, onTestFinished, test } from "vitest";
 function project() {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-phases-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const script = join(folder, "scripts/phases.sh");
-  cpSync(join(import.meta.dirname, "../../scripts/phases.sh"), script);
+  const script = join(folder, "tools/phases.sh");
+  cpSync(join(import.meta.dirname, "../../tools/phases.sh"), script);
   writeFileSync(join(folder, "Makefile"), 'build a b c d e:\n\t@echo $@$$SEED >>ran\n\t@test -z "$(filter $@,$(BROKEN))"\n');
   return (flags: string[], broken: string, seed = "1") => {
     writeFileSync(join(folder, "ran"), "");

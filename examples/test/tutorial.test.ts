@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
-import { isOnDisk, picture } from "../../console/test/chromium.js";
+import { isOnDisk, picture } from "../../clients/console/test/chromium.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
 import { code, commands, enter, invite, outputOf, saveFiles, take } from "./support/tutorial.js";
@@ -51,7 +51,7 @@ beforeAll(async () => {
     env -u ROOMKEEPER_CACHE ${process.env["ROOMKEEPER_BIN"]} "$@"
   }\n`;
   // Installs packages the first time, which takes a minute.
-  python = join(execFileSync(join(repository, "scripts/python.sh"), { encoding: "utf8" }).trim(), "bin");
+  python = join(execFileSync(join(repository, "tools/python.sh"), { encoding: "utf8" }).trim(), "bin");
   browser = await launchChromium({ "127.0.0.1:7700": `127.0.0.1:${port}` });
 });
 

@@ -18,7 +18,7 @@ const OUT: &str = "chaos-runs";
 /// What the machine has beyond what is found by trying.
 #[derive(Debug, Args)]
 struct MachineArgs {
-    /// The binary of the previous release, for the scenario `upgrade`. `scripts/release-binary.sh COMMIT` prints its path
+    /// The binary of the previous release, for the scenario `upgrade`. `tools/release-binary.sh COMMIT` prints its path
     #[arg(long, value_name = "FILE")]
     release: Option<PathBuf>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct RunArgs {
     /// Faults go on for so long, "90s"; without it each is done once
     #[arg(long, value_parser = humantime::parse_duration)]
     duration: Option<Duration>,
-    /// Clients with outboxes that live through it too, half of them in TypeScript: needs `scripts/npm.sh run build`
+    /// Clients with outboxes that live through it too, half of them in TypeScript: needs `tools/npm.sh run build`
     #[arg(long, default_value_t = 0)]
     clients: usize,
     #[command(flatten)]

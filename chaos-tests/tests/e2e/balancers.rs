@@ -38,7 +38,7 @@ fn output(command: &mut Command) -> String {
 }
 
 fn program(name: &str) -> Command {
-    Command::new(output(Command::new("../scripts/balancer.sh").arg(name)))
+    Command::new(output(Command::new("../tools/balancer.sh").arg(name)))
 }
 
 /// Starts nginx with this content of its `http` block.

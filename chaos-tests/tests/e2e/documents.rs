@@ -23,9 +23,9 @@ async fn run(command: &mut Command) -> String {
     out
 }
 
-/// A program of the Python environment that scripts/python.sh makes.
+/// A program of the Python environment that tools/python.sh makes.
 pub(super) async fn python(program: &str) -> Command {
-    let dir = run(&mut Command::new("scripts/python.sh")).await;
+    let dir = run(&mut Command::new("tools/python.sh")).await;
     Command::new(Path::new(dir.trim()).join("bin").join(program))
 }
 

@@ -11,7 +11,7 @@ from roomkeeper import Client
 @pytest.mark.slow
 def test_installed_wheel_loses_and_doubles_nothing_across_a_killed_owner(tmp_path: Path) -> None:
     python = tmp_path / "venv/bin/python"
-    subprocess.run([REPOSITORY / "scripts/dist/wheel.sh", tmp_path], check=True)
+    subprocess.run([REPOSITORY / "tools/dist/wheel.sh", tmp_path], check=True)
     (wheel,) = tmp_path.glob("*.whl")
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)
     subprocess.run([sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--no-compile", wheel], check=True)

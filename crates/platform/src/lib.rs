@@ -1,7 +1,7 @@
 //! What differs between Linux, where nodes run in production, and macOS, where developers run `dev` and the command line.
 //!
 //! The modules `linux` and `macos` export the same names. Other crates use only calls that both systems have;
-//! `scripts/check-targets.sh` type-checks that.
+//! `tools/check-targets.sh` type-checks that.
 
 #[cfg(feature = "server")]
 mod disk;

@@ -114,7 +114,7 @@ const PURE: &[&str] =
 /// Text that ties code to one system. macOS has no loopback address but 127.0.0.1.
 const SYSTEM_SPECIFIC: &[&str] =
     &["\"/proc", "\"/sys/", "/dev/shm", "127.0.0.{", "target_os", "target_vendor", "os::linux", "RLIMIT_AS"];
-/// The parts of `nix` that work alike on Linux and macOS. Run `scripts/check-targets.sh` when you add one.
+/// The parts of `nix` that work alike on Linux and macOS. Run `tools/check-targets.sh` when you add one.
 const PORTABLE_NIX: &str = "fcntl Flock FlockArg libc atexit sys resource Resource getrlimit setrlimit signal SigHandler SigSet Signal \
     kill socket Shutdown shutdown stat Mode umask time ClockId clock_gettime unistd Pid Uid User";
 

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
-import { isOnDisk } from "../../../console/test/chromium.js";
+import { isOnDisk } from "../../../clients/console/test/chromium.js";
 import { act, badge, button, goOffline, goOnline, inspect, link, message, openBrowser, react, remove, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 

@@ -4,7 +4,7 @@ import type { BrowserContextOptions, Locator, Page, WebSocketRoute } from "playw
 import { expect, onTestFinished } from "vitest";
 
 import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
-import { picture } from "../../../console/test/chromium.js";
+import { picture } from "../../../clients/console/test/chromium.js";
 import { PATIENCE_MS } from "../support/program.js";
 
 export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };

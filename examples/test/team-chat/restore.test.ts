@@ -1,7 +1,7 @@
 /** The team chat in Chromium, while its cluster is wiped and restored. SCREENSHOTS=FOLDER keeps pictures. */
 import { expect, onTestFinished, test } from "vitest";
 
-import { isOnDisk, picture } from "../../../console/test/chromium.js";
+import { isOnDisk, picture } from "../../../clients/console/test/chromium.js";
 import { goOffline, goOnline, openBrowser, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { isOnDisk } from "../../../console/test/chromium.js";
+import { isOnDisk } from "../../../clients/console/test/chromium.js";
 import { MEMBER } from "../../team-chat/server/rooms.js";
 import {
   act,

@@ -7,7 +7,7 @@ from pathlib import Path
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
 
-text = subprocess.run(["scripts/sbom.py", sys.argv[1]], check=True, stdout=subprocess.PIPE, text=True).stdout
+text = subprocess.run(["tools/sbom.py", sys.argv[1]], check=True, stdout=subprocess.PIPE, text=True).stdout
 wrong = JsonStrictValidator(SchemaVersion.V1_6).validate_str(text)
 assert wrong is None, wrong
 

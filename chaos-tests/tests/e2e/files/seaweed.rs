@@ -34,7 +34,7 @@ pub(super) struct Seaweed {
 impl Seaweed {
     /// Starts it with one bucket.
     pub(super) async fn start() -> Self {
-        let found = Command::new("../scripts/peer.sh").arg("weed").output().await.unwrap();
+        let found = Command::new("../tools/peer.sh").arg("weed").output().await.unwrap();
         assert!(found.status.success(), "{}", String::from_utf8_lossy(&found.stderr));
         let scratch = Scratch::new().unwrap();
         let identities = json!({ "identities": [

@@ -1,5 +1,5 @@
 //! The claim: **a program written against a release's Rust client compiles and runs today**, and opens what the release stored on
-//! a device. `scripts/release-add.py` ran each program against its release, and added its line below.
+//! a device. `chaos-tests/tests/record-release/add.py` ran each program against its release, and added its line below.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,10 @@ fn every_release_has_its_program_here() {
     for release in fs::read_dir("tests/releases").unwrap() {
         let program: PathBuf = release.unwrap().path().join("client.rs");
         let program = program.strip_prefix("tests").unwrap().to_str().unwrap();
-        assert!(include_str!("clients.rs").contains(program), "{program}: run scripts/release-add.py");
+        assert!(
+            include_str!("clients.rs").contains(program),
+            "{program}: run chaos-tests/tests/record-release/add.py"
+        );
     }
 }
 

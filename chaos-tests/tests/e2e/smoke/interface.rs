@@ -1,5 +1,5 @@
 //! The claim: **today's binary has every command, flag, setting, route and metric of every release.**
-//! `scripts/release-interface.py` recorded them in `tests/releases`.
+//! `chaos-tests/tests/record-release/interface.py` recorded them in `tests/releases`.
 
 use std::collections::BTreeSet;
 use std::fs;

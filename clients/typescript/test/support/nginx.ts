@@ -8,7 +8,7 @@ import { freePorts } from "./cluster.js";
 
 /** Starts a round-robin nginx for one test, and returns its address. `locations` may pass requests to `http://nodes`. */
 export async function startNginx(nodes: readonly string[], locations: string): Promise<string> {
-  const script = join(import.meta.dirname, "../../../../scripts/balancer.sh");
+  const script = join(import.meta.dirname, "../../../../tools/balancer.sh");
   const program = execFileSync(script, ["nginx"], { encoding: "utf8" }).trim();
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-nginx-"));
   const address = `127.0.0.1:${await freePorts()}`;

@@ -31,7 +31,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       connect-src 'self' http: https: ws: wss:; base-uri 'none'; form-action 'none'; \
                       frame-ancestors 'none'";
 
-const INDEX: &str = include_str!("../../../../console/dist/index.html");
+const INDEX: &str = include_str!("../../../../clients/console/dist/index.html");
 /// How `INDEX` names the port that it is served on, and what the admin port says instead.
 const ON_CLIENT_PORT: &str = "data-port=\"client\"";
 const ON_ADMIN_PORT: &str = "data-port=\"admin\"";
@@ -47,10 +47,10 @@ pub(crate) fn for_operators() -> Router {
 }
 
 fn router(index: String) -> Router {
-    let script = include_bytes!("../../../../console/dist/console.js").as_slice();
-    let style = include_bytes!("../../../../console/dist/console.css").as_slice();
-    let worker = include_bytes!("../../../../console/dist/worker.js").as_slice();
-    let icon = include_bytes!("../../../../console/dist/icon.svg").as_slice();
+    let script = include_bytes!("../../../../clients/console/dist/console.js").as_slice();
+    let style = include_bytes!("../../../../clients/console/dist/console.css").as_slice();
+    let worker = include_bytes!("../../../../clients/console/dist/worker.js").as_slice();
+    let icon = include_bytes!("../../../../clients/console/dist/icon.svg").as_slice();
     Router::new()
         .route("/", file("text/html; charset=utf-8", index.into()))
         .route("/console.js", file("text/javascript; charset=utf-8", Bytes::from_static(script)))

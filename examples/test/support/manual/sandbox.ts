@@ -47,7 +47,7 @@ export class Sandbox {
     if (!binary) throw new Error("ROOMKEEPER_BIN: expected the path of the binary `roomkeeper`; `make sdk` sets it");
     const path = [join(import.meta.dirname, "bin")];
     if (needsPython) {
-      const python = execFileSync(join(repository, "scripts/python.sh"), { encoding: "utf8" });
+      const python = execFileSync(join(repository, "tools/python.sh"), { encoding: "utf8" });
       path.push(join(python.trim(), "bin"));
     }
     return {

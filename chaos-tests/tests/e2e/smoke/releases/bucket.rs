@@ -15,7 +15,7 @@ pub(super) struct Bucket {
 impl Bucket {
     pub(super) async fn serve(folder: &Path) -> Self {
         let mut command = Command::new("python3");
-        command.arg("../scripts/release_bucket.py").arg(folder);
+        command.arg("tests/record-release/release_bucket.py").arg(folder);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let url = lines.next_line().await.unwrap().expect("the bucket prints its URL");

@@ -1,7 +1,7 @@
 //! Requests that continue an archive's threads, streams, restored lives, tickets, sessions, conversations and uploads, and that meet
 //! its checks, limits and retired keys. Releases before format 4 have none.
 //!
-//! `scripts/release_format*.py` wrote them, and checked that the release gives these answers when it opens the same archive.
+//! `record-release/release_format*.py` wrote them, and checked that the release gives these answers when it opens the same archive.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Data directories that releases wrote (`tests/releases`, made by `scripts/release-data.py`).
+//! Data directories that releases wrote (`tests/releases`, made by `chaos-tests/tests/record-release/data.py`).
 //!
 //! The claim: **what a release stored opens whole**, after a clean stop and after `kill -9`, also where each of three nodes had
 //! applied a different part of the logs. Today's nodes answer as the release did, know its ids, end its holds, continue its

@@ -1,0 +1,54 @@
+import { expect, test } from "vitest";
+
+import { url } from "../../typescript/test/support/nodes.js";
+import { picture } from "./chromium.js";
+import { chooseFromMenu, open, shown } from "./pages.js";
+
+async function request(method: string, path: string, body: object): Promise<void> {
+  const answer = await fetch(`${url()}/v1/rooms/${path}?route=proxy&user=ann`, { method, body: JSON.stringify(body) });
+  expect(answer.ok, await answer.text()).toBe(true);
+}
+
+test("a room opens as people see it, and its raw log has every item", async () => {
+  const [question, answer] = [crypto.randomUUID(), crypto.randomUUID()];
+  const messages = [
+    { id: question, data: { type: "say", text: "Lunch?" } },
+    { ref: question, unread: false, data: { emoji: "👍" } },
+    { ref: question, thread: true, data: "Soup!" },
+    { id: answer, stream: "open", data: { type: "answer" } },
+    { ref: answer, stream: "part", data: { text: "At " } },
+    { ref: answer, stream: "end", data: { text: "noon." } },
+  ].map((message) => ({ id: crypto.randomUUID(), ...message }));
+  await request("PUT", "canteen", { meta: { title: "The <b>canteen</b>" } });
+  await request("POST", "canteen/messages", { messages });
+
+  const bob = await open(`${url()}/?user=bob#/rooms/canteen`);
+  await bob.getByRole("heading", { name: "The <b>canteen</b>" }).waitFor();
+  await expect.poll(() => shown(bob)).toEqual(["1 Lunch?", "4 At noon."]);
+  expect(await bob.getByRole("list", { name: "Reactions" }).textContent()).toBe("👍 1");
+  await bob.getByText("1 reply").click();
+  await expect.poll(() => shown(bob)).toEqual(["1 Lunch?", "3 Soup!", "4 At noon."]);
+  await picture(bob, "conversation");
+
+  await chooseFromMenu(bob, "Show the raw log");
+  await expect.poll(() => bob.locator(".chat-header .menu[open]").count()).toBe(0);
+  await expect.poll(() => bob.locator(".message-place").allTextContents()).toEqual(["1", "2", "3", "4", "5", "6"]);
+  await bob.getByRole("log").getByText('"type": "say"').waitFor();
+  await picture(bob, "conversation-log");
+});
+
+test("a message's file is shown as text, with its size", async () => {
+  const id = crypto.randomUUID();
+  const headers = { "Tus-Resumable": "1.0.0", "Upload-Length": "5", "Upload-Metadata": `id ${btoa(id)}` };
+  const upload = await fetch(`${url()}/v1/rooms/pantry/uploads?user=ann`, {
+    method: "POST",
+    headers: { ...headers, "Content-Type": "application/offset+octet-stream" },
+    body: "hello",
+  });
+  expect(upload.status, await upload.text()).toBe(201);
+  const files = [{ id, name: "<b>menu.txt", type: "text/plain", size: 5 }];
+  await request("POST", "pantry/messages", { messages: [{ id: crypto.randomUUID(), data: "Today", files }] });
+
+  const bob = await open(`${url()}/?user=bob#/rooms/pantry`);
+  expect(await bob.getByRole("list", { name: "Files" }).textContent()).toBe("<b>menu.txt 5 bytes");
+});

@@ -1,0 +1,72 @@
+import type { Page } from "playwright-core";
+import { expect, test } from "vitest";
+
+import { url } from "../../typescript/test/support/nodes.js";
+import { isOnDisk, picture } from "./chromium.js";
+import { chooseFromMenu, open, say, shown } from "./pages.js";
+
+async function act(page: Page, text: string, action: "Edit" | "Delete"): Promise<void> {
+  const row = page.locator(".message", { hasText: text });
+  await row.hover();
+  await row.getByRole("button", { name: action }).click();
+}
+
+test("a granted room: add a user, edit, delete, and remove the user", async () => {
+  const ann = await open(`${url(1)}/?user=ann#/rooms`, (page) => page.on("dialog", (dialog) => dialog.accept()));
+  await ann.getByLabel("Find or create a room").fill("planning");
+  await picture(ann, "grants-1-create");
+  await ann.getByRole("button", { name: "Create with grants" }).click();
+  await say(ann, "The launch is on Fridya");
+  await say(ann, "The password is hunter2");
+
+  const bob = await open(`${url(2)}/?user=bob#/rooms/planning`, (page) => page.on("dialog", (dialog) => dialog.accept()));
+  await bob.getByText("You have no grant for this room.").waitFor();
+  await chooseFromMenu(ann, "Grants …");
+  await ann.getByRole("textbox", { name: "User" }).fill("bob");
+  await ann.getByRole("button", { name: "Add" }).click();
+  await ann.getByRole("button", { name: "Remove bob" }).waitFor();
+  await ann.getByRole("button", { name: "Leave" }).click();
+  await ann.getByRole("dialog").getByRole("alert").waitFor();
+  await picture(ann, "grants-2-dialog");
+  await ann.getByRole("button", { name: "Close" }).click();
+  await ann.keyboard.press("Escape");
+  await bob.getByText("ann granted bob").waitFor();
+  await expect.poll(() => isOnDisk(bob, "hunter2")).toBe(true);
+
+  await act(ann, "Fridya", "Edit");
+  await ann.getByLabel("New content").fill("The launch is on Friday");
+  await picture(ann, "grants-3-edit");
+  await ann.getByLabel("New content").press("Enter");
+  await act(ann, "hunter2", "Delete");
+  await bob.locator(".message", { hasText: "The launch is on Friday" }).getByText("edited").waitFor();
+  await bob.getByText("Message deleted").waitFor();
+  for (const page of [ann, bob]) await expect.poll(() => isOnDisk(page, "hunter2")).toBe(false);
+  await say(bob, "Noted");
+  await act(bob, "Friday", "Delete");
+  await bob.getByText("Not deleted:").waitFor();
+  await picture(bob, "grants-4-changed");
+
+  await bob.getByRole("switch").click();
+  await say(bob, "Written on the train");
+  await chooseFromMenu(ann, "Grants …");
+  await ann.getByRole("button", { name: "Remove bob" }).click();
+  await ann.getByText("ann removed bob").waitFor();
+  await bob.getByRole("switch").click();
+  await bob.getByText("You have no grant for this room.").waitFor();
+  await bob.getByText("Not stored: no grant").waitFor();
+  expect(await bob.getByText("Outbox empty").count()).toBe(0);
+  await expect.poll(() => isOnDisk(bob, "Friday")).toBe(false);
+  await picture(bob, "grants-5-removed");
+});
+
+test("a deleted room returns only when a user creates it", async () => {
+  const ann = await open(`${url(1)}/?user=ann#/rooms/doomed`);
+  await say(ann, "Before");
+  await expect.poll(() => shown(ann)).toEqual(["1 Before"]);
+  await fetch(`${url(1)}/v1/rooms/doomed?route=proxy`, { method: "DELETE" });
+  await ann.getByText("This room was deleted.").waitFor();
+  await picture(ann, "grants-6-deleted");
+  await ann.getByRole("button", { name: "Create it with grants" }).click();
+  await say(ann, "After");
+  await expect.poll(() => shown(ann)).toEqual(["1 After"]);
+});

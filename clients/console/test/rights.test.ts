@@ -1,0 +1,64 @@
+/** What users see who lack a right, on a node that asks for tokens. */
+import type { Page } from "playwright-core";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { sign, startTokenNode, token } from "../../typescript/test/support/tokens.js";
+import { picture } from "./chromium.js";
+import { adminUrl, chooseFromMenu, open, say } from "./pages.js";
+
+let node: Awaited<ReturnType<typeof startTokenNode>>;
+
+beforeAll(async () => {
+  node = await startTokenNode();
+});
+
+afterAll(() => node?.stop());
+
+async function signIn(page: Page, text: string): Promise<void> {
+  await page.getByLabel("Token", { exact: true }).fill(text);
+  await page.getByRole("button", { name: "Sign in", exact: true }).click();
+}
+
+test("a shortened token is refused, and one that a terminal has wrapped signs in", async () => {
+  const page = await open(`${node.url}/#/rooms/pasted`);
+  await signIn(page, `${token("ann").slice(0, 80)}…`);
+  await page.getByRole("alert").getByText("A token cannot contain “…”").waitFor();
+  await picture(page, "shortened-token");
+  await signIn(page, token("ann").replace(/.{80}/g, "$&\n  "));
+  await say(page, "Hello");
+  await page.locator(".message[data-state=stored]").waitFor();
+});
+
+test("a refused change names the rights that it needs", async () => {
+  const page = await open(`${node.url}/#/rooms/team`);
+  await signIn(page, token("ann"));
+  await say(page, "Hello");
+  await page.locator(".message[data-state=stored]").waitFor();
+  await chooseFromMenu(page, "Settings …");
+  await page.getByLabel("Most members").fill("5");
+  await page.keyboard.press("Enter");
+  await page.getByRole("alert").getByText("You need a token with the actions manage and delete").waitFor();
+});
+
+test("the admin port on loopback needs no token, so it asks for one to show rows", async () => {
+  const code =
+    'import { app, value } from "roomkeeper:app"; const last = value("last"); export default app({ on: { set({ to }) { last.set(to); } } });';
+  const deployed = await fetch(`${adminUrl(node.url)}/v1/apps/memo`, {
+    method: "PUT",
+    headers: { "Roomkeeper-Admin": "1", "Content-Type": "application/json" },
+    body: JSON.stringify({ entry: "memo.ts", files: { "memo.ts": code } }),
+  });
+  const published = await fetch(`${node.url}/v1/rooms/memo:1/messages`, {
+    method: "POST",
+    headers: { Authorization: `Bearer ${token("ann")}` },
+    body: JSON.stringify({ messages: [{ id: crypto.randomUUID(), data: { type: "set", to: "buy milk" } }] }),
+  });
+  expect([deployed.status, published.status]).toEqual([200, 200]);
+
+  const page = await open(`${adminUrl(node.url)}/#/apps/memo/memo:1`);
+  await page.getByRole("alert").getByText("You need a token with the role admin").waitFor();
+  await picture(page, "25-rows-refused");
+  await page.getByRole("button", { name: "Sign in …" }).click();
+  await signIn(page, sign({ sub: "root", cluster_role: "admin", scopes: [{ rooms: "*", actions: ["history"] }] }));
+  await page.getByRole("table", { name: "last" }).getByText("buy milk").waitFor();
+});

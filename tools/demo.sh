@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# `make demo`: builds the server and the team chat, and starts them. The arguments go to `roomkeeper dev`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+chat_log=target/team-chat-build.log
+
+echo "[1/3] Checking the build tools …"
+tools/setup.sh
+# In the foreground, because sudo may ask for a password.
+tools/setup.sh web || echo "The team chat needs Node.js." >&2
+
+echo "[2/3] Building the server and the team chat. The first build compiles about 420 crates, in about 9 minutes on two cores …"
+mkdir -p target
+nice tools/npm.sh run build -w clients/typescript -w clients/react -w clients/ui -w clients/backend -w examples/team-chat >"$chat_log" 2>&1 &
+chat_build=$!
+make --silent --no-print-directory server
+chat=(node examples/team-chat/dist/server/demo.js)
+if ! wait "$chat_build"; then
+    echo "Starting without the team chat, whose build failed: see $chat_log." >&2
+    chat=()
+fi
+
+echo "[3/3] Starting the cluster …"
+exec "${chat[@]}" target/debug/roomkeeper dev "$@"
