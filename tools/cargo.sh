@@ -13,6 +13,8 @@ case " $* " in
 esac
 # LZ4's crate asks for -O3 in every profile, which takes half a minute.
 [ "$kind" = --release ] || export HOST_CFLAGS=-O1
+# mold links a test program in a second. cargo adds this flag to those of .cargo/config.toml.
+export CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUSTFLAGS=-Clink-arg=-fuse-ld=mold
 ROCKSDB_LIB_DIR=$(tools/rocksdb.sh "$kind")
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR=$PWD/target/build
 tools/copy-dependencies.sh
