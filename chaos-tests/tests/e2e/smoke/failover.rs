@@ -6,6 +6,12 @@
 //! data ends with the same logs as the others. What SIGKILL does not show is that the data had reached the
 //! disk and not only the kernel: for that the power has to be cut.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use chaos_tests::cluster::Cluster;
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
+use nix::unistd::Pid;
 use roomkeeper_client::protocol::Data;
 use roomkeeper_client::{Client, ClientConfig, Route, message};
 use roomkeeper_types::{Offset, RoomName};
@@ -16,6 +22,33 @@ use crate::trial::{LOAD_LIMIT, Trial};
 const SOME: u64 = 30;
 /// Publishes of one client that are unanswered when their owner dies.
 const IN_FLIGHT: u64 = 20;
+/// How long a wrong ack has to arrive. A correct owner passes at any speed.
+const WITHOUT_FOLLOWERS: Duration = Duration::from_secs(3);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn owner_acks_nothing_until_a_follower_has_the_message() {
+    let mut cluster = Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    let name: RoomName = "quiet".parse().unwrap();
+    let owner = cluster.owner_of(&name).await.unwrap();
+    let config = ClientConfig { deadline: LOAD_LIMIT, ..ClientConfig::new([cluster.url(owner)]) };
+    let room = Client::new(config).unwrap().room(name);
+    room.publish(vec![message(Data::json_string("replicated"))]).await.unwrap();
+
+    let followers = [(owner + 1) % 3, (owner + 2) % 3];
+    // Suspended and not killed: an owner that knows its followers to be dead steps down, and proposes nothing.
+    for follower in followers {
+        cluster.pause(follower).unwrap();
+        let pid = Pid::from_raw(cluster.pid(follower).unwrap());
+        waitid(Id::Pid(pid), WaitPidFlag::WSTOPPED).unwrap();
+    }
+    let mut ack = pin!(room.publish(vec![message(Data::json_string("only at the owner"))]));
+    let early = tokio::time::timeout(WITHOUT_FOLLOWERS, &mut ack).await;
+    assert!(early.is_err(), "the owner answered while no follower ran: {early:?}");
+
+    cluster.resume(followers[0]).unwrap();
+    assert_eq!(ack.await.unwrap().offsets, [Offset(2)]);
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill9_of_an_owner_under_load_loses_repeats_and_reorders_nothing() {
