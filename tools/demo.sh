@@ -5,11 +5,10 @@ cd "$(dirname "$0")/.."
 chat_log=target/team-chat-build.log
 
 echo "[1/3] Checking the build tools …"
-tools/setup.sh
-# In the foreground, because sudo may ask for a password.
-tools/setup.sh web || echo "The team chat needs Node.js." >&2
+tools/setup.sh demo
+export TOOLS_CHECKED=yes
 
-echo "[2/3] Building the server and the team chat. The first build compiles about 420 crates, in about 9 minutes on two cores …"
+echo "[2/3] Building the server and the team chat. The first build compiles about 420 crates, which takes several minutes …"
 mkdir -p target
 nice tools/npm.sh run build -w clients/typescript -w clients/react -w clients/ui -w clients/backend -w examples/team-chat >"$chat_log" 2>&1 &
 chat_build=$!

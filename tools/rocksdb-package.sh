@@ -6,6 +6,8 @@
 # That build lacks the processor's checksum instructions, so only debug builds use it. All of it is linked statically: a binary
 # does not depend on the folder.
 set -euo pipefail
+# shellcheck source=tools/programs.sh
+. "$(dirname "$0")/programs.sh"
 wanted=$1
 dir=$2
 
@@ -21,8 +23,9 @@ give_up() {
 }
 [ "$wanted" = "$version" ] || give_up "tools/rocksdb-package.sh pins version $version, but Cargo.lock needs $wanted"
 [ "$(uname -m)" = x86_64 ] || give_up "it is pinned only for x86-64"
-conda=$(command -v micromamba || command -v mamba || command -v conda) || give_up "it needs micromamba, mamba or conda"
-"$(dirname "$0")/setup.sh" rocksdb-package || give_up "its compression libraries are missing"
+conda=$(find_conda) || give_up "it needs micromamba, mamba or conda"
+links_with_mold || give_up "it needs the linker mold"
+has_archive snappy && has_archive zstd && has_archive z || give_up "it needs libsnappy-dev, libzstd-dev and zlib1g-dev"
 
 echo "Fetching RocksDB $version from conda-forge, into $dir …" >&2
 work=$(mktemp -d "$dir.XXXXXX")

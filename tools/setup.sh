@@ -1,91 +1,155 @@
 #!/usr/bin/env bash
-# Installs what the build needs beyond a Rust toolchain: a C and C++ compiler, clang for RocksDB and its bindings,
-# and the mold linker, Python for the tests of the documents, and `ss` for the load of real users;
-# for root also what chaos-tests cuts networks and disks with.
-# `setup.sh web` installs only Node.js, for the packages in clients/, which need no Rust. `setup.sh browser` installs all of these and
-# Chromium for their tests, and `setup.sh sdk` Firefox, Qt and cmake too, for the slow ones. `setup.sh dist` adds what builds the packages,
-# and `setup.sh dist-test` what tests them. `setup.sh rocksdb-package` installs only the libraries that the prebuilt RocksDB needs.
-# Does nothing where they are there.
+# Checks the tools of a task, and installs the missing ones with one call of sudo. Does nothing where they are there.
+#
+#     tools/setup.sh [TASK]
+#
+#     demo, test   compilers and Node.js; the demo also starts without Node.js, and `test` adds a browser if one can be had
+#     web          only Node.js, for the packages in clients/
+#     (none)       compilers, and what the other Rust tests run; for root also what chaos-tests cuts networks and disks with
+#     browser      those, Node.js and a browser
+#     sdk          those, Firefox, Qt and cmake, for the slow tests of the SDKs
+#     dist         what builds the packages; dist-test adds what tests them
+#
+# A command that has checked all its tools sets TOOLS_CHECKED, so that none of its steps asks for a password.
 set -euo pipefail
+[ -z "${TOOLS_CHECKED:-}" ] || exit 0
+cd "$(dirname "$0")/.."
+task=${1:-rust}
+# shellcheck source=tools/programs.sh
+. tools/programs.sh
 
-if [ "$(uname)" != Linux ] && [ "${1:-}" != web ]; then
-    echo "The Makefile and its scripts need Linux. On macOS, install Rust and Xcode's command line tools, and start a cluster with:" >&2
-    echo "  CXXFLAGS=-DHAVE_FULLFSYNC cargo run --locked --bin roomkeeper -- dev --apps examples/apps" >&2
-    exit 1
-fi
+case $task in
+demo) groups=(compilers optional_node) ;;
+test) groups=(compilers node optional_browser) ;;
+web) groups=(node) ;;
+rust) groups=(compilers harness) ;;
+browser) groups=(compilers harness node browser) ;;
+sdk) groups=(compilers harness node browser slow_sdk) ;;
+dist) groups=(compilers harness node packaging) ;;
+dist-test) groups=(compilers harness node browser packaging package_tests) ;;
+*) fail "setup.sh: \"$task\" is not a task; the script's header lists them" ;;
+esac
 
-# Debian's packages that are missing.
-missing() {
-    local need=()
-    if [ "${1:-}" = rocksdb-package ]; then
-        [ -f "$(g++ -print-file-name=libsnappy.a)" ] || need+=(libsnappy-dev)
-        [ -f "$(g++ -print-file-name=libzstd.a)" ] || need+=(libzstd-dev)
-        [ -f "$(g++ -print-file-name=libz.a)" ] || need+=(zlib1g-dev)
-        echo "${need[@]}"
-        return
-    fi
-    if [ -n "${1:-}" ]; then
-        # For tools/npm.sh, which brings a newer Node where this one is too old. Rust is built without.
-        command -v npm >/dev/null || need+=(nodejs npm)
-    fi
-    if [ "${1:-}" = web ]; then
-        echo "${need[@]}"
-        return
-    fi
-    command -v g++ >/dev/null || need+=(g++)
-    command -v mold >/dev/null || need+=(mold)
-    command -v curl >/dev/null || need+=(curl)
-    # The documents' tests speak Python: the module that makes environments comes apart from it.
-    python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv)
-    { command -v clang++ && compgen -G '/usr/lib/llvm-*/lib/libclang[-.][^c]*'; } >/dev/null || need+=(clang)
-    command -v ss >/dev/null || need+=(iproute2)
-    if [ "$(id -u)" = 0 ]; then
-        # Without root these faults are skipped, and said to be.
-        command -v nft >/dev/null || need+=(nftables)
-        command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
-        command -v strace >/dev/null || need+=(strace)
-    fi
-    if [ "${1:-}" = dist ] || [ "${1:-}" = dist-test ]; then
-        command -v dpkg-shlibdeps >/dev/null || need+=(dpkg-dev)
-        command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
-        command -v buildah >/dev/null || need+=(buildah)
-    fi
-    if [ "${1:-}" = dist-test ]; then
-        command -v lintian >/dev/null || need+=(lintian)
-        command -v systemd-nspawn >/dev/null || need+=(systemd-container)
-        command -v umoci >/dev/null || need+=(umoci)
-    fi
-    if [ "${1:-}" = browser ] || [ "${1:-}" = sdk ] || [ "${1:-}" = dist-test ]; then
-        command -v chromium >/dev/null || need+=(chromium)
-    fi
-    if [ "${1:-}" = sdk ]; then
-        command -v firefox-esr >/dev/null || need+=(firefox-esr)
-        command -v cmake >/dev/null || need+=(cmake)
-        compgen -G '/usr/lib/*/cmake/Qt6WebSockets' >/dev/null || need+=(qt6-websockets-dev)
-    fi
-    echo "${need[@]}"
+check_rust() {
+    [ "$(uname)" = Linux ] || fail "The Makefile and its scripts need Linux. On macOS, install Rust and Xcode's command line tools, and start a cluster with:
+  CXXFLAGS=-DHAVE_FULLFSYNC cargo run --locked -- dev --apps examples/apps"
+    local wanted have
+    wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+    has cargo || fail "Please install Rust $wanted or newer: https://rustup.rs"
+    have=$(rustc --version | cut -d' ' -f2)
+    is_at_least "$wanted" "$have" || fail "Rust $have is too old, please install $wanted or newer: rustup update"
 }
 
-need=$(missing "$@")
-if [ -n "$need" ]; then
-    # Another one may be installing them.
-    exec 9>"${TMPDIR:-/tmp}/roomkeeper-setup-$(id -u).lock"
-    flock 9
-    need=$(missing "$@")
+# Each group adds its missing packages, by Debian's names, to `required` or `optional`.
+need_compilers() {
+    has g++ || required+=(g++)
+    { has clang++ && has_libclang; } || required+=(clang)
+    has mold || optional+=(mold)
+    # For the prebuilt RocksDB.
+    if find_conda >/dev/null; then
+        has_archive snappy || optional+=(libsnappy-dev)
+        has_archive zstd || optional+=(libzstd-dev)
+        has_archive z || optional+=(zlib1g-dev)
+    fi
+}
+
+need_node() {
+    has_node || find_npm >/dev/null || required+=(npm)
+}
+
+need_optional_node() {
+    has_node || find_npm >/dev/null || optional+=(npm)
+}
+
+need_optional_browser() {
+    if [ -n "${CI:-}" ]; then
+        need_browser
+    else
+        find_browser >/dev/null || optional+=(chromium)
+    fi
+}
+
+need_browser() {
+    find_browser >/dev/null || required+=(chromium)
+}
+
+need_harness() {
+    has curl || required+=(curl)
+    find_python >/dev/null || required+=(python3-venv)
+    has ss || required+=(iproute2)
+    # Without root these faults are skipped, and said to be.
+    [ "$(id -u)" = 0 ] || return 0
+    has nft || required+=(nftables)
+    has mkfs.ext4 || required+=(e2fsprogs)
+    has strace || required+=(strace)
+}
+
+need_slow_sdk() {
+    has "${FIREFOX:-firefox-esr}" || required+=(firefox-esr)
+    has cmake || required+=(cmake)
+    compgen -G '/usr/lib/*/cmake/Qt6WebSockets' >/dev/null || required+=(qt6-websockets-dev)
+}
+
+need_packaging() {
+    has dpkg-shlibdeps || required+=(dpkg-dev)
+    has mmdebstrap || required+=(mmdebstrap)
+    has buildah || required+=(buildah)
+}
+
+need_package_tests() {
+    has lintian || required+=(lintian)
+    has systemd-nspawn || required+=(systemd-container)
+    has umoci || required+=(umoci)
+}
+
+# Whether apt may have the package: its lists name a version, or it has no lists yet. Ubuntu has no `chromium`, for example.
+may_be_offered() {
+    has apt-get || return 1
+    compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || return 0
+    [[ $(LC_ALL=C apt-cache policy "$1") =~ Candidate:\ [0-9] ]]
+}
+
+find_missing() {
+    required=()
+    optional=()
+    for group in "${groups[@]}"; do
+        "need_$group"
+    done
+}
+
+# Only the README's commands ask for a password when nothing but optional packages is missing.
+choose_packages() {
+    find_missing
+    packages=("${required[@]}")
+    [[ ${#required[@]} != 0 || $task == demo || $task == test ]] || return 0
+    for package in "${optional[@]}"; do
+        if may_be_offered "$package"; then
+            packages+=("$package")
+        fi
+    done
+}
+
+install_packages() {
+    local as_root=()
+    [ "$(id -u)" = 0 ] || as_root=(sudo)
+    has apt-get && has "${as_root[0]:-env}" || return 1
+    echo "Installing with ${as_root[*]:+sudo }apt-get: $*" >&2
+    "${as_root[@]}" bash tools/apt-install.sh "$@" >&2 9>&-
+}
+
+[ "$task" = web ] || check_rust
+[ -z "${CHROMIUM:-}" ] || find_browser >/dev/null || fail "CHROMIUM: \"$CHROMIUM\" is not a browser that starts"
+choose_packages
+if ((${#packages[@]})); then
+    # Another process may be installing them.
+    lock setup
+    choose_packages
 fi
-if [ -n "$need" ]; then
-    command -v apt-get >/dev/null || { echo "Please install: $need" >&2; exit 1; }
-    sudo=$([ "$(id -u)" = 0 ] || echo sudo)
-    echo "Installing $need …" >&2
-    $sudo apt-get update -qq >&2
-    # What clang recommends is 300 MB that the build does not need.
-    recommended=$([ $# = 0 ] && echo --no-install-recommends || true)
-    DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq $recommended $need >&2 9>&-
+if ((${#packages[@]})); then
+    install_packages "${packages[@]}" || echo "Could not install: ${packages[*]}" >&2
+    find_missing
+    ((${#required[@]} == 0)) || fail "$(describe_missing "${required[@]}")"
 fi
 
-[ "${1:-}" != web ] || exit 0
-wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$(dirname "$0")/../Cargo.toml")
-command -v cargo >/dev/null || { echo "Please install Rust $wanted or newer: https://rustup.rs" >&2; exit 1; }
-have=$(rustc --version | cut -d' ' -f2)
-[ "$(printf '%s\n' "$wanted" "$have" | sort -V | head -1)" = "$wanted" ] ||
-    { echo "Rust $have is too old, please install $wanted or newer: rustup update" >&2; exit 1; }
+[[ " ${groups[*]} " != *" node "* ]] || has_node || provide_node
+[[ " ${groups[*]} " != *" harness "* ]] || provide_python

@@ -1,5 +1,7 @@
 /** Starts the browsers of all tests. They reach nothing but this machine. */
+import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { type Browser, type BrowserContext, chromium, type LaunchOptions } from "playwright-core";
 import { Firefox } from "./firefox.js";
 
@@ -20,15 +22,18 @@ const FIREFOX_PREFERENCES = {
   "dom.ipc.processPrelaunch.enabled": false,
 };
 
-function findProgram(variable: string, debianPackage: string): string {
-  const path = process.env[variable] ?? `/usr/bin/${debianPackage}`;
-  if (!existsSync(path))
-    throw new Error(`${path}: no browser there; \`apt-get install ${debianPackage}\`, or name another one in ${variable}`);
+function findChromium(): string {
+  return execFileSync(join(import.meta.dirname, "../../../../tools/browser.sh"), { encoding: "utf8" }).trim();
+}
+
+function findFirefox(): string {
+  const path = process.env["FIREFOX"] ?? "/usr/bin/firefox-esr";
+  if (!existsSync(path)) throw new Error(`${path}: no browser there; \`apt-get install firefox-esr\`, or name another one in FIREFOX`);
   return path;
 }
 
 /**
- * Debian's Chromium, or the one that CHROMIUM names. Playwright turns its background traffic and its sandbox off.
+ * Any installed Chrome or Chromium, or the one that CHROMIUM names. Playwright turns its background traffic and its sandbox off.
  * @param hosts addresses to replace, as in `{ "127.0.0.1:7700": "127.0.0.1:12000" }`
  */
 export function launchChromium(hosts: Record<string, string> = {}): Promise<Browser> {
@@ -44,12 +49,12 @@ function chromiumOptions(hosts: Record<string, string>): LaunchOptions {
   // The first matching rule counts. An EXCLUDE would take precedence over `hosts`.
   const rules = Object.entries({ ...hosts, "127.0.0.1": "127.0.0.1", localhost: "localhost", "*": "~NOTFOUND" });
   return {
-    executablePath: findProgram("CHROMIUM", "chromium"),
+    executablePath: findChromium(),
     args: ["--no-proxy-server", `--host-resolver-rules=${rules.map(([from, to]) => `MAP ${from} ${to}`).join(",")}`],
   };
 }
 
 /** Debian's Firefox, or the one that FIREFOX names. */
 export function launchFirefox(): Promise<Firefox> {
-  return Firefox.start(findProgram("FIREFOX", "firefox-esr"), FIREFOX_PREFERENCES);
+  return Firefox.start(findFirefox(), FIREFOX_PREFERENCES);
 }
