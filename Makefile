@@ -1,4 +1,8 @@
 # The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests.
+# Some programs that unpack a ZIP drop the files' modes.
+$(shell [ -x tools/setup.sh ] || grep -rlZ --exclude-dir=node_modules '^.!/' .ci tools docs examples chaos-tests | xargs -0 chmod +x)
+# Begins with the Node.js and Python that tools/setup.sh provides where the machine's are too old.
+export PATH := $(shell bash -c '. tools/programs.sh && echo "$$PATH"')
 CARGO := tools/cargo.sh
 TARGET := target/build
 # Tests are selected from the whole workspace: a smaller selection has other features, and cargo would compile every
@@ -11,8 +15,9 @@ NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
 BIN := target/debug
 # BINARY=FILE gives the chaos tests another binary, such as target/pgo/roomkeeper.
 CHAOS := $(if $(BINARY),ROOMKEEPER_BIN="$(abspath $(BINARY))" )$(BIN)/chaos-tests
-NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper tools/npm.sh
-PYTHON := tools=$$(tools/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
+WITH_SERVER := ROOMKEEPER_BIN="$(CURDIR)/$(BIN)/roomkeeper"
+VITEST := $(WITH_SERVER) tools/npm.sh exec --no -- vitest run --config .config/vitest.config.ts
+PYTHON := tools=$$(tools/python.sh) && $(WITH_SERVER) "$$tools/bin/python"
 # ONLY=failed repeats the phases that have not passed in the last run.
 PHASES := tools/phases.sh $(if $(filter failed,$(ONLY)),--only-failed)
 DATA ?= roomkeeper-dev
@@ -23,14 +28,20 @@ TEST_SEED_IF_GIVEN := $(if $(SEED),TEST_SEED=$(SEED))
 SEED ?= 1
 DURATION ?= 60m
 # The parts of vitest.config.ts, the longest first. TIER=all adds their slow files.
-SDK_PARTS := sdk-others sdk-model sdk-client sdk-console sdk-examples
+SDK_PARTS := sdk-others sdk-model sdk-client sdk-console sdk-examples sdk-scenarios
 TIER ?= quick
+# The process tests of `make test`, which `make verify` need not repeat.
+FAILOVER_TESTS := smoke::failover::
+PREVIOUS_RELEASE := ef52f7c
+# The chaos scenarios of CI. They catch most of the deliberate bugs, and need no root.
+CI_SCENARIOS := kills apps chat readers upgrade
 # Arguments of the short commands. They are not read from the environment, where NAME may be the machine's.
 CRATE :=
 TEST :=
 NAME :=
 
-.PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test test-all prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short dependencies \
+.PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
+	quick-programs rooms failover scenarios browser manual chaos-ci \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
@@ -51,7 +62,7 @@ one: $(if $(filter e2e alerts,$(TEST)),server)
 
 # One file of TypeScript tests: make ts TEST=rooms.test NAME="part of a title"
 ts: server
-	@ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper TEST_SEED=$(SEED) tools/ts-test.sh "$$TEST" "$$NAME"
+	@$(WITH_SERVER) TEST_SEED=$(SEED) tools/ts-test.sh "$$TEST" "$$NAME"
 
 # One chaos scenario: make scenario NAME=kills SEED=2
 scenario: server harness
@@ -107,22 +118,59 @@ dist-test: dist-test-tools dist
 dist-test-tools:
 	tools/dist/test.sh --prepare
 
-# What every commit has to pass; tools/phases.sh explains `+` and `,`.
-# The dependencies are last, as they may have to say that something was not checked.
+# The newcomer's test. It needs neither Python nor nextest. tools/phases.sh explains `+` and `,`.
 test:
-	@SEED=$(SEED) $(PHASES) test prepare programs web -- \
-		rust,doctests,clippy,lint+sdk-client,chaos-short+sdk-model,sdk-console,python,browsers-short+sdk-others,sdk-examples dependencies
+	@echo "Checking the tools …" && tools/setup.sh test
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rooms,failover,chaos-short,scenarios
 
-# Every test, with new seeds, also after a failure. The phases that `make test` lacks come first, because they are the likeliest to fail.
+# What every commit has to pass: `make test`, and then the linters, the type checks and the other tests.
+verify: test
+	@tools/setup.sh browser
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) verify prepare programs web -- \
+		rust,doctests,clippy,lint+sdk-client+sdk-model,sdk-console,python,licences+sdk-others,sdk-examples
+
+# What CI runs after `make verify`. The chaos scenarios have the production's timers, so they run alone.
+ci:
+	@tools/setup.sh browser
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) ci quick-programs web -- manual chaos-ci
+
+# Every test, with new seeds, also after a failure. The phases that `make verify` lacks come first, because they are the likeliest to fail.
 test-all:
+	@tools/setup.sh sdk
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
 		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
 
+# Both commands of the README in a new Debian root, as an ordinary user with old tools. Needs root.
+first-visit:
+	tools/first-visit.sh
+
+# The phases of `make test`. Each says what it has shown.
+quick-programs:
+	@echo "Compiling the tests; the first time, this takes a few minutes …"
+	tools/npm.sh --version >/dev/null & $(CARGO_TEST) --test architecture --test room --test e2e --no-run && wait $$!
+	install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests
+
+rooms:
+	PROPTEST_RNG_SEED=$(SEED) $(CARGO_TEST) --quiet --test room
+	@echo "Held: Rooms ordered, deduplicated, edited, redacted and trimmed their messages, in written and in random histories."
+
+failover: quick-programs
+	$(CARGO_TEST) --test e2e $(FAILOVER_TESTS) | awk '{ print } /^test result: ok. [1-9]/ { passed = 1 } END { exit !passed }'
+	@echo "Held: An owner without its followers acknowledged nothing. When an owner was killed, another node took over."
+
+scenarios: quick-programs
+	TEST_SEED=$(SEED) TEST_PART=scenarios $(VITEST)
+	@echo "Held: The TypeScript SDK passed its scenarios against real nodes, offline and across failovers."
+
+browser: quick-programs
+	@if tools/browser.sh; then $(MAKE) --assume-old=quick-programs browsers-short; elif [ -n "$$CI" ]; then exit 1; \
+	else echo "Skipped: No page ran in a browser. Install Chrome or Chromium, or name one in CHROMIUM, and run \`make test\` again."; fi
+
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
-	tools/setup.sh
+	tools/setup.sh browser
 	cargo clippy --version >/dev/null && cargo fmt --version >/dev/null || rustup component add clippy rustfmt
-	(tools/setup.sh browser && tools/npm.sh --version && tools/python.sh) >/dev/null 2>&1 &
+	(tools/npm.sh --version && tools/python.sh) >/dev/null 2>&1 &
 
 format:
 	$(CARGO) fmt --all --check
@@ -142,15 +190,15 @@ programs:
 	$(CARGO_TEST) --no-run
 	install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests
 
-# Unit and integration tests, and a few tests of real processes: .config/nextest.toml selects them.
+# Unit and integration tests, and a few tests of real processes: those of .config/nextest.toml that `make test` has not run.
 rust:
-	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST)
+	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) -E 'not (binary_id(roomkeeper-room::room) or test(/^$(FAILOVER_TESTS)/))'
 
 rust-all:
 	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all
 
 doctests:
-	RUSTDOC=$(CURDIR)/scripts/rustdoc.sh $(CARGO_TEST) --doc --quiet
+	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" $(CARGO_TEST) --doc --quiet
 
 # Builds what the binary contains after a change in clients/: clients/console/dist and clients/typescript/bundle. The
 # result is committed.
@@ -167,7 +215,7 @@ sdk: $(SDK_PARTS)
 
 $(SDK_PARTS): sdk-%: programs web
 	tools/setup.sh browser
-	$(TEST_SEED_IF_GIVEN) TEST_PART=$* $(NPM) exec --no -- vitest run --config .config/vitest.config.ts --mode $(TIER)
+	$(TEST_SEED_IF_GIVEN) TEST_PART=$* $(VITEST) --mode $(TIER)
 
 sdk-all:
 	tools/setup.sh sdk
@@ -188,19 +236,33 @@ centrifuge: programs
 # The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
 model: programs
 	tools/npm.sh run build -w clients/typescript
-	$(TEST_SEED_IF_GIVEN) MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --config .config/vitest.config.ts --mode all --project model model.test
+	$(TEST_SEED_IF_GIVEN) MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(VITEST) --mode all --project model model.test
 
 # One chaos scenario, which needs no root.
-chaos-short: programs
+chaos-short: quick-programs
 	rm -rf chaos-runs/short
-	$(CHAOS) suite --short --seed $(SEED) --out chaos-runs/short
+	$(CHAOS) suite smoke --seed $(SEED) --out chaos-runs/short
+	@echo "Held: Owners, and then all nodes, were killed under load. No acknowledged message was lost, repeated or reordered."
+
+chaos-ci: quick-programs
+	rm -rf chaos-runs/ci
+	release=$$(tools/release-binary.sh $(PREVIOUS_RELEASE)) && \
+		$(CHAOS) suite $(CI_SCENARIOS) --release "$$release" --seed $(SEED) --out chaos-runs/ci
+
+# The `console` blocks and the links of the manual.
+manual: quick-programs web
+	TEST_PART=others $(VITEST) --mode all manual.test
 
 # Pages in Chromium under faults: five rounds, or as long as asked, as in make soak-browsers DURATION=20m SEED=7
 .PHONY: browsers-short soak-browsers
 browsers-short: override DURATION = 0s
-browsers-short soak-browsers: programs
+browsers-short soak-browsers: quick-programs
 	tools/setup.sh browser
-	TEST_PART=browsers TEST_SEED=$(SEED) BROWSERS_DURATION=$(DURATION) $(NPM) exec --no -- vitest run --config .config/vitest.config.ts
+	TEST_PART=browsers TEST_SEED=$(SEED) BROWSERS_DURATION=$(DURATION) $(VITEST)
+	@echo "Held: Pages in a browser left a frozen node and a killed one, and showed every message once."
+
+licences:
+	tools/dependencies.sh --licences
 
 # Licences and known vulnerabilities of what Roomkeeper is built from.
 dependencies:
@@ -210,7 +272,7 @@ dependencies:
 # also builds the release that the scenario `upgrade` starts from.
 chaos: programs
 	rm -rf chaos-runs/suite
-	release=$$(tools/release-binary.sh ef52f7c) && \
+	release=$$(tools/release-binary.sh $(PREVIOUS_RELEASE)) && \
 		$(CHAOS) suite --release "$$release" $(SEED_IF_GIVEN) --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m

@@ -45,6 +45,7 @@ const STANDALONE = [
   "examples/test/packages.test.ts",
   "examples/test/phases.test.ts",
   "examples/test/runtime.test.ts",
+  "examples/test/setup.test.ts",
   "examples/test/team-chat/*.test.ts",
   "examples/test/tutorial.test.ts",
 ];
@@ -53,7 +54,7 @@ const STANDALONE = [
  * `make` runs these projects in separate processes, and the remaining ones as "others"; TEST_PART names one of those parts. In one
  * process, every shared cluster would run from the first test to the last.
  */
-const PARTS = ["browsers", "client", "console", "examples", "model"];
+const PARTS = ["browsers", "client", "console", "examples", "model", "scenarios"];
 
 function isSelected({ test }: TestProjectInlineConfiguration): boolean {
   const part = PARTS.find((name) => name === test?.name) ?? "others";
@@ -63,6 +64,7 @@ function isSelected({ test }: TestProjectInlineConfiguration): boolean {
 const ROOT = join(import.meta.dirname, "..");
 const CLUSTER = "clients/typescript/test/support/cluster.ts";
 const BROWSER_CHAOS = "clients/typescript/test/chaos";
+const SCENARIOS = "clients/typescript/test/scenarios/node.test.ts";
 const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];
 
 export default defineConfig(({ mode }) => {
@@ -106,9 +108,10 @@ export default defineConfig(({ mode }) => {
         project("ui", { include: testsIn("clients/ui") }),
         project("client", {
           include: testsIn("clients/typescript"),
-          exclude: [...STANDALONE, ...testsIn(BROWSER_CHAOS)],
+          exclude: [...STANDALONE, SCENARIOS, ...testsIn(BROWSER_CHAOS)],
           globalSetup: CLUSTER,
         }),
+        project("scenarios", { include: [SCENARIOS], globalSetup: CLUSTER }),
         project("console", { include: testsIn("clients/console"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
         project("standalone", { include: STANDALONE }),

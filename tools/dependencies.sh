@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Checks what Roomkeeper is built from: licences and sources of crates (.deny.toml), and known vulnerabilities of crates and npm packages.
+# With --licences it checks only the former, whose result does not change while the commit stays the same.
 # The vulnerabilities are listed on the internet. Where a list cannot be had, the last lines say what was not checked, and the script succeeds.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -8,6 +9,7 @@ tools=$(tools/python.sh)
 unchecked=()
 
 deny check bans licenses sources
+[ "${1:-}" != --licences ] || exit 0
 if why=$(deny fetch db 2>&1); then
     deny check advisories
 else

@@ -6,6 +6,7 @@
 # The steps before `--` build what the others need, so their failure ends the run. So does any failure without --keep-going.
 # Within a step, `+` separates lanes that run side by side, and `,` the targets of one lane. Each of those targets prints its output
 # when it ends; until then, the output is in target/phases/TIER.
+# A target prints `Held: …` to say what it has shown, or `Skipped: …` to say why it has shown nothing. The run ends with those lines.
 # --only-failed builds, and then repeats the targets that have not passed in the tier's last run, with that run's SEED.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -22,6 +23,7 @@ done
 tier=$1
 shift
 logs=target/phases/$tier
+read -ra targets <<<"${*//[+,]/ }"
 if ! $repeats; then
     rm -rf "$logs"
     mkdir -p "$logs"
@@ -40,12 +42,21 @@ made=()
 report() {
     local status=$?
     echo
+    for target in "${targets[@]}"; do
+        if grep --quiet --no-messages '^Skipped: ' "$logs/$target.log"; then
+            sed --in-place "s/^$target ok /$target SKIPPED /" "$logs/summary"
+        fi
+    done
     awk -v total="$SECONDS" '
         BEGIN { printf "%-16s %7s %9s\n", "phase", "time", "CPU time" }
         { cpu += $4 + $5; printf "%-16s %5d s %7d s  %s\n", $1, $3, $4 + $5, $2 }
         END { printf "%-16s %5d s %7d s\n", "total", total, cpu }
     ' "$logs/summary"
-    [ "$status" = 0 ] || echo "The logs are in $logs. \`make $tier ONLY=failed\` repeats the phases that have not passed, with SEED=$SEED."
+    echo
+    for target in "${targets[@]}"; do
+        [ ! -e "$logs/$target.passed" ] || sed -n 's/^Held: /  held     /p; s/^Skipped: /  SKIPPED  /p' "$logs/$target.log"
+    done
+    [ "$status" = 0 ] || echo "FAILED. The logs are in $logs. \`make $tier ONLY=failed\` repeats the phases that have not passed, with SEED=$SEED."
 }
 trap report EXIT
 

@@ -11,14 +11,15 @@ function project() {
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const script = join(folder, "tools/phases.sh");
   cpSync(join(import.meta.dirname, "../../tools/phases.sh"), script);
-  writeFileSync(join(folder, "Makefile"), 'build a b c d e:\n\t@echo $@$$SEED >>ran\n\t@test -z "$(filter $@,$(BROKEN))"\n');
-  return (flags: string[], broken: string, seed = "1") => {
+  writeFileSync(join(folder, "Makefile"), 'build a b c d e:\n\t@echo $@$$SEED >>ran\n\t@$(SAYS_$@)\n\t@test -z "$(filter $@,$(BROKEN))"\n');
+  return (flags: string[], broken: string, seed = "1", says = {}) => {
     writeFileSync(join(folder, "ran"), "");
-    const env = { PATH: process.env["PATH"], BROKEN: broken, SEED: seed };
+    const env = { PATH: process.env["PATH"], BROKEN: broken, SEED: seed, ...says };
     const { status, stdout } = spawnSync(script, [...flags, "tier", "build", "--", "a,b+c", "d", "e"], { env, encoding: "utf8" });
     const ran = readFileSync(join(folder, "ran"), "utf8").trim().split("\n").sort().join(" ");
     const failed = [...stdout.matchAll(/^(\w+) +\d+ s +\d+ s +FAILED$/gm)].map(([, phase]) => phase);
-    return { status, ran, failed };
+    const verdicts = stdout.match(/^( {2}held|.* SKIPPED).*/gm)?.map((line) => line.replace(/\d+ s|\s+/g, " ").split(/ +/).join(" ").trim());
+    return { status, ran, failed, verdicts };
   };
 }
 
@@ -36,4 +37,9 @@ test("a run that keeps going reports all failures, and repeats only those with t
   expect(run(["--keep-going"], "build")).toEqual({ status: 1, ran: "build1", failed: ["build"] });
   expect(run(["--keep-going"], "a d")).toEqual({ status: 1, ran: "a1 b1 build1 c1 d1 e1", failed: ["a", "d"] });
   expect(run(["--keep-going", "--only-failed"], "", "2")).toEqual({ status: 0, ran: "a1 build1 d1", failed: [] });
+});
+
+test("a run ends with the claims of the phases that passed, and marks a skipped one", () => {
+  const says = { SAYS_a: "echo Held: one", SAYS_c: "echo Skipped: two", SAYS_d: "echo Held: three" };
+  expect(project()([], "d", "1", says).verdicts).toEqual(["c SKIPPED", "held one", "SKIPPED two"]);
 });

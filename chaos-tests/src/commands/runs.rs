@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 use chaos_tests::check::Class;
 use chaos_tests::machine::Machine;
 use chaos_tests::run::replay;
-use chaos_tests::scenario::catalogue;
 use chaos_tests::scenario::run::{Options, Outcome, run, show, soak, suite};
+use chaos_tests::scenario::{Scenario, catalogue};
 use clap::Args;
 
 /// Where runs go unless told otherwise, below the current folder.
@@ -24,7 +24,11 @@ struct MachineArgs {
 }
 
 impl MachineArgs {
-    fn look(self) -> Result<Machine> {
+    /// Probes the machine only if one of the scenarios can use more than processes.
+    fn look_for(self, scenarios: &[&Scenario]) -> Result<Machine> {
+        if scenarios.iter().all(|scenario| scenario.is_plain() && !scenario.prefers_partitions()) {
+            return Ok(Machine::unprobed());
+        }
         self.release.into_iter().try_fold(Machine::look(), Machine::with_release)
     }
 }
@@ -56,9 +60,8 @@ pub(crate) struct RunArgs {
 /// All scenarios.
 #[derive(Debug, Args)]
 pub(crate) struct SuiteArgs {
-    /// Only the scenario `smoke`, which needs no root and tolerates a slow machine
-    #[arg(long)]
-    short: bool,
+    /// Only these: see `chaos-tests list`
+    scenarios: Vec<String>,
     /// Decides everything random
     #[arg(long)]
     seed: Option<u64>,
@@ -90,6 +93,10 @@ pub(crate) struct ReplayArgs {
     folder: PathBuf,
 }
 
+fn find(name: &str) -> Result<&'static Scenario> {
+    catalogue::by_name(name).with_context(|| format!("there is no scenario `{name}`: see `chaos-tests list`"))
+}
+
 fn out_or(out: Option<PathBuf>, name: &str, seed: u64) -> PathBuf {
     out.unwrap_or_else(|| PathBuf::from(OUT).join(format!("{name}-{seed}")))
 }
@@ -113,14 +120,11 @@ pub(crate) fn list() {
 
 pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
     let name = &args.scenario;
-    let scenario = catalogue::by_name(name);
-    let scenario =
-        scenario.with_context(|| format!("there is no scenario `{name}`: see `chaos-tests list`"))?;
+    let scenario = find(name)?;
     let seed = seed_or(args.seed);
     let out = out_or(args.out, name, seed);
     let options = Options { seed, nodes: args.nodes, duration: args.duration, clients: args.clients, out };
-    let may_use_root = !scenario.is_plain() || scenario.prefers_partitions();
-    let machine = if may_use_root { args.machine.look()? } else { Machine::unprobed() };
+    let machine = args.machine.look_for(&[scenario])?;
     Ok(match run(scenario, &options, &machine).await? {
         Outcome::Skipped(why) => {
             println!("skipped: {why}");
@@ -136,9 +140,13 @@ pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
 
 pub(crate) async fn all(args: SuiteArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
-    let out = out_or(args.out, if args.short { "short" } else { "suite" }, seed);
-    let chosen = if args.short { catalogue::SHORT } else { catalogue::SUITE };
-    let machine = if args.short { Machine::unprobed() } else { args.machine.look()? };
+    let out = out_or(args.out, "suite", seed);
+    let chosen = if args.scenarios.is_empty() {
+        catalogue::SUITE.iter().collect()
+    } else {
+        args.scenarios.iter().map(|name| find(name)).collect::<Result<Vec<_>>>()?
+    };
+    let machine = args.machine.look_for(&chosen)?;
     Ok(code(suite(chosen, seed, &out, &machine).await?))
 }
 

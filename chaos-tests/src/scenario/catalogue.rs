@@ -544,7 +544,7 @@ pub const SUITE: &[Scenario] = &[
     },
 ];
 
-/// What `suite --short` and `make test` run. It needs no root, and its verdict does not depend on the machine's speed.
+/// What `make test` runs. It needs no root, and its verdict does not depend on the machine's speed.
 pub const SHORT: &[Scenario] = &[Scenario {
     name: "smoke",
     about: "kill -9 of an owner, of all nodes and of an owner again, with apps and relaxed timers",

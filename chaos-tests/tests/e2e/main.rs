@@ -1,7 +1,7 @@
 //! Tests on real nodes: every file states what it claims. One program, as each links the client and the harness anew.
 //! Tests with relaxed timers run side by side. List a module with other timers in `.config/nextest.toml`, so that it runs alone.
 //!
-//! `make test` runs [`smoke`] and [`metrics`]; `make test-all` runs the rest too. Tests that need root are marked `#[ignore]`.
+//! `make verify` runs [`smoke`] and [`metrics`]; `make test-all` runs the rest too. Tests that need root are marked `#[ignore]`.
 
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 

@@ -277,7 +277,7 @@ def main() -> None:
         add_python(binary, folder)
     if f"release_{commit}" not in RUST_TESTS.read_text():
         add_rust(binary, folder)
-    print(f"{folder.relative_to(ROOT)} is complete. Add {commit} to docs/upgrades.md, run `make test`, and commit.")
+    print(f"{folder.relative_to(ROOT)} is complete. Add {commit} to docs/upgrades.md, run `make verify`, and commit.")
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ API_KEY = "0123456789abcdef" * 4
 
 @pytest.mark.slow
 def test_centrifugos_api_client_publishes_and_reads_history() -> None:
-    # Imported here, so that `make test` does not wait for it.
+    # Imported here, so that `make verify` does not wait for it.
     import cent
 
     with dev_cluster(3, {"centrifuge.enabled": "true", "centrifuge.api_key": API_KEY}) as cluster:

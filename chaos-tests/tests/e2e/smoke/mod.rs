@@ -1,4 +1,4 @@
-//! The process tests of `make test`: few, and independent of the machine's speed.
+//! The process tests of `make verify`: few, and independent of the machine's speed.
 //!
 //! Their clusters have relaxed timers. They wait for conditions, never for a fixed time, and assert no latency.
 
