@@ -5,22 +5,9 @@
 //! fence    version u8 = 1 │ app │ epoch u64 │ index u64        the command has no version
 //! ```
 
-use bytes::BufMut;
-use roomkeeper_types::{AppName, Epoch, LogIndex, LogPosition};
-
 use crate::row::{self, V1};
 use crate::scan::{Order, collect};
-use crate::wire::{Reader, Reason, WriteExt};
-use crate::{Rows, RowsError, Table};
-
-/// An app, and a position in meta's log at which it exists.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AppFence {
-    /// The app.
-    pub app: AppName,
-    /// The position.
-    pub at: LogPosition,
-}
+use crate::{AppFence, Rows, RowsError, Table};
 
 impl AppFence {
     /// All fences of a shard: one for each name that an app has had.
@@ -39,22 +26,5 @@ impl AppFence {
         let mut value = vec![V1];
         self.put(&mut value);
         ([&[Table::AppFence.byte()], self.app.as_str().as_bytes()].concat(), value)
-    }
-
-    pub(crate) fn encoded_len(&self) -> usize {
-        1 + self.app.as_str().len() + 16
-    }
-
-    pub(crate) fn put(&self, out: &mut impl BufMut) {
-        out.put_name(self.app.as_str());
-        out.put_u64(self.at.epoch.0);
-        out.put_u64(self.at.index.get());
-    }
-
-    pub(crate) fn read(bytes: &mut Reader<'_>) -> Result<Self, Reason> {
-        Ok(Self {
-            app: bytes.app()?,
-            at: LogPosition { epoch: Epoch(bytes.u64()?), index: LogIndex(bytes.u64()?) },
-        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use roomkeeper_rows::keys::KeyRange;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::json::is_same_value;
 use roomkeeper_types::{
@@ -15,13 +16,12 @@ use smallvec::smallvec;
 use crate::PayloadKind;
 use crate::app::answers;
 use crate::edits::{Editor, kind_of};
-use crate::garbage::KeyRange;
 use crate::hash::Digest;
+use crate::lineage::salt;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
-use crate::restore::salt;
 use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
 use crate::streams::{check_parts, take_part_indexes};

@@ -6,10 +6,9 @@ use roomkeeper_types::{
     Timestamp, UserId, Via,
 };
 
-use crate::PublishId;
-use crate::app_fences::AppFence;
+use crate::app_fence::AppFence;
 use crate::conversation_commands::{CreateConversation, Describe, Notify, Restrict};
-use crate::due::{Due, HoldId};
+use crate::due::{Due, HoldId, PublishId};
 use crate::file_commands::Upload;
 use crate::quotas::Quotas;
 use crate::ran::Ran;

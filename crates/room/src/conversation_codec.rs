@@ -14,9 +14,8 @@
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{LifeId, Member, NotifySetting, UserId};
+use roomkeeper_types::{LifeId, Member, NotifyLevel, NotifySetting, UserId};
 
-use crate::row::{level_code, read_level};
 use crate::wire::{Reader, Reason, WriteExt, option_len, options_len};
 use crate::{Authority, CreateConversation, Describe, Notify, Restrict};
 
@@ -136,6 +135,21 @@ impl Restrict {
             until: entry.time()?,
         })
     }
+}
+
+/// A level's number in keys and entries: never change one.
+pub(crate) const fn level_code(level: NotifyLevel) -> u8 {
+    match level {
+        NotifyLevel::Default => 0,
+        NotifyLevel::All => 1,
+        NotifyLevel::Mentions => 2,
+        NotifyLevel::None => 3,
+    }
+}
+
+pub(crate) fn read_level(bytes: &mut Reader<'_>) -> Result<NotifyLevel, Reason> {
+    let code = bytes.u8()?;
+    NotifyLevel::ALL.into_iter().find(|level| level_code(*level) == code).ok_or("a level is unknown")
 }
 
 pub(crate) fn put_setting(out: &mut Vec<u8>, setting: NotifySetting) {

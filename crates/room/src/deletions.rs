@@ -7,10 +7,10 @@
 //! A webhook is named by its cursor. Sweeping the row's due removes the row, and the webhook does that early.
 
 use bytes::{BufMut, Bytes};
+use roomkeeper_rows::keys::single;
 use roomkeeper_types::{ConsumerId, Epoch, LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use crate::apply::{Applier, Stop, check_life};
-use crate::garbage::single;
 use crate::overlay::{Run, Stamp};
 use crate::retention::after;
 use crate::row::{self, V1};

@@ -4,7 +4,11 @@ use std::fmt;
 
 use roomkeeper_types::{ConsumerId, FileId, LifeId, MessageId, Offset, Timestamp, UserId};
 
-use crate::{CursorId, PublishId};
+use crate::CursorId;
+
+/// Identifies a publish and its copies: the first bytes of BLAKE3 of `room │ from │ via │ message id …`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PublishId(pub [u8; 16]);
 
 /// Names a tombstone within its shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,13 +4,13 @@
 //! every node's subscribers meet it at the same offset.
 
 use bytes::Bytes;
+use roomkeeper_rows::keys::single;
 use roomkeeper_types::{
     Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, NotifySetting, Offset,
     Origin, RoomName, Since, Timestamp, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop, check_life};
-use crate::garbage::single;
 use crate::open::OpenRoom;
 use crate::overlay::{Place, Run, Stamp};
 use crate::ran::derived_id;

@@ -4,9 +4,9 @@
 //! reads (`mask.rs`) and exports show them as they will be stored. A due makes the shard's owner sweep them, one step at a time. Both are
 //! rows, so the work continues after a failover or a restore. The [parts of trimmed streams](crate::trimmed_parts) go the same way.
 
+use roomkeeper_rows::keys::single;
 use roomkeeper_types::{MessageId, Timestamp};
 
-use crate::garbage::single;
 use crate::mask::stream_of;
 use crate::message_log::keys as log_keys;
 use crate::open::OpenRoom;

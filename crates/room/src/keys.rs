@@ -66,8 +66,8 @@ use roomkeeper_types::{
 use smallvec::SmallVec;
 
 use crate::codec::{due_len, put_due, read_due};
+use crate::conversation_codec::{level_code, read_level};
 use crate::due::TombstoneId;
-use crate::row::{level_code, read_level};
 use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
 

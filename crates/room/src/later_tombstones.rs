@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use roomkeeper_rows::keys::KeyRange;
 use roomkeeper_types::{Attributes, ItemKind, LifeId, MessageId, RestoredLog, UserId, Via};
 
-use crate::garbage::KeyRange;
 use crate::grants::Granter;
 use crate::keys::LIFE_END;
 use crate::offline::OfflineShard;

@@ -5,6 +5,8 @@
 
 // Input: commands, batched into the payload of a log entry.
 mod access_codec;
+mod app_fence;
+mod authority;
 mod codec;
 pub mod command;
 mod conversation_codec;
@@ -78,8 +80,9 @@ pub mod work;
 // Formats of earlier releases.
 mod released;
 
-pub use app_fences::AppFence;
+pub use app_fence::AppFence;
 pub use apply::{Applier, Effect, Outcome, Refusal};
+pub use authority::Authority;
 pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
@@ -88,7 +91,7 @@ pub use command::{
 pub use conversation_commands::{CreateConversation, Describe, Notify, Restrict};
 pub use cursors::CURSOR_IDLE_MS;
 pub use deletions::DeletedRoom;
-pub use due::{Due, DueKind, HoldId, TellId};
+pub use due::{Due, DueKind, HoldId, PublishId, TellId};
 pub use edits::EDITS_MAX;
 pub use file_commands::{
     APPEND_BYTES_MAX, FileKey, NewUpload, OBJECT_BYTES_MAX, PIECE_BYTES, PIECES_MAX, Piece, PieceContent,
@@ -100,16 +103,16 @@ pub use item::{ITEM_OVERHEAD, Item};
 pub use message_log::{FilterBudget, IdFilter, Tree, TreeHash, leaf};
 pub use notify::SETTINGS_MAX;
 pub use outcome::{RefusedIds, TargetError};
+pub use payload::{PARTS_MAX, STREAM_BYTES_MAX};
 pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use ran::Ran;
-pub use refusals::PublishId;
-pub use released::{ATTRIBUTES_NEED_FORMAT_3, CONVERSATIONS_NEED_FORMAT_5, StoredBatch};
+pub use released::{ATTRIBUTES_NEED_FORMAT_3, StoredBatch};
 pub use restrictions::RESTRICTIONS_MAX;
-pub use rights::{Act, Authority, Rights};
+pub use rights::{Act, Rights};
 pub use roomkeeper_rows::{MemRows, Rows, RowsError, Visitor, Write};
-pub use row::RoomApp;
+pub use row::{RoomApp, Sender};
 pub use staging::count_staged;
-pub use streams::{PARTS_MAX, STREAM_BYTES_MAX};
 pub use table::Table;
 pub use target::Target;
-pub use trimmed::{Authorship, Sender, authorship};
+pub use transfer::CONVERSATIONS_NEED_FORMAT_5;
+pub use trimmed::{Authorship, authorship};

@@ -6,7 +6,7 @@
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId, Offset};
+use roomkeeper_types::{Ancestor, ClusterId, LINEAGE_MAX, LifeId, Offset};
 
 use crate::row::{self, V1, V2};
 use crate::wire::{Reader, Reason, WriteExt};
@@ -14,6 +14,12 @@ use crate::{Rows, RowsError, keys};
 
 pub(crate) const ORDINAL_BITS: u32 = 12;
 pub(crate) const ANCESTOR_LEN: usize = LifeId::LEN + 8;
+
+/// 64 random bits of a cluster's id. Replicas agree on it: never change it.
+pub(crate) fn salt(cluster: ClusterId) -> u64 {
+    let id = u128::from_be_bytes(cluster.0);
+    (id >> 64) as u64 ^ id as u64
+}
 
 pub(crate) struct LineageRow {
     /// See [`original_life`].

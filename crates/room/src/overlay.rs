@@ -8,10 +8,10 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use bytes::Bytes;
+use roomkeeper_rows::keys::KeyRange;
 use roomkeeper_types::{Epoch, IdMap, LifeId, RoomName, ShardId, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
-use crate::garbage::KeyRange;
 use crate::keys;
 use crate::open::OpenRoom;
 use crate::read::{self, Found};

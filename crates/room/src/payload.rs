@@ -22,6 +22,11 @@ use crate::file_codec::{put_attachments, read_attachments};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Payload, PayloadKind};
 
+/// Most parts of a stream before its end: a redaction rewrites them all. Replicas agree on it: never change it.
+pub const PARTS_MAX: usize = 4_096;
+/// Most bytes of those parts, which one page must hold. Replicas agree on it: never change it.
+pub const STREAM_BYTES_MAX: usize = 1 << 20;
+
 const QUIET: u8 = 1;
 const REDACTED: u8 = 2;
 const STEP: u8 = 4;

@@ -18,14 +18,12 @@ use crate::apply::Stop;
 use crate::overlay::{Run, Stamp};
 use crate::retention::after;
 use crate::wire::WriteExt;
-use crate::{Due, DueKind, NewMessage, Outcome, Publish, Refusal, Refuse, Rows, RowsError, keys, row};
+use crate::{
+    Due, DueKind, NewMessage, Outcome, Publish, PublishId, Refusal, Refuse, Rows, RowsError, keys, row,
+};
 
 /// How long a refusal is remembered: twice the longest time for which a node tries a publish.
 const REMEMBERED_MS: u64 = 120_000;
-
-/// Identifies a publish and its copies: the first bytes of BLAKE3 of `room │ from │ via │ message id …`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PublishId(pub [u8; 16]);
 
 impl PublishId {
     fn of(publish: &Publish) -> Self {

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ClusterId, LifeId};
 
-use crate::lineage::{LineageRow, ORDINAL_BITS, untagged};
+use crate::lineage::{LineageRow, ORDINAL_BITS, salt, untagged};
 use crate::row::{NameRow, RoomRow, decode_uploads, encode_uploads};
 use crate::scan::{Order, scan_while};
 use crate::wire::Reader;
@@ -16,12 +16,6 @@ use crate::{Rows, RowsError, Table, Write, keys};
 pub const ENTRY_COMMANDS_MAX: usize = 1 << ORDINAL_BITS;
 /// Lineages that are written at a time.
 const PAGE_ROOMS: usize = 1_000;
-
-/// 64 random bits of a cluster's id. Replicas agree on it: never change it.
-pub(crate) fn salt(cluster: ClusterId) -> u64 {
-    let id = u128::from_be_bytes(cluster.0);
-    (id >> 64) as u64 ^ id as u64
-}
 
 /// Names one restore. It is added to the index of every life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

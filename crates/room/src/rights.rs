@@ -3,45 +3,12 @@
 //! The client's node has checked that the token has the command's action. The log asks [`Rights::check`] for the commands that it applies.
 //! The owner asks it for all others, and before it shows a message to a check or an app.
 
-use roomkeeper_types::{Access, Action, Actions, SMALL_ROOM_GRANTS, Timestamp, UserId, Via};
+use roomkeeper_types::{Action, Actions, SMALL_ROOM_GRANTS, Timestamp, UserId};
 
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::read::{self, RoomInfo};
-use crate::{NewMessage, Publish, Refusal, Rows, RowsError, Rules};
-
-/// What the token of a command's sender allows in the room.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Authority {
-    /// The token lacks `manage`.
-    Member,
-    /// The token has `manage`, but needs a grant in a room with grants. Every client of a cluster without tokens has this.
-    Manager,
-    /// The token has `manage`, and needs no grant.
-    Exempt,
-}
-
-impl Authority {
-    /// For the commands that store only whether their sender is exempt.
-    #[must_use]
-    pub fn exempt_if(is_exempt: bool) -> Self {
-        if is_exempt { Self::Exempt } else { Self::Member }
-    }
-
-    /// Whether its holder needs a grant in a room with this access.
-    #[must_use]
-    pub fn needs_grant(self, access: Access) -> bool {
-        access == Access::Granted && self != Self::Exempt
-    }
-}
-
-impl Publish {
-    /// Its sender's authority. Apps and timers are exempt.
-    #[must_use]
-    pub fn authority(&self) -> Authority {
-        Authority::exempt_if(self.is_exempt || self.via != Via::Client)
-    }
-}
+use crate::{Authority, NewMessage, Refusal, Rows, RowsError, Rules};
 
 /// What a user asks to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

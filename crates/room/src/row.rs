@@ -10,6 +10,7 @@ mod hold;
 mod reactions;
 mod relations;
 mod room;
+mod sender;
 mod share;
 
 use bytes::{BufMut, Bytes};
@@ -19,7 +20,6 @@ pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
 pub use conversation::{Conversation, CreatorKind, SettingCounts};
 pub(crate) use conversation::{
     decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting,
-    level_code, read_level,
 };
 pub use file::{FileRow, FileState, FileTallies};
 pub(crate) use file::{
@@ -34,6 +34,7 @@ pub(crate) use reactions::{RankRow, ReactionKind, TalliedRow, decode_totals_star
 pub use relations::RelationIndex;
 pub(crate) use relations::{HiddenParts, RelationCounts, Removal};
 pub use room::{NameRow, RoomRow, Tallies};
+pub use sender::Sender;
 pub use share::{CountRow, ShareRow};
 
 use crate::RowsError;

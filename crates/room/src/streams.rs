@@ -9,12 +9,8 @@ use crate::apply::Stop;
 use crate::hash::Digest;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
+use crate::payload::{PARTS_MAX, STREAM_BYTES_MAX};
 use crate::{NewMessage, Payload, PayloadKind, Publish, Refusal, Rows, RowsError, Target, TargetError};
-
-/// Most parts of a stream before its end: a redaction rewrites them all. Replicas agree on it: never change it.
-pub const PARTS_MAX: usize = 4_096;
-/// Most bytes of those parts, which one page must hold. Replicas agree on it: never change it.
-pub const STREAM_BYTES_MAX: usize = 1 << 20;
 
 /// A stream that takes parts.
 #[derive(Default)]

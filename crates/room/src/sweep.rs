@@ -1,9 +1,9 @@
 //! Applies sweeps, which run scheduled tasks.
 
+use roomkeeper_rows::keys::single;
 use roomkeeper_types::Timestamp;
 
 use crate::apply::Applier;
-use crate::garbage::single;
 use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;

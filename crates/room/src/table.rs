@@ -3,10 +3,9 @@
 //! Deletion (here), export (`transfer/read.rs`), restore (`restore.rs`) and erasure (`walk.rs` in its crate) each match [`Table`]
 //! exhaustively, so a new table does not compile until all four handle it.
 
-use roomkeeper_rows::keys::{ID_TABLE, MESSAGE_TABLE, NAME_TABLE, PIECE_TABLE};
+use roomkeeper_rows::keys::{ID_TABLE, KeyRange, MESSAGE_TABLE, NAME_TABLE, PIECE_TABLE};
 use roomkeeper_types::{LifeId, Offset};
 
-use crate::garbage::KeyRange;
 use crate::row::RoomRow;
 use crate::{RowsError, keys};
 

@@ -13,31 +13,8 @@ use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, UserId, Via};
 
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::row::{EMPTY, V1, read_v1};
-use crate::wire::WriteExt;
+use crate::row::{EMPTY, Sender};
 use crate::{Item, Rows, RowsError, Rules, keys};
-
-/// Who sent a message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sender {
-    /// The user, or the room.
-    pub from: UserId,
-    /// How the message came.
-    pub via: Via,
-}
-
-impl Sender {
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = vec![V1];
-        out.put_via(self.via);
-        out.put_name(self.from.as_str());
-        out.into()
-    }
-
-    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        read_v1(key, value, |row| Ok(Self { via: row.via()?, from: row.user()? }))
-    }
-}
 
 /// Whether a user wrote any of the items that a room has trimmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

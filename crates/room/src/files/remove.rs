@@ -3,10 +3,10 @@
 //! Nothing here depends on the entry's rules: a restore repeats erasures by those of format 4. Objects are not removed here. The
 //! shard's owner deletes the folders that no row names.
 
+use roomkeeper_rows::keys::single;
 use roomkeeper_types::{Attachment, Attributes, FileId, LifeId, Offset, Timestamp, UserId};
 
 use super::subtract;
-use crate::garbage::single;
 use crate::message_log::keys::message;
 use crate::open::OpenRoom;
 use crate::overlay::Run;

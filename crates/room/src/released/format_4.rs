@@ -3,9 +3,6 @@
 use crate::transfer::Record;
 use crate::{Command, NewMessage, Payload};
 
-/// The refusal of those commands and records while the cluster has an earlier format than 5.
-pub const CONVERSATIONS_NEED_FORMAT_5: &str = "files, mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
-
 impl Command {
     /// Whether it uses files or a feature of conversations, or belongs to a check. Applying checks the records of an import itself.
     #[must_use]

@@ -19,4 +19,3 @@ mod format_4;
 
 pub use format_1_entries::StoredBatch;
 pub use format_2::ATTRIBUTES_NEED_FORMAT_3;
-pub use format_4::CONVERSATIONS_NEED_FORMAT_5;

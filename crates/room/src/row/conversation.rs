@@ -13,6 +13,7 @@ use roomkeeper_types::{NotifyLevel, NotifySetting, Timestamp};
 
 use super::{V1, read_v1};
 use crate::RowsError;
+use crate::conversation_codec::level_code;
 use crate::wire::{Reader, Reason, WriteExt};
 
 const RECEIPTS: u8 = 1;
@@ -139,21 +140,6 @@ impl SettingCounts {
     pub(crate) fn at_mut(&mut self, level: NotifyLevel) -> &mut u32 {
         &mut self.0[usize::from(level_code(level))]
     }
-}
-
-/// A level's number in keys and entries: never change one.
-pub(crate) const fn level_code(level: NotifyLevel) -> u8 {
-    match level {
-        NotifyLevel::Default => 0,
-        NotifyLevel::All => 1,
-        NotifyLevel::Mentions => 2,
-        NotifyLevel::None => 3,
-    }
-}
-
-pub(crate) fn read_level(bytes: &mut Reader<'_>) -> Result<NotifyLevel, Reason> {
-    let code = bytes.u8()?;
-    NotifyLevel::ALL.into_iter().find(|level| level_code(*level) == code).ok_or("a level is unknown")
 }
 
 pub(crate) fn encode_meta(meta: &[u8]) -> Bytes {

@@ -62,6 +62,9 @@ pub const SESSION_OVER: &[u8] = b"\"over\"";
 pub const NEEDS_FORMAT_3: &str =
     "importing a room needs format 3: an operator has to run `roomkeeper upgrade finish`";
 
+/// The refusal of the commands and records of format 5 while the cluster has an earlier format.
+pub const CONVERSATIONS_NEED_FORMAT_5: &str = "files, mentions, `thread`, descriptions, members, notification settings and restrictions need format 5: an operator has to run `roomkeeper upgrade finish`";
+
 /// What a room is, apart from its name and content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
