@@ -6,14 +6,16 @@ use roomkeeper_rows::Garbage;
 pub use roomkeeper_rows::keys::{KeyRange, single};
 use roomkeeper_types::{ItemKind, LifeId, Offset};
 
-use crate::edits::change_of;
-use crate::keys::{self, LIFE_END};
+use crate::apply::Effect;
+use crate::apply::messages::edits::change_of;
+use crate::item::Item;
 use crate::message_log::keys::{id, message, read_message_key};
-use crate::reaction_keys;
 use crate::row::{FileRow, RoomRow};
-use crate::scan::{Order, scan_while};
-use crate::table::{Deletion, Table};
-use crate::{Effect, Item, Rows, RowsError, Write};
+use crate::tables::keys::{self, LIFE_END};
+use crate::tables::reaction_keys;
+use crate::tables::scan::{Order, scan_while};
+use crate::tables::table::{Deletion, Table};
+use crate::{Rows, RowsError, Write};
 
 /// The tables in which a room can take much space. Their keys begin with a life, and their rows are deleted with the room.
 const BULK_TABLES: [Table; 9] = [

@@ -6,8 +6,9 @@ use std::fmt;
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{UserId, Via};
 
-use crate::wire::WriteExt;
-use crate::{Item, Payload, PayloadKind};
+use crate::entry::command::{Payload, PayloadKind};
+use crate::entry::wire::WriteExt;
+use crate::item::Item;
 
 /// Longest head: a hash of 32 bytes, an id and numbers of 58, and a name of 256 with its length.
 const HEAD_MAX: usize = 346;

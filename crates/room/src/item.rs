@@ -5,7 +5,7 @@ use roomkeeper_types::{
     UserId, Via,
 };
 
-use crate::{Payload, PayloadKind};
+use crate::entry::command::{Payload, PayloadKind};
 
 /// A stored or held message.
 #[derive(Debug, Clone, PartialEq, Eq)]

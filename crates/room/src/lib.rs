@@ -2,117 +2,80 @@
 //!
 //! Pure: input is an entry and replicated rows, output is replies, effects and row writes. No clock,
 //! randomness, lock or await, so that every replica computes the same.
+//!
+//! The modules below are layers: each imports only from the ones before it.
 
-// Input: commands, batched into the payload of a log entry.
-mod access_codec;
-mod app_fence;
-mod authority;
-mod codec;
-pub mod command;
-mod conversation_codec;
-mod conversation_commands;
-pub mod due;
-mod file_codec;
-mod file_commands;
-mod payload;
-pub mod quotas;
-mod ran;
-mod wire;
+// Input: commands, batched into a log entry.
+mod entry;
 
-// State: rows under keys.
-mod app_fences;
-pub mod hash;
+// A message as readers see it.
 mod item;
-pub mod keys;
-mod mask;
-pub mod message_log;
-mod reaction_keys;
+
+// The hashes of rooms and messages.
+pub mod hash;
+
+// State: the values of rows.
 pub mod row;
-mod scan;
-mod table;
-mod write_buffer;
 
-// Applying entries to the rows, and reading rooms.
-mod app;
-pub mod apply;
-mod catch_up;
-mod creator;
-mod cursors;
-mod deletions;
-mod description;
-mod edits;
-mod erase;
-mod files;
-pub mod garbage;
-mod grants;
-pub mod hidden_parts;
-mod holds;
-pub mod later_tombstones;
-pub mod lineage;
-mod notify;
-pub mod offline;
-mod open;
-pub mod orphans;
-mod outcome;
-mod overlay;
-mod private_names;
-mod reaction_ranks;
-mod reactions;
+// State: tables, keys and scans.
+mod tables;
+
+// State: the messages of a room.
+pub mod message_log;
+
+// Reading rooms, for clients and for exports.
 pub mod read;
-mod refusals;
-mod relations;
-pub mod restore;
-mod restrictions;
-mod retention;
-mod rights;
-mod staged_records;
-mod staging;
-mod streams;
-mod succession;
-mod sweep;
-mod target;
-pub mod tombstones;
 pub mod transfer;
-mod trimmed;
-pub mod trimmed_parts;
-pub mod work;
 
-// Formats of earlier releases.
+// Applying entries to the rows.
+pub mod apply;
+
+// Work outside the log: finding the keys of removed content, and restoring a shard.
+pub mod garbage;
+pub mod restore;
+
+// Formats of earlier releases. They add methods to the types of the other layers.
 mod released;
 
-pub use app_fence::AppFence;
+pub use apply::removal::{hidden_parts, orphans, tombstones, trimmed_parts};
+pub use apply::run::work;
+pub use entry::{command, due, quotas};
+pub use restore::{later_tombstones, offline};
+pub use tables::{keys, lineage};
+
+pub use apply::access::grants::{GRANTS_MAX, is_notice_room, notice_room};
+pub use apply::access::rights::{Act, Rights};
+pub use apply::conversation::notify::SETTINGS_MAX;
+pub use apply::conversation::restrictions::RESTRICTIONS_MAX;
+pub use apply::cursors::CURSOR_IDLE_MS;
+pub use apply::import::staging::count_staged;
+pub use apply::messages::edits::EDITS_MAX;
+pub use apply::outcome::{RefusedIds, TargetError};
+pub use apply::removal::deletions::DeletedRoom;
+pub use apply::removal::trimmed::{Authorship, authorship};
 pub use apply::{Applier, Effect, Outcome, Refusal};
-pub use authority::Authority;
-pub use codec::CommandError;
-pub use command::{
-    Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
-};
-pub use conversation_commands::{CreateConversation, Describe, Notify, Restrict};
-pub use cursors::CURSOR_IDLE_MS;
-pub use deletions::DeletedRoom;
-pub use due::{Due, DueKind, HoldId, PublishId, TellId};
-pub use edits::EDITS_MAX;
-pub use file_commands::{
+pub use entry::app_fence::AppFence;
+pub use entry::authority::Authority;
+pub use entry::codec::CommandError;
+pub use entry::command::conversation::{CreateConversation, Describe, Notify, Restrict};
+pub use entry::command::file::{
     APPEND_BYTES_MAX, FileKey, NewUpload, OBJECT_BYTES_MAX, PIECE_BYTES, PIECES_MAX, Piece, PieceContent,
     UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep,
 };
-pub use grants::{GRANTS_MAX, is_notice_room, notice_room};
+pub use entry::command::{
+    Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
+    Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
+};
+pub use entry::due::{Due, DueKind, HoldId, PublishId, TellId};
+pub use entry::payload::{PARTS_MAX, STREAM_BYTES_MAX};
+pub use entry::quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
+pub use entry::ran::Ran;
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};
 pub use message_log::{FilterBudget, IdFilter, Tree, TreeHash, leaf};
-pub use notify::SETTINGS_MAX;
-pub use outcome::{RefusedIds, TargetError};
-pub use payload::{PARTS_MAX, STREAM_BYTES_MAX};
-pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
-pub use ran::Ran;
+pub use read::target::Target;
 pub use released::{ATTRIBUTES_NEED_FORMAT_3, StoredBatch};
-pub use restrictions::RESTRICTIONS_MAX;
-pub use rights::{Act, Rights};
 pub use roomkeeper_rows::{MemRows, Rows, RowsError, Visitor, Write};
 pub use row::{RoomApp, Sender};
-pub use staging::count_staged;
-pub use table::Table;
-pub use target::Target;
+pub use tables::table::Table;
 pub use transfer::CONVERSATIONS_NEED_FORMAT_5;
-pub use trimmed::{Authorship, authorship};

@@ -1,4 +1,4 @@
-//! Ranges of keys, and the tables of a shard that the store treats specially. `room/keys.rs` draws all keys.
+//! Ranges of keys, and the tables of a shard that the store treats specially. `room/tables/keys.rs` draws all keys.
 
 use std::ops::Range;
 

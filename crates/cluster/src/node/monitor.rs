@@ -123,7 +123,7 @@ fn is_bootstrapped(shared: &Shared, local: &LocalShard) -> bool {
 }
 
 /// Whether the shard's time has to be set right. Nodes of earlier versions would trim other messages than this one then
-/// (`room::retention`): while there are any, time stands still instead.
+/// (`room/apply/removal/retention.rs`): while there are any, time stands still instead.
 fn runs_ahead(shared: &Shared, local: &LocalShard) -> bool {
     local.stamps.is_ahead() && shared.pings.all_tell_time()
 }

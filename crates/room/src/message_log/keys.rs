@@ -10,8 +10,8 @@ pub use roomkeeper_rows::keys::{message, read_message_key};
 use roomkeeper_rows::keys::{of_offset, split};
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
-use crate::Table;
-use crate::keys::{LIFE_END, of_life};
+use crate::tables::keys::{LIFE_END, of_life};
+use crate::tables::table::Table;
 
 /// Key of the hashes that a message adds to the room's tree.
 #[must_use]
@@ -38,8 +38,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::keys::life_range;
-    use crate::keys::tests::any_life;
+    use crate::tables::keys::life_range;
+    use crate::tables::keys::tests::any_life;
 
     proptest! {
         #[test]

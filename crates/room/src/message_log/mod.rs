@@ -8,6 +8,7 @@ mod bloom;
 mod busy_rooms;
 mod id_filter;
 pub mod keys;
+pub(crate) mod mask;
 mod ordered_ids;
 mod random_ids;
 mod tree;
@@ -28,11 +29,12 @@ pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
 
 use crate::hash::Digest;
-use crate::mask::mask;
+use crate::item::Item;
 use crate::row::RoomRow;
-use crate::scan::{Budget, Order, scan_while};
-use crate::write_buffer::WriteBuffer;
-use crate::{Item, Rows, RowsError};
+use crate::tables::scan::{Budget, Order, scan_while};
+use crate::tables::write_buffer::WriteBuffer;
+use crate::{Rows, RowsError};
+use mask::mask;
 
 /// The messages of one life during a run: the rows from before the run, plus the run's own changes.
 ///

@@ -9,8 +9,9 @@ use roomkeeper_types::{LifeId, MessageId};
 use super::bloom::{Bloom, IdHash};
 use super::busy_rooms::BusyRooms;
 use super::keys;
-use crate::keys::life_range;
-use crate::{Rows, RowsError, Table};
+use crate::tables::keys::life_range;
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// Words of the first filter, and of the largest.
 const WORDS_MIN: usize = 1 << 10;

@@ -13,9 +13,11 @@ use roomkeeper_types::{Attachment, Attributes, ItemKind, LifeId, Mentions, Offse
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
-use crate::lineage::original_life;
-use crate::write_buffer::WriteBuffer;
-use crate::{Item, PayloadKind, Rows, RowsError};
+use crate::entry::command::PayloadKind;
+use crate::item::Item;
+use crate::tables::lineage::original_life;
+use crate::tables::write_buffer::WriteBuffer;
+use crate::{Rows, RowsError};
 
 /// SHA-256 of a leaf or of two subtrees.
 pub type TreeHash = [u8; 32];

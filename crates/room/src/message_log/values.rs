@@ -1,13 +1,16 @@
-//! The values of message, id and tree rows. `row.rs` has the conventions.
+//! The values of message, id and tree rows. `row/mod.rs` has the conventions.
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Epoch, Offset, Via};
 
 use super::TreeHash;
+use crate::RowsError;
+use crate::entry::command::Payload;
+use crate::entry::due::HoldId;
+use crate::entry::wire::{Reader, WriteExt};
 use crate::hash::Digest;
+use crate::item::Item;
 use crate::row::{V1, V2, V3, read, read_v1};
-use crate::wire::{Reader, WriteExt};
-use crate::{HoldId, Item, Payload, RowsError};
 
 /// The value of a message row. The offset is in the key.
 ///

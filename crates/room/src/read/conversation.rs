@@ -4,9 +4,12 @@ use bytes::Bytes;
 use roomkeeper_types::{NotifyLevel, NotifySetting, Offset, ReadMark, SMALL_ROOM_GRANTS, Timestamp, UserId};
 
 use super::{RoomInfo, grants};
+use crate::entry::command::CursorId;
 use crate::row::{CursorRow, decode_meta, decode_restriction, decode_setting};
-use crate::scan::{Order, collect};
-use crate::{CursorId, Rows, RowsError, Table, keys};
+use crate::tables::keys;
+use crate::tables::scan::{Order, collect};
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// How many users [`first_members`] returns.
 const FIRST_MEMBERS: usize = 5;

@@ -9,11 +9,14 @@ use super::RoomInfo;
 use super::items::apply_latest_edit;
 use super::news::UnreadReplies;
 use super::reactions::{ReactionTotal, totals};
-use crate::keys::{self, Relation};
+use crate::entry::command::PayloadKind;
+use crate::entry::payload::{PARTS_MAX, STREAM_BYTES_MAX};
+use crate::item::Item;
 use crate::message_log::MessageLog;
 use crate::row::RelationCounts;
-use crate::scan::{Budget, Order, collect};
-use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
+use crate::tables::keys::{self, Relation};
+use crate::tables::scan::{Budget, Order, collect};
+use crate::{Rows, RowsError};
 
 /// Bytes of the reactions that accompany a message, or of the parts in a preview.
 const EXCERPT_BYTES: usize = 64 << 10;

@@ -2,10 +2,13 @@
 
 use roomkeeper_types::{Attachment, FileId, LifeId, Offset, UserId};
 
+use crate::entry::command::file::{PIECE_BYTES, Piece};
 use crate::message_log::MessageLog;
 use crate::row::{FileRow, FileState, decode_file_bytes, decode_piece, decode_uploads};
-use crate::scan::{Budget, Order, collect};
-use crate::{PIECE_BYTES, Piece, Rows, RowsError, Table, keys};
+use crate::tables::keys;
+use crate::tables::scan::{Budget, Order, collect};
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// A file of a stored message.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,8 +4,10 @@ use roomkeeper_types::{LifeId, RoomName, UserId};
 
 use super::{NameRange, Names, name_row};
 use crate::row::{GrantRow, NameRow};
-use crate::scan::{Order, collect, scan_while};
-use crate::{Rows, RowsError, Table, keys};
+use crate::tables::keys;
+use crate::tables::scan::{Order, collect, scan_while};
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// A user's grant in a life that is not over.
 ///

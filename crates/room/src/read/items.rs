@@ -3,12 +3,16 @@
 use roomkeeper_types::{Attributes, LifeId, MessageId, Offset, Timestamp};
 
 use super::{RoomInfo, history};
+use crate::entry::command::Payload;
+use crate::entry::wire::Reader;
 use crate::hash::Digest;
+use crate::item::Item;
 use crate::message_log::{IdState, KnownId, MessageLog};
 use crate::row::{decode_edits, read_v1};
-use crate::scan::{Order, collect};
-use crate::wire::Reader;
-use crate::{Item, Payload, Rows, RowsError, Table, keys};
+use crate::tables::keys;
+use crate::tables::scan::{Order, collect};
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// How far [`last_message`] looks back past items that do not count.
 const LOOK_BACK: usize = 1_000;

@@ -9,10 +9,12 @@ use super::items::backlog;
 use super::tail::{Addressed, Concerned, Tail, sender_of};
 use super::thread::{Thread, replies_to};
 use super::{RoomInfo, cursor};
+use crate::entry::command::CursorId;
 use crate::message_log::MessageLog;
 use crate::row::CursorRow;
-use crate::scan::Order;
-use crate::{CursorId, Rows, RowsError, keys};
+use crate::tables::keys;
+use crate::tables::scan::Order;
+use crate::{Rows, RowsError};
 
 /// Replies in threads count up to this many items before the user's position in the room. A user who has read everything costs as many.
 const THREAD_REACH: u64 = 1_000;

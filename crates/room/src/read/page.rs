@@ -7,10 +7,11 @@ use roomkeeper_types::{Direction, ItemRole, MessageId, Offset, Only, Start, Time
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail, PageReader, Related};
 use super::items::offset_of;
-use crate::keys::Relation;
+use crate::item::Item;
 use crate::message_log::MessageLog;
-use crate::scan::{Budget, Order};
-use crate::{Item, Rows, RowsError};
+use crate::tables::keys::Relation;
+use crate::tables::scan::{Budget, Order};
+use crate::{Rows, RowsError};
 
 /// Most items, and bytes of them, that a page examines in one direction.
 const LOOKS_MAX: usize = 10_000;

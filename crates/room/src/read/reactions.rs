@@ -5,11 +5,12 @@ use roomkeeper_types::{MessageId, Offset, UserId, Via};
 
 use super::RoomInfo;
 use super::current::{CurrentMessage, Related};
-use crate::keys::Relation;
-use crate::reaction_keys::{self, TotalsKeys};
+use crate::item::Item;
 use crate::row::{RankRow, ReactionKind, decode_totals_start, read_v1};
-use crate::scan::{Order, collect};
-use crate::{Item, Rows, RowsError};
+use crate::tables::keys::Relation;
+use crate::tables::reaction_keys::{self, TotalsKeys};
+use crate::tables::scan::{Order, collect};
+use crate::{Rows, RowsError};
 
 const KINDS_MAX: usize = 50;
 const OWN_MAX: usize = 10;

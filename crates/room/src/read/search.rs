@@ -9,11 +9,14 @@ use roomkeeper_types::{Attachment, ItemKind, ItemRole, MessageId, Offset, Stream
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail, Related};
 use super::items::offset_of;
-use crate::keys::{self, Relation};
+use crate::entry::command::PayloadKind;
+use crate::entry::payload::PARTS_MAX;
+use crate::item::Item;
 use crate::message_log::MessageLog;
 use crate::row::decode_edits;
-use crate::scan::{Budget, Order};
-use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError};
+use crate::tables::keys::{self, Relation};
+use crate::tables::scan::{Budget, Order};
+use crate::{Rows, RowsError};
 
 /// A forward read gives up after this part of its bytes, so a range of large items wastes little.
 const FORWARD_PART: usize = 4;

@@ -12,9 +12,10 @@ use roomkeeper_types::{
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail};
 use super::thread::Thread;
+use crate::item::Item;
 use crate::message_log::MessageLog;
-use crate::scan::Order;
-use crate::{Item, Rows, RowsError};
+use crate::tables::scan::Order;
+use crate::{Rows, RowsError};
 
 /// How far back a tail reaches. It begins again when it has grown to twice as many items or names.
 const ITEMS_MAX: u64 = 10_000;

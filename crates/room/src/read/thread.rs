@@ -7,10 +7,11 @@ use roomkeeper_types::{DirectAnswer, LifeId, MessageId, Offset, Timestamp, UserI
 
 use super::current::Related;
 use super::{history, message};
-use crate::keys::Relation;
+use crate::item::Item;
 use crate::message_log::MessageLog;
-use crate::scan::Order;
-use crate::{Item, Rows, RowsError};
+use crate::tables::keys::Relation;
+use crate::tables::scan::Order;
+use crate::{Rows, RowsError};
 
 /// How many replies before a tail, and bytes of them, are read for their authors.
 const REPLIES_MAX: usize = 500;

@@ -5,21 +5,20 @@
 //! command      1 │ room │ exclusive flag                               create
 //!              4 │ room │ exclusive flag │ placed flag │ options       create
 //!              9 │ room │ life? │ consumer │ offset u64                commit
-//!              2, 3, 5 to 8 and 10 to 13 as in `codec.rs`
+//!              2, 3, 5 to 8 and 10 to 13 as in `entry/codec/mod.rs`
 //! ```
 
 use bytes::Bytes;
 use roomkeeper_types::{ConsumerId, LifeId, LogPosition, Offset, RoomName, Timestamp, UserId};
 
-use crate::apply::{Stop, check_life};
-use crate::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, HOLD_WITH};
-use crate::overlay::Stamp;
+use crate::apply::run::overlay::Stamp;
+use crate::apply::{Applier, Effect, Outcome, Refusal, Stop, check_life};
+use crate::entry::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, CommandError, HOLD_WITH};
+use crate::entry::command::{Batch, Command, Create, RoomOptions, Rules};
+use crate::entry::quotas::Quotas;
+use crate::entry::wire::{Reader, Reason};
 use crate::row::V1;
-use crate::wire::{Reader, Reason};
-use crate::{
-    Applier, Batch, Command, CommandError, Create, Effect, Outcome, Quotas, Refusal, RoomOptions, Rows,
-    RowsError, Rules,
-};
+use crate::{Rows, RowsError};
 
 /// The payload of a log entry that any release wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]

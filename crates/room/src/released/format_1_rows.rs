@@ -11,11 +11,15 @@ use std::ops::Sub;
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{ConsumerId, LifeId, Offset, Timestamp};
 
-use crate::open::OpenRoom;
-use crate::overlay::Run;
+use crate::apply::run::open::OpenRoom;
+use crate::apply::run::overlay::Run;
+use crate::entry::command::RoomOptions;
+use crate::entry::wire::{Reader, WriteExt};
+use crate::hash::RoomHash;
 use crate::row::{self, Conversation, RoomRow, Tallies, V1, V2};
-use crate::wire::{Reader, WriteExt};
-use crate::{RoomHash, RoomOptions, Rows, RowsError, Table, keys};
+use crate::tables::keys;
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// Where the layouts of a room row part: behind the version, five numbers and the hash.
 const ROOM_NAME_AT: usize = 1 + 5 * 8 + 32;

@@ -2,7 +2,8 @@
 
 use roomkeeper_types::{Access, RoomName};
 
-use crate::{Command, NewMessage, PayloadKind, Ran, RoomOptions};
+use crate::entry::command::{Command, NewMessage, PayloadKind, RoomOptions};
+use crate::entry::ran::Ran;
 
 /// The refusal of grants, edits, redactions, erasures and references while the cluster has format 2.
 pub const ATTRIBUTES_NEED_FORMAT_3: &str = "grants, edits, redactions, `ref` and `unread` need format 3: an operator has to run `roomkeeper upgrade finish`";

@@ -1,7 +1,7 @@
 //! Detects commands and records that nodes of format 4 cannot read.
 
+use crate::entry::command::{Command, NewMessage, Payload};
 use crate::transfer::Record;
-use crate::{Command, NewMessage, Payload};
 
 impl Command {
     /// Whether it uses files or a feature of conversations, or belongs to a check. Applying checks the records of an import itself.

@@ -5,7 +5,7 @@ use roomkeeper_types::{AppName, AppVersion, MessageId, RoomName, Via};
 
 use super::{V1, read_v1};
 use crate::RowsError;
-use crate::wire::WriteExt;
+use crate::entry::wire::WriteExt;
 
 /// The app of a room: a part of the room's row.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use roomkeeper_types::{NotifyLevel, NotifySetting, Timestamp};
 
 use super::{V1, read_v1};
 use crate::RowsError;
-use crate::conversation_codec::level_code;
-use crate::wire::{Reader, Reason, WriteExt};
+use crate::entry::codec::conversation::level_code;
+use crate::entry::wire::{Reader, Reason, WriteExt};
 
 const RECEIPTS: u8 = 1;
 const HAS_META: u8 = 2;

@@ -8,16 +8,17 @@
 //! file bytes    version u8 = 1 │ embedded bytes u64
 //! ```
 //!
-//! `file_codec.rs` draws folders and pieces. Only the message has a file's name and type. A file has version 1 if it
+//! `entry/codec/file.rs` draws folders and pieces. Only the message has a file's name and type. A file has version 1 if it
 //! [is reserved](FileRow::is_reserved), and otherwise version 2, from format 6 on.
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{FileId, LifeId, Offset, Timestamp, UserId};
 
 use super::{V1, V2, read, read_v1};
-use crate::file_codec::put_folder;
-use crate::wire::{Reader, Reason, WriteExt};
-use crate::{FileKey, Piece, RowsError, UPLOAD_IDLE_MS};
+use crate::RowsError;
+use crate::entry::codec::file::put_folder;
+use crate::entry::command::file::{FileKey, Piece, UPLOAD_IDLE_MS};
+use crate::entry::wire::{Reader, Reason, WriteExt};
 
 /// Bytes of each upload in a user's list.
 const LISTED_LEN: usize = 40;

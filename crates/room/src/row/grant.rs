@@ -5,7 +5,7 @@ use roomkeeper_types::{Actions, GrantStart, Origin, RoomName, UserId};
 
 use super::{V1, V2, read, read_v1};
 use crate::RowsError;
-use crate::wire::{Reader, Reason, WriteExt};
+use crate::entry::wire::{Reader, Reason, WriteExt};
 
 /// What a user may do in a room with the access `granted`.
 ///

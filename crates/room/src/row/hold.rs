@@ -4,8 +4,10 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Epoch, Offset, Timestamp, UserId, Via};
 
 use super::{V1, read_v1};
-use crate::wire::{WriteExt, messages_len};
-use crate::{Item, NewMessage, RowsError};
+use crate::RowsError;
+use crate::entry::command::NewMessage;
+use crate::entry::wire::{WriteExt, messages_len};
+use crate::item::Item;
 
 /// Messages of one publish that wait for their confirmation.
 ///

@@ -1,12 +1,13 @@
-//! The rows of the reaction totals. `reaction_keys.rs` draws their keys.
+//! The rows of the reaction totals. `tables/reaction_keys.rs` draws their keys.
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::json::canonical_form;
 use roomkeeper_types::{MessageId, Offset, UserId, Via};
 
 use super::{V1, read_v1};
-use crate::wire::WriteExt;
-use crate::{Payload, PayloadKind, RowsError};
+use crate::RowsError;
+use crate::entry::command::{Payload, PayloadKind};
+use crate::entry::wire::WriteExt;
 
 /// Most bytes of a reaction that has a kind. Replicas agree on it: never change it.
 const KIND_BYTES_MAX: usize = 128;

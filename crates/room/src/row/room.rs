@@ -4,8 +4,11 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
 use super::{Conversation, FileTallies, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, V7, read, read_v1};
-use crate::wire::{Reader, Reason, WriteExt};
-use crate::{Item, RoomHash, RoomOptions, RowsError};
+use crate::RowsError;
+use crate::entry::command::RoomOptions;
+use crate::entry::wire::{Reader, Reason, WriteExt};
+use crate::hash::RoomHash;
+use crate::item::Item;
 
 /// Where the room of a name is.
 ///

@@ -1,11 +1,11 @@
-//! The row of a trimmed message's sender. `trimmed.rs` draws its layout.
+//! The row of a trimmed message's sender. `apply/removal/trimmed.rs` draws its layout.
 
 use bytes::Bytes;
 use roomkeeper_types::{UserId, Via};
 
 use super::{V1, read_v1};
 use crate::RowsError;
-use crate::wire::WriteExt;
+use crate::entry::wire::WriteExt;
 
 /// Who sent a message.
 #[derive(Debug, Clone, PartialEq, Eq)]

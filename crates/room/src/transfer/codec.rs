@@ -23,7 +23,7 @@
 //!         21 │ user │ level u8 │ muted_until?             notification setting
 //!         22 │ user │ until u64                           restriction
 //!         23 │ file id (16) │ offset u64 │ size u64 │ key (32) │ folder?    file
-//!         24 │ file id (16) │ piece                       piece: see `file_codec.rs`
+//!         24 │ file id (16) │ piece                       piece: see `entry/codec/file.rs`
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -32,13 +32,15 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::AppVersion;
 
 use super::{CatchUp, FileRecord, Header, Position, Record, Step};
-use crate::conversation_codec::{put_setting, read_setting};
-use crate::file_codec::put_folder;
-use crate::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
+use crate::RowsError;
+use crate::entry::codec::conversation::{put_setting, read_setting};
+use crate::entry::codec::file::put_folder;
+use crate::entry::command::file::{FileKey, Piece};
+use crate::entry::wire::{Reader, Reason, WriteExt, messages_len};
+use crate::item::Item;
 use crate::message_log::KnownId;
-use crate::row::{HoldRow, V1, V2, put_start, read_start};
-use crate::wire::{Reader, Reason, WriteExt, messages_len};
-use crate::{FileKey, Item, Piece, RowsError, Sender};
+use crate::row::{HoldRow, Sender, V1, V2, put_start, read_start};
+use crate::tables::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 
 /// Bytes of the smallest record.
 const RECORD_MIN: usize = 2;

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use roomkeeper_types::{Attachment, FileId, LifeId, Offset};
 
 use super::{FileRecord, Record};
+use crate::item::Item;
 use crate::read::file_row;
 use crate::row::{FileRow, FileState, decode_piece};
-use crate::scan::{Order, scan_while};
-use crate::{Item, Rows, RowsError, keys};
+use crate::tables::keys;
+use crate::tables::scan::{Order, scan_while};
+use crate::{Rows, RowsError};
 
 /// A position in the files of one message. Every call must get the same view.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 //!
 //! A room is a [`Header`] and a sequence of [`Record`]s. [`Records`] reads them from rows. An import writes them in [`Step`]s, each a
 //! log command of bounded size, under a new life that no name points to. The last step gives that life its name.
-//! `staging.rs` applies the steps.
+//! `apply/import/staging.rs` applies the steps.
 //!
 //! Records are not rows: applying derives every key, counter, index and due from them. So no record can reach another room's rows,
 //! or leave rows that contradict each other.
@@ -20,9 +20,11 @@ use roomkeeper_types::{
 pub use files::FileRecords;
 pub use read::Records;
 
-use crate::message_log::KnownId;
-use crate::row::HoldRow;
-use crate::{FileKey, Item, Piece, RoomOptions, Sender, TreeHash};
+use crate::entry::command::RoomOptions;
+use crate::entry::command::file::{FileKey, Piece};
+use crate::item::Item;
+use crate::message_log::{KnownId, TreeHash};
+use crate::row::{HoldRow, Sender};
 
 /// A staged room is discarded after so long without a step: 5 minutes.
 pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;

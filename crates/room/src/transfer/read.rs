@@ -6,19 +6,21 @@ use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ConsumerId, GrantStart, LifeId, Offset, Origin, RoomName, Via};
 
 use super::{FileRecords, Header, Record};
+use crate::entry::wire::{Reader, Reason};
 use crate::hash::Digest;
-use crate::keys::{self, LIFE_END};
-use crate::lineage::LineageRow;
-use crate::mask::mask;
+use crate::item::Item;
+use crate::message_log::mask::mask;
 use crate::message_log::{IdState, KnownId, MessageLog, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{
-    self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row, decode_meta, decode_restriction,
-    decode_setting,
+    self, CursorRow, GrantRow, HoldRow, RoomRow, Sender, TellRow, decode_app_row, decode_meta,
+    decode_restriction, decode_setting,
 };
-use crate::scan::{Order, scan_while};
-use crate::wire::{Reader, Reason};
-use crate::{Item, Rows, RowsError, Sender, Table};
+use crate::tables::keys::{self, LIFE_END};
+use crate::tables::lineage::LineageRow;
+use crate::tables::scan::{Order, scan_while};
+use crate::tables::table::Table;
+use crate::{Rows, RowsError};
 
 /// A position in the records of a room. Every call must get the same view.
 ///

@@ -1,0 +1,148 @@
+//! Keeps the news of a room's deletion for each webhook that must deliver it. From format 6 on.
+//!
+//! ```text
+//! deletion    version u8 = 1 │ room │ life │ created u64 │ time u64 │ epoch u64 │ next u64 │ delivered offset?
+//! ```
+//!
+//! A webhook is named by its cursor. Sweeping the row's due removes the row, and the webhook does that early.
+
+use bytes::{BufMut, Bytes};
+use roomkeeper_rows::keys::single;
+use roomkeeper_types::{ConsumerId, Epoch, LifeId, Offset, ReservedName, RoomName, Timestamp};
+
+use super::retention::after;
+use crate::apply::run::overlay::{Run, Stamp};
+use crate::apply::{Applier, Effect, Outcome, Refusal, Stop, check_life};
+use crate::entry::command::{Command, CursorId, Delete};
+use crate::entry::due::{Due, DueKind};
+use crate::entry::wire::{Reader, WriteExt};
+use crate::row::{self, V1};
+use crate::tables::keys;
+use crate::tables::scan::{Order, collect};
+use crate::{Rows, RowsError};
+
+/// How long undelivered news is kept: 30 days. Replicas agree on it: never change it.
+const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// A deletion that one webhook has not delivered yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeletedRoom {
+    /// The room's name.
+    pub name: RoomName,
+    /// The life that ended. A restore renames only the one in the key.
+    pub life: LifeId,
+    /// When the room was created.
+    pub created: Timestamp,
+    /// When it was deleted.
+    pub time: Timestamp,
+    /// The epoch of the deletion.
+    pub epoch: Epoch,
+    /// The offset after its last item.
+    pub next: Offset,
+    /// The webhook's cursor at that time.
+    pub delivered: Option<Offset>,
+}
+
+impl DeletedRoom {
+    /// The deletion of a life, if this webhook has yet to deliver it.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn read<R: Rows>(rows: &R, webhook: &ConsumerId, life: LifeId) -> Result<Option<Self>, RowsError> {
+        let key = keys::deleted(webhook, life);
+        rows.get(&key)?.map(|value| Self::decode(&key, &value)).transpose()
+    }
+
+    /// At most `limit` of a webhook's undelivered deletions, ordered by life.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn list<R: Rows>(
+        rows: &R,
+        webhook: &ConsumerId,
+        after: Option<LifeId>,
+        limit: usize,
+    ) -> Result<Vec<(RoomName, LifeId)>, RowsError> {
+        let prefix = keys::deleted_prefix(webhook);
+        let from = after.map_or_else(|| prefix.clone(), |life| keys::successor(keys::deleted(webhook, life)));
+        collect(rows, (from, keys::successor(prefix.clone())), Order::Forward, limit, |key, value| {
+            let life =
+                Reader::new(&key[prefix.len()..]).life().map_err(|reason| RowsError::corrupt(key, reason))?;
+            Ok(Some((Self::decode(key, value)?.name, life)))
+        })
+    }
+
+    /// The command that removes this row, which was read under `webhook` and `life`.
+    #[must_use]
+    pub fn removal(&self, webhook: &ConsumerId, life: LifeId) -> Command {
+        Command::Sweep(vec![self.due(webhook, life)])
+    }
+
+    fn due(&self, webhook: &ConsumerId, life: LifeId) -> Due {
+        Due { time: after(self.time, KEPT_MS), life, what: DueKind::Deleted(webhook.clone()) }
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = vec![V1];
+        out.put_name(self.name.as_str());
+        out.put_life(self.life);
+        out.put_time(self.created);
+        out.put_time(self.time);
+        out.put_u64(self.epoch.0);
+        out.put_u64(self.next.get());
+        out.put_option(self.delivered, |out, offset| out.put_u64(offset.get()));
+        out.into()
+    }
+
+    fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+        row::read_v1(key, value, |row| {
+            Ok(Self {
+                name: row.room()?,
+                life: row.life()?,
+                created: row.time()?,
+                time: row.time()?,
+                epoch: Epoch(row.u64()?),
+                next: row.offset()?,
+                delivered: row.option(Reader::offset)?,
+            })
+        })
+    }
+}
+
+impl<R: Rows> Applier<'_, R> {
+    pub(crate) fn delete_and_report(
+        &mut self,
+        stamp: Stamp,
+        delete: Delete,
+        webhooks: &[ConsumerId],
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let slot = self.enter(&delete.room, false)?;
+        let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
+        check_life(delete.life, room.life)?;
+        for webhook in webhooks {
+            let cursor = CursorId { user: ReservedName::Webhooks.user(), consumer: webhook.clone() };
+            let deleted = DeletedRoom {
+                name: delete.room.clone(),
+                life: room.life,
+                created: room.row.created,
+                time: stamp.time,
+                epoch: stamp.epoch,
+                next: room.row.next,
+                delivered: room.cursor(run, &cursor)?.map(|cursor| cursor.offset),
+            };
+            run.put(keys::deleted(webhook, room.life), deleted.encode());
+            run.put_due(deleted.due(webhook, room.life));
+        }
+        self.delete(stamp.time, delete, effects)
+    }
+}
+
+impl<R: Rows> Run<'_, R> {
+    pub(crate) fn forget_deleted(&mut self, webhook: &ConsumerId, life: LifeId) {
+        let key = keys::deleted(webhook, life);
+        // The room's name may have that of an erased user.
+        self.discarded.push(single(&key));
+        self.delete(key);
+    }
+}

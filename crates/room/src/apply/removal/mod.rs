@@ -1,0 +1,10 @@
+//! Removes content by retention, erasure and deletion, finishes long removals in steps, and remembers what was removed.
+
+pub(crate) mod deletions;
+mod erase;
+pub mod hidden_parts;
+pub mod orphans;
+pub(crate) mod retention;
+pub mod tombstones;
+pub(crate) mod trimmed;
+pub mod trimmed_parts;

@@ -1,0 +1,190 @@
+//! Tombstones record a room's redactions and revocations for a year, so that restoring the room does not undo them. From format 4 on.
+//!
+//! They outlast retention, restores and the room itself. So a key is a hash that names no room, user or message.
+//!
+//! ```text
+//! version u8 = 1 │ expires u64 │ actions u8 │ since u64       a redaction has no actions
+//! version u8 = 2 │ as 1 │ origin: life │ offset u64           from format 5 on
+//! ```
+
+use bytes::BufMut;
+use roomkeeper_types::{Actions, GrantStart, LifeId, MessageId, RestoredLog, RoomName, Timestamp, UserId};
+
+use super::retention::after;
+use crate::apply::run::open::OpenRoom;
+use crate::apply::run::overlay::Run;
+use crate::entry::command::Rules;
+pub use crate::entry::due::TombstoneId;
+use crate::entry::due::{Due, DueKind};
+use crate::entry::wire::WriteExt;
+use crate::row::{self, V2, put_start, read_start, version_for};
+use crate::tables::keys;
+use crate::{Rows, RowsError};
+
+/// How long a tombstone is kept: 365 days. Replicas agree on it: never change it.
+pub const TOMBSTONE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
+
+/// What was removed.
+#[derive(Debug, Clone, Copy)]
+pub enum Removed<'a> {
+    /// The content of this message.
+    Content(MessageId),
+    /// Some or all actions of this user's grant.
+    Grant(&'a UserId),
+}
+
+impl TombstoneId {
+    /// A room keeps its name and the time of its creation across restores, unlike its life.
+    #[must_use]
+    pub fn new(room: &RoomName, created: Timestamp, removed: Removed<'_>) -> Self {
+        let mut input = Vec::new();
+        input.put_name(room.as_str());
+        input.put_time(created);
+        let (tag, subject) = match &removed {
+            Removed::Content(id) => (1, &id.0[..]),
+            Removed::Grant(user) => (2, user.as_str().as_bytes()),
+        };
+        input.put_u8(tag);
+        input.put_slice(subject);
+        let mut id = [0; 16];
+        id.copy_from_slice(&blake3::hash(&input).as_bytes()[..16]);
+        Self(id)
+    }
+}
+
+/// The record of one removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tombstone {
+    pub(crate) expires: Timestamp,
+    /// The grant's latest actions.
+    pub actions: Actions,
+    /// Its latest start.
+    pub since: GrantStart,
+}
+
+impl Tombstone {
+    /// The tombstone with this id.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn read<R: Rows>(rows: &R, id: TombstoneId) -> Result<Option<Self>, RowsError> {
+        let key = keys::tombstone(id);
+        rows.get(&key)?.map(|value| Self::decode(&key, &value)).transpose()
+    }
+
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+        row::read(key, value, V2, |version, row| {
+            Ok(Self { expires: row.time()?, actions: row.actions()?, since: read_start(row, version)? })
+        })
+    }
+}
+
+/// The actions and start of a saved grant, without what its `latest` form lacks.
+#[must_use]
+pub fn narrow_grant(
+    saved: (Actions, GrantStart),
+    latest: (Actions, GrantStart),
+    log: RestoredLog<'_>,
+) -> (Actions, GrantStart) {
+    let (actions, since) = saved;
+    let (latest_actions, latest_since) = latest;
+    let carried = latest_since.carry(None, log, Some(since));
+    let actions = actions.iter().filter(|action| latest_actions.has(*action)).collect();
+    (actions, if carried.is_before(since) { since } else { carried })
+}
+
+impl OpenRoom {
+    pub(crate) fn record_redaction<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId, now: Timestamp) {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Content(target));
+        self.put_tombstone(run, id, Actions::NONE, GrantStart::Beginning, now);
+    }
+
+    /// Records a grant that has just changed, if it has lost one of the `former` actions now or has lost any before.
+    pub(crate) fn record_grant<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        former: Actions,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        if run.rules < Rules::Format4 {
+            return Ok(());
+        }
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        let grant = run.grant(self.life, user)?;
+        let actions = grant.map_or(Actions::NONE, |grant| grant.actions);
+        if former.iter().any(|action| !actions.has(action)) || self.has_lost_actions(run, user)? {
+            self.put_tombstone(
+                run,
+                id,
+                actions,
+                grant.map_or(GrantStart::Beginning, |grant| grant.since),
+                now,
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether a tombstone says that the user's grant was reduced or revoked.
+    pub(crate) fn has_lost_actions<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<bool, RowsError> {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        Ok(run.get(&keys::tombstone(id))?.is_some())
+    }
+
+    /// Records the actions that an import has given back, so that the next import does not revoke them again.
+    pub(crate) fn record_returned_grant<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        let key = keys::tombstone(id);
+        let Some(value) = run.get(&key)? else { return Ok(()) };
+        let recorded = Tombstone::decode(&key, &value)?.actions;
+        if let Some(grant) = run.grant(self.life, user)?
+            && grant.actions.iter().any(|action| !recorded.has(action))
+        {
+            self.put_tombstone(run, id, grant.actions, grant.since, now);
+        }
+        Ok(())
+    }
+
+    fn put_tombstone<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        id: TombstoneId,
+        actions: Actions,
+        since: GrantStart,
+        now: Timestamp,
+    ) {
+        run.put_tombstone(id, Tombstone { expires: after(now, TOMBSTONE_MS), actions, since }, self.life);
+    }
+}
+
+impl<R: Rows> Run<'_, R> {
+    pub(crate) fn put_tombstone(&mut self, id: TombstoneId, tombstone: Tombstone, life: LifeId) {
+        let Tombstone { expires, actions, since } = tombstone;
+        let mut value = vec![version_for(since)];
+        value.put_time(expires);
+        value.put_u8(actions.bits());
+        put_start(&mut value, since);
+        self.put(keys::tombstone(id), value.into());
+        self.put_due(Due { time: expires, life, what: DueKind::Tombstone(id) });
+    }
+
+    /// Deletes a tombstone, unless a later change has renewed it.
+    pub(crate) fn expire_tombstone(&mut self, id: TombstoneId, now: Timestamp) -> Result<(), RowsError> {
+        let key = keys::tombstone(id);
+        if let Some(value) = self.get(&key)?
+            && Tombstone::decode(&key, &value)?.expires <= now
+        {
+            self.delete(key);
+        }
+        Ok(())
+    }
+}
