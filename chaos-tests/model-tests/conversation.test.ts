@@ -1,6 +1,6 @@
 /** One short conversation with most features. Only `make model` draws random ones. */
 import { expect, test } from "vitest";
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { freePorts } from "../../tools/launcher.js";
 import { parseReplay, runSequence } from "./sequence.js";
 
 const CONVERSATION = `plain pair conversation, addCheck, publish ann, grant eve now, mention ann all message, pad, answer bob oldest ann,

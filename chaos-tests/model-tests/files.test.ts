@@ -1,6 +1,6 @@
 /** One short sequence with files. Only `make model` draws random ones. */
 import { expect, test } from "vitest";
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { freePorts } from "../../tools/launcher.js";
 import { parseReplay, runSequence } from "./sequence.js";
 
 const FILES = `plain, sendFiles ann several, grant eve now, edit ann oldest, takeTickets bob, upload bob whole, attach ann, attach bob,

@@ -1,7 +1,7 @@
 /** Random sequences of operations, checked against the model. docs/testing.md describes the variables. */
 import { test } from "vitest";
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { parseDuration } from "../../clients/typescript/test/support/duration.js";
+import { freePorts } from "../../tools/launcher.js";
 import { drawConversation, drawFiles, drawSequence, type Sequence, shrink } from "./search.js";
 import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 

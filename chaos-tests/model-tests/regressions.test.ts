@@ -1,6 +1,6 @@
 /** Sequences that have failed, and that no test at a lower level covers. */
 import { expect, test } from "vitest";
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { freePorts } from "../../tools/launcher.js";
 import { runSequence } from "./sequence.js";
 
 const SEQUENCES = {

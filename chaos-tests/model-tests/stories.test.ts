@@ -1,6 +1,6 @@
 /** Sequences for situations that random ones seldom reach. The quick tier leaves them out. */
 import { expect, test } from "vitest";
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
+import { freePorts } from "../../tools/launcher.js";
 import { parseReplay, runSequence } from "./sequence.js";
 
 const STORIES = {

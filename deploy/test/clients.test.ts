@@ -2,10 +2,9 @@
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
-import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { bundleClient } from "../../clients/console/test/bundle.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
+import { freePorts } from "../../tools/launcher.js";
 import { artifact, DIST, Program, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();

@@ -2,10 +2,9 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { enter, invite, saveFiles, take } from "../../examples/test/support/tutorial.js";
+import { freePorts } from "../../tools/launcher.js";
 import { artifact, DIST, Program, repository, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();

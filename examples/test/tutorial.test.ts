@@ -5,10 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-
-import { freePorts } from "../../clients/typescript/test/support/cluster.js";
-import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { isOnDisk, picture } from "../../clients/console/test/chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
+import { freePorts } from "../../tools/launcher.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
 import { code, commands, enter, invite, outputOf, saveFiles, take } from "./support/tutorial.js";

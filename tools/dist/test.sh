@@ -36,7 +36,7 @@ fi
 steps=$PWD/target/dist-steps
 source tools/steps.sh
 # The tests follow the commands of documents, and borrow from other tests and the examples.
-shared=(deploy ':!deploy/test/*.test.ts' docs/{install,backup,tutorial}.md examples clients clients/console/test LICENSE package-lock.json)
+shared=(deploy ':!deploy/test/*.test.ts' docs/{install,backup,tutorial}.md examples clients tools/launcher.ts LICENSE package-lock.json)
 for file in deploy/test/*.test.ts; do
     step "test-$(basename "$file" .test.ts)" "$DIST" "$PWD/$file" "${shared[@]}" -- run_tests "$PWD/$file"
 done

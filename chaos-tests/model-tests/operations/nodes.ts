@@ -62,7 +62,7 @@ export const NODE_OPERATIONS: Record<string, Operation> = {
     async run(context, signal, user) {
       const { id, node } = await healthyOwner(context.system);
       publishIfAble(context, user);
-      await node.kill(signal);
+      await node.stop(signal);
       await untilReplaced(context.system, id);
     },
   }),

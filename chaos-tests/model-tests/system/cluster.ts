@@ -49,7 +49,7 @@ export class Cluster {
 
   async kill(): Promise<void> {
     this.restarts++;
-    await Promise.all(this.nodes.map((node) => node.kill()));
+    await Promise.all(this.nodes.map((node) => node.stop("SIGKILL")));
   }
 
   async restartAhead(ms: number): Promise<void> {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { freePorts } from "../../../clients/typescript/test/support/cluster.js";
+import { freePorts } from "../../../tools/launcher.js";
 import { Program, repository } from "../support/program.js";
 import { BINARY, startChat } from "./start.js";
 

@@ -11,7 +11,8 @@ import { promisify } from "node:util";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
-import { freePorts, startNodes } from "../../../typescript/test/support/cluster.js";
+import { binaryUnderTest, environmentWithoutSettings, freePorts } from "../../../../tools/launcher.js";
+import { startNodes } from "../../../typescript/test/support/cluster.js";
 import { launchChromium } from "../../../typescript/test/support/launch.js";
 import { picture } from "../chromium.js";
 import { startProxy, type Proxy } from "../proxy.js";
@@ -189,9 +190,8 @@ test("every node follows when the provider changes its keys", async () => {
 });
 
 test("the command line signs in with a code, and other commands use the token", async () => {
-  const others = Object.entries(process.env).filter(([name]) => !name.startsWith("ROOMKEEPER_"));
-  const env = { ...Object.fromEntries(others), XDG_CONFIG_HOME: folder, ROOMKEEPER_URL: node(2) };
-  const binary = process.env["ROOMKEEPER_BIN"]!;
+  const env = { ...environmentWithoutSettings(), XDG_CONFIG_HOME: folder, ROOMKEEPER_URL: node(2) };
+  const binary = binaryUnderTest();
   const run = async (...args: string[]) => (await promisify(execFile)(binary, args, { env })).stdout;
   const login = spawn(binary, ["login"], { env, stdio: ["ignore", "pipe", "inherit"] });
   const ended = once(login, "exit");

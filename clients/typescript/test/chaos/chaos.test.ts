@@ -1,7 +1,7 @@
 /** Pages in Chromium write and read under seeded faults. docs/testing.md describes the run and its variables. */
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { freePorts } from "../support/cluster.js";
+import { freePorts } from "../../../../tools/launcher.js";
 import { parseDuration } from "../support/duration.js";
 import { launchChromium } from "../support/launch.js";
 import { Site } from "../support/site.js";

@@ -1,9 +1,8 @@
 /** Three nodes with tokens and the production's failure detectors. Their traffic to each other passes through proxies. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { listenFlags, NodeProcess } from "../../../../tools/launcher.js";
 import type { Item } from "../../src/wire.js";
 import { SECRET, sign } from "../support/tokens.js";
 import { TcpProxy } from "./proxy.js";
@@ -12,25 +11,20 @@ import { waitFor } from "./wait.js";
 const NODES = 3;
 const REQUEST_MS_MAX = 20_000;
 
-export class Node {
-  readonly name: string;
+export class Node extends NodeProcess {
   readonly port: number;
   /** The other nodes dial this proxy. */
   readonly peerProxy: TcpProxy;
   readonly #args: string[];
   readonly #env: NodeJS.ProcessEnv;
-  readonly #logFile: string;
-  /** Undefined while the node is meant to be down. */
-  #process: ChildProcess | undefined;
 
   constructor(index: number, firstPort: number, dataFolder: string, logFolder: string) {
-    this.name = `node${index + 1}`;
+    const name = `node${index + 1}`;
+    super(name, join(logFolder, `${name}.log`));
     this.port = firstPort + 10 * index;
     this.peerProxy = new TcpProxy(this.port + 1, this.port + 3);
-    this.#logFile = join(logFolder, `${this.name}.log`);
-    const listen = ["--listen", "--listen-peer", "--listen-admin"].flatMap((flag, at) => [flag, `127.0.0.1:${this.port + at}`]);
     const role = index === 0 ? ["--bootstrap", "--initial-nodes", String(NODES)] : ["--join", `127.0.0.1:${firstPort + 3}`];
-    this.#args = ["serve", "--data-dir", join(dataFolder, this.name), ...listen, ...role];
+    this.#args = ["serve", "--data-dir", join(dataFolder, name), ...listenFlags(this.port), ...role];
     this.#env = {
       PATH: process.env["PATH"],
       ROOMKEEPER_ADVERTISE_PEER: `127.0.0.1:${this.peerProxy.port}`,
@@ -43,36 +37,20 @@ export class Node {
     };
   }
 
-  get pid(): number | undefined {
-    return this.#process?.pid;
-  }
-
   async start(): Promise<void> {
-    const binary = process.env["ROOMKEEPER_BIN"];
-    if (!binary) throw new Error("ROOMKEEPER_BIN: expected the path of the binary `roomkeeper`; `make browsers-short` sets it");
     await this.peerProxy.open();
-    const log = openSync(this.#logFile, "a");
-    // The kernel ends the node if the test is killed, even while the node is frozen.
-    this.#process = spawn("setpriv", ["--pdeathsig", "KILL", "--", binary, ...this.#args], { env: this.#env, stdio: ["ignore", log, log] });
-    closeSync(log);
+    this.launch({ args: this.#args, env: this.#env, endsWithParent: true });
   }
 
   async kill(): Promise<void> {
-    const child = this.#process;
-    this.#process = undefined;
-    if (child?.kill("SIGKILL")) await once(child, "exit");
+    await this.stop("SIGKILL");
     this.peerProxy.close();
-  }
-
-  signal(signal: "SIGSTOP" | "SIGCONT"): void {
-    this.#process?.kill(signal);
   }
 
   /** Throws if the node has ended by itself, or has panicked. */
   checkAlive(): void {
-    const status = this.#process?.exitCode ?? this.#process?.signalCode ?? null;
-    if (status !== null) throw new Error(`${this.name} ended with ${status}: see ${this.#logFile}`);
-    if (readFileSync(this.#logFile).includes("panicked")) throw new Error(`${this.name} panicked: see ${this.#logFile}`);
+    this.checkRunning();
+    if (this.readOutput().includes("panicked")) throw new Error(`${this.name} panicked: see ${this.log}`);
   }
 
   /** Repeats a backend's request until it succeeds, and returns the body. */

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { freePorts } from "./cluster.js";
+import { freePorts } from "../../../../tools/launcher.js";
 
 /** Starts a round-robin nginx for one test, and returns its address. `locations` may pass requests to `http://nodes`. */
 export async function startNginx(nodes: readonly string[], locations: string): Promise<string> {

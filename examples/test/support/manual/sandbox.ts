@@ -4,12 +4,10 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 
-import { freePorts } from "../../../../clients/typescript/test/support/cluster.js";
+import { binaryUnderTest, freePorts, PORTS_PER_RANGE } from "../../../../tools/launcher.js";
 import { repository } from "../program.js";
 
 const FIRST_SHOWN_PORT = 7700;
-/** The distance between two results of `freePorts`. */
-const PORTS_PER_RANGE = 50;
 const SHOWN_HOME = "/home/ann";
 
 /** Keeps the nodes small, and keeps a busy machine from looking like a failure. */
@@ -43,8 +41,6 @@ export class Sandbox {
 
   /** Inherits only `PATH`, so that no example finds the developer's profile, proxy or cloud credentials. */
   environment(needsPython: boolean): NodeJS.ProcessEnv {
-    const binary = process.env["ROOMKEEPER_BIN"];
-    if (!binary) throw new Error("ROOMKEEPER_BIN: expected the path of the binary `roomkeeper`; `make sdk` sets it");
     const path = [join(import.meta.dirname, "bin")];
     if (needsPython) {
       const python = execFileSync(join(repository, "tools/python.sh"), { encoding: "utf8" });
@@ -61,7 +57,7 @@ export class Sandbox {
       PYTHONPATH: join(repository, "clients/python/src"),
       PYTHONUNBUFFERED: "1",
       PYTHONDONTWRITEBYTECODE: "1",
-      MANUAL_BINARY: resolve(binary),
+      MANUAL_BINARY: resolve(binaryUnderTest()),
       MANUAL_PORT: String(this.#ports[0]),
       ROOMKEEPER_URL: `http://127.0.0.1:${this.#ports[0]}`,
     };

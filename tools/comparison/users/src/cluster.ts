@@ -1,10 +1,10 @@
 /** A cluster on loopback as `roomkeeper init` and `join` make it, with the team chat's app. */
 import { execFile } from "node:child_process";
-import { createPrivateKey, type KeyObject, randomInt, sign } from "node:crypto";
+import { createPrivateKey, type KeyObject, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { freePorts } from "./launcher.js";
 import { Node } from "./node.js";
 import type { Options } from "./options.js";
 import { range, sum, waitFor } from "./util.js";
@@ -15,8 +15,6 @@ export const MEMBER = ["publish", "subscribe", "history", "presence"];
 export const uncountedFetch = fetch;
 
 const PORTS_PER_NODE = 3;
-/** Below the ports that Linux gives to outgoing connections. */
-const PORTS = { min: 20_000, max: 32_000 };
 const TOKEN_SECONDS = 86_400;
 
 /** The result of `init`. */
@@ -36,7 +34,7 @@ interface Shard {
 
 /** Sets up the first node. Also returns the file with the authority's certificate. */
 export async function found(options: Options, folder: string): Promise<{ authority: string; founding: Founding }> {
-  const firstPort = await findFreePorts(PORTS_PER_NODE * options.nodes);
+  const firstPort = await freePorts(PORTS_PER_NODE * options.nodes);
   const dir = join(folder, "node0");
   const flags = ["--dir", dir, "--port", String(firstPort), "--nodes", String(options.nodes), "--no-start"];
   const joinLine = /\brk1\.\S+/.exec(await runCommand(options, folder, ["init", "127.0.0.1", ...flags]))?.[0];
@@ -69,15 +67,15 @@ export class Cluster {
     for (const [index, node] of this.nodes.entries()) {
       const flags = ["--host", "127.0.0.1", "--dir", node.dir, "--port", String(node.port), "--no-start"];
       if (index > 0) await runCommand(this.#options, folder, ["join", joinLine, ...flags]);
-      node.launch();
-      if (index === 0) await node.waitFor("/healthz");
+      node.start();
+      if (index === 0) await node.waitForAnswer(`${node.url}/healthz`);
     }
     await this.settle();
     await runCommand(this.#options, folder, ["app", "deploy", join(REPOSITORY, "examples/team-chat/app/team.ts")]);
   }
 
   async waitUntilReady(): Promise<void> {
-    for (const node of this.nodes) await node.waitFor("/readyz");
+    for (const node of this.nodes) await node.waitForAnswer(`${node.url}/readyz`);
   }
 
   /** Waits until every node is ready, and every shard has its replicas and its preferred owner. */
@@ -148,19 +146,4 @@ function environment(folder: string): NodeJS.ProcessEnv {
 async function runCommand({ binary }: Options, folder: string, args: string[]): Promise<string> {
   const { stdout, stderr } = await promisify(execFile)(binary, args, { env: environment(folder) });
   return stdout + stderr;
-}
-
-/** Returns the first of `count` consecutive free ports. */
-async function findFreePorts(count: number): Promise<number> {
-  const isFree = (port: number): Promise<boolean> =>
-    new Promise((resolve) => {
-      const server = createServer().once("error", () => resolve(false));
-      server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-    });
-  let first = 0;
-  await waitFor(`${count} free ports`, async () => {
-    first = randomInt(PORTS.min, PORTS.max);
-    return (await Promise.all(range(count).map((index) => isFree(first + index)))).every(Boolean);
-  });
-  return first;
 }

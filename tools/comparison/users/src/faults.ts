@@ -52,7 +52,7 @@ export async function measureKill(company: Company): Promise<void> {
   report("A kill: busy time of the observers' process, %", busyPercent);
   report("A kill: busy time of the users' process, %", driverPercent);
 
-  victim.launch();
+  victim.start();
   await cluster.settle();
   await deliver(company, moving);
 }
@@ -90,7 +90,7 @@ export async function measureRollout(company: Company): Promise<void> {
     const began = performance.now();
     for (const node of cluster.nodes) {
       await node.stop("SIGTERM");
-      node.launch();
+      node.start();
       await cluster.waitUntilReady();
       note(`the node at ${node.url} has restarted as pid ${node.pid}`);
     }

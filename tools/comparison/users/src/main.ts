@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { found } from "./cluster.js";
 import { HEAP_FLAGS } from "./driver.js";
-import { BOUND } from "./node.js";
+import { END_WITH_PARENT } from "./launcher.js";
 import { HELP, parseOptions } from "./options.js";
 import { fail } from "./report.js";
 
@@ -24,7 +24,7 @@ async function main(args: string[]): Promise<number> {
   try {
     const { authority, founding } = await found(options, folder);
     const script = join(import.meta.dirname, "run.js");
-    const run = spawn("setpriv", [...BOUND, process.execPath, ...HEAP_FLAGS, script, JSON.stringify({ options, founding })], {
+    const run = spawn("setpriv", [...END_WITH_PARENT, process.execPath, ...HEAP_FLAGS, script, JSON.stringify({ options, founding })], {
       stdio: "inherit",
       env: { ...process.env, NODE_EXTRA_CA_CERTS: authority },
     });

@@ -1,15 +1,10 @@
 /** One node's process, and what Linux reports about it. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { sum, waitFor } from "./util.js";
-
-/** Arguments of `setpriv`, with which the kernel kills a program when its parent ends. */
-export const BOUND = ["--pdeathsig", "KILL", "--"];
+import { NodeProcess } from "./launcher.js";
+import { POLLING, sum } from "./util.js";
 
 const MS_PER_TICK = 10;
-const PROBE_MS_MAX = 10_000;
 const LOG_TAIL_LINES = 5;
 
 interface NodeOptions {
@@ -21,17 +16,16 @@ interface NodeOptions {
   readonly env: NodeJS.ProcessEnv;
 }
 
-export class Node {
+export class Node extends NodeProcess {
   readonly dir: string;
   readonly port: number;
   readonly peerPort: number;
   readonly url: string;
   readonly adminUrl: string;
   readonly #options: NodeOptions;
-  /** Undefined while the node is meant to be down. */
-  #process: ChildProcess | undefined;
 
   constructor(options: NodeOptions) {
+    super(`the node at port ${options.port}`, join(options.dir, "log"), POLLING);
     this.dir = options.dir;
     this.port = options.port;
     this.peerPort = options.port + 1;
@@ -40,40 +34,9 @@ export class Node {
     this.#options = options;
   }
 
-  get pid(): number | undefined {
-    return this.#process?.pid;
-  }
-
-  launch(): void {
+  start(): void {
     const { binary, env } = this.#options;
-    const log = openSync(join(this.dir, "log"), "a");
-    const serve = [binary, "serve", "--config", join(this.dir, "roomkeeper.toml")];
-    this.#process = spawn("setpriv", [...BOUND, ...serve], { env, stdio: ["ignore", log, log] });
-    closeSync(log);
-  }
-
-  /** Waits until the node answers this path with a success. */
-  async waitFor(path: "/healthz" | "/readyz"): Promise<void> {
-    await waitFor(`${this.url}${path}`, async () => {
-      this.checkRunning();
-      const answer = fetch(`${this.url}${path}`, { signal: AbortSignal.timeout(PROBE_MS_MAX) });
-      return answer.then(
-        (response) => response.text().then(() => response.ok),
-        () => false,
-      );
-    });
-  }
-
-  /** With SIGTERM, the node hands over its shards and dismisses its clients first. */
-  async stop(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
-    const child = this.#process;
-    this.#process = undefined;
-    if (child?.kill(signal)) await once(child, "exit");
-  }
-
-  checkRunning(): void {
-    const status = this.#process?.exitCode ?? this.#process?.signalCode ?? null;
-    if (status !== null) throw new Error(`the node at ${this.url} ended with ${status}`);
+    this.launch({ binary, args: ["serve", "--config", join(this.dir, "roomkeeper.toml")], env, endsWithParent: true });
   }
 
   /** The CPU time of the node and its app workers. */
@@ -94,9 +57,8 @@ export class Node {
   }
 
   logTail(): string[] {
-    if (this.#process === undefined) return [];
-    const lines = readFileSync(join(this.dir, "log"), "utf8").trimEnd().split("\n");
-    return lines.slice(-LOG_TAIL_LINES).map((line) => `  ${this.url}: ${line}`);
+    if (this.pid === undefined) return [];
+    return this.lastLogLines(LOG_TAIL_LINES).map((line) => `  ${this.url}: ${line}`);
   }
 
   /** Differs from the pid if /proc belongs to an outer PID namespace, as after `unshare --pid`. */

@@ -1,9 +1,8 @@
 /** Waiting, sums and random numbers. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Only ends a run that hangs. */
-const WAIT_MS_MAX = 300_000;
-const POLL_MS = 100;
+/** The timeout only ends a run that hangs. */
+export const POLLING = { intervalMs: 100, timeoutMs: 300_000 };
 
 export function range(count: number): number[] {
   return Array.from({ length: count }, (_, index) => index);
@@ -27,13 +26,13 @@ export async function holdsWithin(ms: number, condition: () => boolean | Promise
   const deadline = performance.now() + ms;
   while (!(await condition())) {
     if (performance.now() > deadline) return false;
-    await sleep(POLL_MS);
+    await sleep(POLLING.intervalMs);
   }
   return true;
 }
 
 export async function waitFor(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  if (!(await holdsWithin(WAIT_MS_MAX, condition))) throw new Error(`waited ${WAIT_MS_MAX / 1_000} s for ${what}`);
+  if (!(await holdsWithin(POLLING.timeoutMs, condition))) throw new Error(`waited ${POLLING.timeoutMs / 1_000} s for ${what}`);
 }
 
 /** Runs a job for each item, with at most `width` at once. */
