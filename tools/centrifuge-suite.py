@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, cast
 from unittest.mock import patch
 
-from dev_cluster import dev_cluster
+from launcher import dev_cluster
 
 VERSION = "0.7.0"
 SHA256 = "11252b45c3f6b6104cfb07fb0fcfc9d2d62832d2af14715dd16fdc5e9c6e5964"

@@ -2,15 +2,20 @@
 """Runs a typical load on an instrumented binary, for tools/pgo.sh. The compiler optimises code that no load reaches for size."""
 
 import argparse
+import base64
 import json
 import os
+import random
 import socket
 import subprocess
 import sys
+import time
+import urllib.request
+import uuid
 from contextlib import ExitStack
 from pathlib import Path
 
-from local_nodes import children, message_id, publish, serving, wait_until_ready
+from launcher import HTTP, Process, variables_of
 from raw_clients import SETTINGS, TRANSPORTS, Transport, read_until, subscribe, text_frame
 
 BENCHMARKS = {
@@ -21,6 +26,23 @@ BENCHMARKS = {
     "pages": "pages --small=1000 --large=5000",
 }
 LOADS = ("chat", "broadcast", *BENCHMARKS)
+
+
+def children(pid: int) -> list[int]:
+    return [int(child) for file in Path(f"/proc/{pid}/task").glob("*/children") for child in file.read_text().split()]
+
+
+def message_id() -> str:
+    """A UUIDv7, as the SDKs make them."""
+    return str(uuid.UUID(int=time.time_ns() // 1_000_000 << 80 | 7 << 76 | 2 << 62 | random.getrandbits(62)))
+
+
+def publish(url: str, room: str, count: int, size: int, user: str = "bench") -> None:
+    """Stores `count` messages of random text, which does not compress, with one request."""
+    texts = (base64.b64encode(random.randbytes(size * 3 // 4)).decode() for _ in range(count))
+    body = json.dumps({"messages": [{"id": message_id(), "data": text} for text in texts]})
+    headers = {"content-type": "application/json", "roomkeeper-user": user}
+    HTTP.open(urllib.request.Request(f"{url}/v1/rooms/{room}/messages?route=proxy", body.encode(), headers)).close()
 
 
 def chat(ports: list[int]) -> None:
@@ -64,17 +86,16 @@ def main() -> None:
     ports = [args.port + 10 * node for node in range(3)]
     url = f"http://127.0.0.1:{args.port}"
     os.environ.update(SETTINGS, LLVM_PROFILE_FILE=str(args.profiles / "%p.profraw"))
-    for setting in args.set:
-        name, value = setting.split("=", 1)
-        os.environ[f"ROOMKEEPER_{name.replace('.', '_').upper()}"] = value
+    os.environ.update(variables_of(dict(setting.split("=", 1) for setting in args.set)))
     # Fails if another cluster runs there, which would otherwise get the load.
     for port in ports:
         socket.create_server(("127.0.0.1", port)).close()
     data = args.profiles / "nodes"
     command = (args.binary, "dev", f"--nodes={len(ports)}", f"--port={args.port}", f"--data={data}")
-    with serving(url, args.profiles / "log", *command) as cluster:
+    cluster = Process(command, os.environ, args.profiles / "log")
+    try:
         for port in ports:
-            wait_until_ready(f"http://127.0.0.1:{port}", cluster)
+            cluster.wait_until_ready(f"http://127.0.0.1:{port}")
         nodes = children(cluster.pid)
         if args.load == "chat":
             chat(ports)
@@ -83,6 +104,8 @@ def main() -> None:
         else:
             flags = (f"--url={url}", "--warmup=1s", "--duration=4s")
             subprocess.run((args.binary, "bench", *BENCHMARKS[args.load].split(), *flags), check=True, stdout=subprocess.DEVNULL)
+    finally:
+        cluster.stop(timeout_seconds=None)
     if not all((args.profiles / f"{pid}.profraw").stat().st_size for pid in nodes):
         raise SystemExit("a node ended without writing its profile")
 

@@ -76,7 +76,7 @@ profiles=("$steps/train-real-users/load.profdata")
 
 loads=$(tools/pgo-train.py --list)
 for load in $loads; do
-    step "train-$load" "$instrumented" tools/{pgo-train,raw_clients,local_nodes}.py -- \
+    step "train-$load" "$instrumented" tools/{pgo-train,raw_clients,launcher}.py -- \
         train tools/pgo-train.py "${timeouts[@]}" "$load" "$instrumented" "$steps/train-$load/raw"
     profiles+=("$steps/train-$load/load.profdata")
 done

@@ -6,25 +6,18 @@ The commands come from its help, the settings from `roomkeeper config default`, 
 
 import argparse
 import difflib
-import http.client
 import json
-import os
 import re
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-REFERENCE = ROOT / "docs" / "reference"
-# The caller's ROOMKEEPER_ variables would configure the temporary node, and could make it join a real cluster.
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("ROOMKEEPER_")}
-START_TIMEOUT_SECONDS = 60
-START_ATTEMPTS = 3
-EXIT_PORT_IN_USE = 4
+from launcher import HTTP, REPOSITORY, Process, ProcessError, environment_without_settings, listen_flags, reserve_ports
+
+REFERENCE = REPOSITORY / "docs" / "reference"
+ENVIRONMENT = environment_without_settings()
+REQUEST_SECONDS = 60
 # The binary prints durations with months of 30.44 days. It reads both spellings.
 READABLE_DEFAULTS = {'"11months 30days 3h 50m 24s"': '"365days"'}
 
@@ -157,52 +150,33 @@ def routes_page(listing: str) -> str:
     return ROUTES_INTRODUCTION + "\n".join(lines) + "\n"
 
 
-def free_addresses(count: int) -> list[str]:
-    with ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
+def get(url: str) -> str:
+    with HTTP.open(url, timeout=REQUEST_SECONDS) as response:
+        return str(response.read().decode())
 
 
-def get(address: str, path: str) -> str | None:
-    """Returns the body of a 200 response, or None. Unlike urllib, http.client ignores proxy variables."""
-    with suppress(OSError, http.client.HTTPException), closing(http.client.HTTPConnection(address, timeout=5)) as connection:
-        connection.request("GET", path)
-        response = connection.getresponse()
-        if response.status == 200:
-            return response.read().decode()
-    return None
-
-
-def pages_of_temporary_node(binary: Path) -> dict[Path, str] | None:
-    """Starts a one-node cluster and renders its pages once it is ready, or None if another process took one of its ports."""
-    client, peer, admin = free_addresses(3)
-    command = [str(binary), "serve", "--bootstrap", "--listen", client, "--listen-peer", peer, "--listen-admin", admin]
+def pages_of_temporary_node(binary: Path) -> dict[Path, str]:
+    """Starts a one-node cluster and renders its pages once it is ready."""
     settings = {"ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT": "0s", "ROOMKEEPER_CLUSTER_SHARDS": "1", "ROOMKEEPER_DISK_BALLAST": "0"}
-    with tempfile.TemporaryDirectory(prefix="roomkeeper-reference-") as folder, Path(folder, "log").open("w+") as log:
-        node = subprocess.Popen(command, cwd=folder, env=ENVIRONMENT | settings, stdout=log, stderr=log)
+    with reserve_ports() as port, tempfile.TemporaryDirectory(prefix="roomkeeper-reference-") as folder:
+        node = Process([binary, "serve", "--bootstrap", *listen_flags(port)], ENVIRONMENT | settings, Path(folder, "log"), cwd=Path(folder))
         try:
-            deadline = time.monotonic() + START_TIMEOUT_SECONDS
-            while node.poll() is None and time.monotonic() < deadline:
-                if get(client, "/readyz") is not None and (scrape := get(admin, "/metrics")) and (routes := get(admin, "/v1/routes")):
-                    return {REFERENCE / "metrics.md": metrics_page(scrape), REFERENCE / "admin-routes.md": routes_page(routes)}
-                time.sleep(0.1)
+            node.wait_until_ready(f"http://127.0.0.1:{port}")
+            admin = f"http://127.0.0.1:{port + 2}"
+            return {
+                REFERENCE / "metrics.md": metrics_page(get(f"{admin}/metrics")),
+                REFERENCE / "admin-routes.md": routes_page(get(f"{admin}/v1/routes")),
+            }
         finally:
             node.kill()
-            node.wait()
-        if node.returncode == EXIT_PORT_IN_USE:
-            return None
-        log.seek(0)
-        raise Error(f"the temporary node did not become ready. Its log:\n{log.read()}")
 
 
 def generate(binary: Path) -> dict[Path, str]:
     if not binary.is_file():
         raise Error(f"{binary} does not exist: run `make programs` first")
     config = output_of(binary, "config", "default")
-    for _ in range(START_ATTEMPTS):
-        if pages := pages_of_temporary_node(binary):
-            return {REFERENCE / "commands.md": commands_page(binary), REFERENCE / "settings.md": settings_page(config)} | pages
-    raise Error(f"the temporary node found a port in use {START_ATTEMPTS} times")
+    pages = pages_of_temporary_node(binary)
+    return {REFERENCE / "commands.md": commands_page(binary), REFERENCE / "settings.md": settings_page(config)} | pages
 
 
 def check(pages: dict[Path, str]) -> None:
@@ -211,7 +185,7 @@ def check(pages: dict[Path, str]) -> None:
     for path, expected in pages.items():
         actual = path.read_text(encoding="utf-8") if path.exists() else ""
         if actual != expected:
-            name = str(path.relative_to(ROOT))
+            name = str(path.relative_to(REPOSITORY))
             sys.stderr.writelines(difflib.unified_diff(actual.splitlines(True), expected.splitlines(True), name, "generated", n=0))
             outdated.append(name)
     if outdated:
@@ -221,7 +195,7 @@ def check(pages: dict[Path, str]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="write nothing, and fail if a page is outdated")
-    parser.add_argument("--binary", type=Path, default=ROOT / "target/debug/roomkeeper", help="default: target/debug/roomkeeper")
+    parser.add_argument("--binary", type=Path, default=REPOSITORY / "target/debug/roomkeeper", help="default: target/debug/roomkeeper")
     arguments = parser.parse_args()
     try:
         pages = generate(arguments.binary.resolve())
@@ -231,7 +205,7 @@ def main() -> None:
             REFERENCE.mkdir(exist_ok=True)
             for path, text in pages.items():
                 path.write_text(text, encoding="utf-8")
-    except (Error, OSError, subprocess.CalledProcessError) as error:
+    except (Error, ProcessError, OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"reference.py: {error}")
 
 

@@ -16,6 +16,9 @@ from typing import Any
 
 from release_bucket import Bucket
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tools"))
+from launcher import HTTP, Process, listen_flags
+
 Json = dict[str, Any]
 
 # The directories record these addresses. The tests' nodes listen on others, so nothing answers here when they run.
@@ -73,9 +76,9 @@ class Cluster:
 
     def __init__(self, binary: Path, folder: Path, size: int) -> None:
         self.binary, self.folder, self.size = binary, folder, size
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        self.running: dict[int, Process] = {}
         self.file_settings: dict[str, str] = {}
-        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        self.opener = HTTP
 
     @staticmethod
     def address(node: int, port: int) -> str:
@@ -84,8 +87,7 @@ class Cluster:
 
     def start(self, *nodes: int, flags: tuple[str, ...] = (), settings: dict[str, str] = ACCESS) -> None:
         for node in nodes:
-            args = ["serve", "--data-dir", f"node{node}", "--listen", self.address(node, 0)]
-            args += ["--listen-peer", self.address(node, 1), "--listen-admin", self.address(node, 2)]
+            args = ["serve", "--data-dir", f"node{node}", *listen_flags(FIRST_PORT + 10 * node, HOST)]
             args += ["--bootstrap", "--initial-nodes", str(self.size)] if node == 1 else ["--join", self.address(1, 1)]
             self.spawn(node, [*args, *flags], settings)
         wait_for("the nodes to be ready", lambda: all(self.is_ready(node) for node in nodes))
@@ -102,29 +104,19 @@ class Cluster:
 
     def spawn(self, node: int, args: list[str], settings: dict[str, str]) -> None:
         env = {"PATH": os.environ["PATH"], **settings, **self.file_settings, **SETTINGS}
-        with (self.folder / "nodes.log").open("ab") as log:
-            self.running[node] = subprocess.Popen([self.binary, *args], cwd=self.folder, env=env, stdout=log, stderr=log)
+        self.running[node] = Process([self.binary, *args], env, self.folder / "nodes.log", cwd=self.folder)
 
     def is_ready(self, node: int) -> bool:
-        if self.running[node].poll() is not None:
-            sys.exit(f"data.py: node {node} has exited:\n{(self.folder / 'nodes.log').read_text()}")
-        try:
-            with self.opener.open(f"http://{self.address(node, 0)}/readyz", timeout=5):
-                return True
-        except OSError:
-            return False
+        return self.running[node].is_ready(f"http://{self.address(node, 0)}")
 
     def stop(self, node: int) -> None:
-        self.running[node].terminate()
-        status = self.running[node].wait(WAIT_S)
-        del self.running[node]
+        status = self.running.pop(node).stop(WAIT_S)
         if status != 0:
             sys.exit(f"data.py: node {node} stopped with status {status}")
 
     def kill(self) -> None:
         for process in self.running.values():
             process.kill()
-            process.wait()
         self.running.clear()
 
     def ask(self, method: str, path: str, user: str = "ann", body: Json | str | None = None) -> Json:

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import get_args
 
 import pytest
-from dev_cluster import BINARY, TEST_VARIABLES, reserve_ports, running
 from fake_node import FakeNodes
+from launcher import BINARY, TEST_VARIABLES, reserve_ports, running
 from roomkeeper import Client, SigningKey
 from roomkeeper.types import Action
 

@@ -1,5 +1,5 @@
 import pytest
-from dev_cluster import dev_cluster
+from launcher import dev_cluster
 from roomkeeper import Client
 
 API_KEY = "0123456789abcdef" * 4

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import httpx
 import pytest
 from conftest import Node
-from dev_cluster import REPOSITORY
+from launcher import REPOSITORY
 from roomkeeper import AsyncClient, Client, Message, RefusedError, UnavailableError, UnknownOutcomeError
 from roomkeeper.types import Action
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import Node
-from dev_cluster import REPOSITORY
+from launcher import REPOSITORY
 from roomkeeper import AsyncClient, Client, Message, RefusedError
 
 

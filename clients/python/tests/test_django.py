@@ -6,7 +6,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from dev_cluster import REPOSITORY, dev_cluster, running
+from launcher import REPOSITORY, dev_cluster, running
 
 
 @pytest.mark.slow

@@ -12,8 +12,8 @@ from pathlib import Path
 import httpx
 import pytest
 from conftest import Node
-from dev_cluster import REPOSITORY, running
 from fake_mail import FakeMail
+from launcher import REPOSITORY, running
 from roomkeeper import Client, RefusedError
 
 ANN, BOB, MIA = ((user, f"{user}-secret") for user in ("ann", "bob", "mia"))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from conftest import Node
-from dev_cluster import REPOSITORY
+from launcher import REPOSITORY
 
 RELEASES = sorted(folder.parent for folder in REPOSITORY.glob("chaos-tests/tests/releases/*/python"))
 

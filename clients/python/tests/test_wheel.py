@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from dev_cluster import REPOSITORY, dev_cluster
+from launcher import REPOSITORY, dev_cluster
 from roomkeeper import Client
 
 
