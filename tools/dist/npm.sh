@@ -5,8 +5,11 @@ mkdir -p "${1:?usage: tools/dist/npm.sh OUT}"
 out=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 
-packages=(-w clients/typescript -w clients/react -w clients/ui -w clients/app -w clients/ai -w clients/backend)
-# The compiler leaves the output of deleted sources behind.
-rm -rf clients/*/dist
+packages=()
+for package in clients/{typescript,react,ui,app,ai,backend}; do
+    packages+=(-w "$package")
+    # The compiler leaves the output of deleted sources behind.
+    rm -rf "$package/dist"
+done
 tools/npm.sh run build --silent --if-present "${packages[@]}"
 tools/npm.sh pack --silent --pack-destination "$out" "${packages[@]}"
