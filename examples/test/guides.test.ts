@@ -2,9 +2,8 @@
 import { join } from "node:path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from "vitest";
-
-import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { picture } from "../../clients/console/test/chromium.js";
+import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { Guide } from "./support/guide.js";
 import { PATIENCE_MS, repository } from "./support/program.js";
 import { act, message } from "./team-chat/pages.js";

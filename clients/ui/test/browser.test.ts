@@ -2,10 +2,9 @@
 import { readFileSync } from "node:fs";
 import axe from "axe-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-
-import { isOnDisk, picture } from "../../console/test/chromium.js";
 import { act, button, message, PHONE, react, say, scrollToStart, thread } from "../../../examples/test/team-chat/pages.js";
 import { takePhoto } from "../../../examples/test/team-chat/samples.js";
+import { isOnDisk, picture } from "../../console/test/chromium.js";
 import { startNodes } from "../../typescript/test/support/cluster.js";
 import { launchChromium, launchFirefox } from "../../typescript/test/support/launch.js";
 import { serveSite } from "./site.js";

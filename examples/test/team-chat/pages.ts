@@ -2,9 +2,8 @@
 import axe from "axe-core";
 import type { BrowserContextOptions, Locator, Page, WebSocketRoute } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
-
-import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
 import { picture } from "../../../clients/console/test/chromium.js";
+import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
 import { PATIENCE_MS } from "../support/program.js";
 
 export const PHONE = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };

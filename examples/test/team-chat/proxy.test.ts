@@ -1,10 +1,10 @@
 /** The team chat behind a strict proxy. SCREENSHOTS=FOLDER keeps pictures. */
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
+import { picture } from "../../../clients/console/test/chromium.js";
 import { launchChromium } from "../../../clients/typescript/test/support/launch.js";
 import { startNginx } from "../../../clients/typescript/test/support/nginx.js";
 import { killNode } from "../../../clients/typescript/test/support/nodes.js";
-import { picture } from "../../../clients/console/test/chromium.js";
 import type { Team } from "../../team-chat/app/model.js";
 import { PATIENCE_MS } from "../support/program.js";
 import { say, texts } from "./pages.js";
