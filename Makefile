@@ -30,7 +30,8 @@ DURATION ?= 60m
 # The parts of vitest.config.ts, the longest first. TIER=all adds their slow files.
 SDK_PARTS := sdk-others sdk-model sdk-client sdk-console sdk-examples sdk-scenarios
 TIER ?= quick
-# The process tests of `make test`, which `make verify` need not repeat.
+# The test programs and the process tests of `make test`, which `make verify` need not repeat.
+QUICK_TESTS := room protocol ring
 FAILOVER_TESTS := smoke::failover::
 PREVIOUS_RELEASE := ef52f7c
 # The chaos scenarios of CI. They catch most of the deliberate bugs, and need no root.
@@ -41,7 +42,7 @@ TEST :=
 NAME :=
 
 .PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
-	quick-programs rooms failover scenarios browser manual chaos-ci \
+	quick-programs rust-quick failover scenarios browser manual chaos-ci \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
@@ -121,7 +122,7 @@ dist-test-tools:
 # The newcomer's test. It needs neither Python nor nextest. tools/phases.sh explains `+` and `,`.
 test:
 	@echo "Checking the tools …" && tools/setup.sh test
-	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rooms,failover,chaos-short,scenarios
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rust-quick,failover,chaos-short,scenarios
 
 # What every commit has to pass: `make test`, and then the linters, the type checks and the other tests.
 verify: test
@@ -147,12 +148,12 @@ first-visit:
 # The phases of `make test`. Each says what it has shown.
 quick-programs:
 	@echo "Compiling the tests; the first time, this takes a few minutes …"
-	tools/npm.sh --version >/dev/null & $(CARGO_TEST) --test architecture --test room --test e2e --no-run && wait $$!
+	tools/npm.sh --version >/dev/null & $(CARGO_TEST) --test architecture --test e2e $(QUICK_TESTS:%=--test %) --no-run && wait $$!
 	install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests
 
-rooms:
-	PROPTEST_RNG_SEED=$(SEED) $(CARGO_TEST) --quiet --test room
-	@echo "Held: Rooms ordered, deduplicated, edited, redacted and trimmed their messages, in written and in random histories."
+rust-quick:
+	PROPTEST_RNG_SEED=$(SEED) $(CARGO_TEST) --quiet $(QUICK_TESTS:%=--test %)
+	@echo "Held: The rooms' state machine, the protocol and the hash ring passed their tests, with written and with random input."
 
 failover: quick-programs
 	$(CARGO_TEST) --test e2e $(FAILOVER_TESTS) | awk '{ print } /^test result: ok. [1-9]/ { passed = 1 } END { exit !passed }'
@@ -192,7 +193,7 @@ programs:
 
 # Unit and integration tests, and a few tests of real processes: those of .config/nextest.toml that `make test` has not run.
 rust:
-	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) -E 'not (binary_id(roomkeeper-room::room) or test(/^$(FAILOVER_TESTS)/))'
+	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) -E 'not ($(foreach name,$(QUICK_TESTS),binary($(name)) or) test(/^$(FAILOVER_TESTS)/))'
 
 rust-all:
 	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all

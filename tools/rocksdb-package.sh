@@ -25,7 +25,9 @@ give_up() {
 [ "$(uname -m)" = x86_64 ] || give_up "it is pinned only for x86-64"
 conda=$(find_conda) || give_up "it needs micromamba, mamba or conda"
 links_with_mold || give_up "it needs the linker mold"
-has_archive snappy && has_archive zstd && has_archive z || give_up "it needs libsnappy-dev, libzstd-dev and zlib1g-dev"
+for library in snappy zstd z; do
+    has_archive "$library" || give_up "it needs libsnappy-dev, libzstd-dev and zlib1g-dev"
+done
 
 echo "Fetching RocksDB $version from conda-forge, into $dir …" >&2
 work=$(mktemp -d "$dir.XXXXXX")

@@ -18,7 +18,7 @@ function project() {
     const { status, stdout } = spawnSync(script, [...flags, "tier", "build", "--", "a,b+c", "d", "e"], { env, encoding: "utf8" });
     const ran = readFileSync(join(folder, "ran"), "utf8").trim().split("\n").sort().join(" ");
     const failed = [...stdout.matchAll(/^(\w+) +\d+ s +\d+ s +FAILED$/gm)].map(([, phase]) => phase);
-    const verdicts = stdout.match(/^( {2}held|.* SKIPPED).*/gm)?.map((line) => line.replace(/\d+ s|\s+/g, " ").split(/ +/).join(" ").trim());
+    const verdicts = stdout.match(/^( {2}held|.* SKIPPED).*/gm)?.map((line) => line.replace(/( +\d+ s)* +/g, " ").trim());
     return { status, ran, failed, verdicts };
   };
 }
