@@ -95,7 +95,7 @@ impl PeerHandler for OldNode {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_neither_starts_beside_an_old_release_nor_joins_it() {
-    for format in [Format(2), Format(4)] {
+    for format in [Format(2), Format(5)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let old = listener.local_addr().unwrap().to_string();
         let dir = tempfile::tempdir().unwrap();

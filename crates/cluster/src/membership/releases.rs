@@ -11,8 +11,8 @@ use crate::peer::message::Answer;
 use crate::peer::payload::Version;
 
 /// The format of the previous release.
-pub(crate) const OLDEST_SERVED: Format = Format(5);
-const PREVIOUS_RELEASE: &str = "ef52f7c";
+pub(crate) const OLDEST_SERVED: Format = Format(6);
+const PREVIOUS_RELEASE: &str = "32edbe5";
 
 /// The version in a node's answer to `Request::Version`. `None`: the node is silent, or still starts.
 pub(crate) fn read_version(answer: Result<bytes::Bytes, PeerError>) -> Option<Version> {
@@ -66,9 +66,10 @@ mod tests {
     fn earlier_release_is_refused_only_in_a_cluster_of_an_older_format() {
         assert_eq!(refused(&[]), None);
         assert_eq!(refused(&[(2, NEWEST_FORMAT)]), None);
-        assert_eq!(refused(&[(5, 5)]), None);
-        assert_eq!(refused(&[(4, 5)]).unwrap(), "0", "its upgrade was never finished");
+        assert_eq!(refused(&[(6, 6)]), None);
+        assert_eq!(refused(&[(5, 5)]).unwrap(), "0");
+        assert_eq!(refused(&[(5, 6)]).unwrap(), "0", "its upgrade was never finished");
         assert_eq!(refused(&[(4, NEWEST_FORMAT), (4, 5), (4, 4)]).unwrap(), "2");
-        assert_eq!(refused(&[(4, 4), (5, NEWEST_FORMAT)]), None, "the old node stops by itself");
+        assert_eq!(refused(&[(5, 5), (6, NEWEST_FORMAT)]), None, "the old node stops by itself");
     }
 }

@@ -196,6 +196,12 @@ impl Node {
         self.shared.meta.state().format() >= roomkeeper_meta::Format(6)
     }
 
+    /// Whether the cluster has format 7, as far as this node knows.
+    #[must_use]
+    pub fn has_format_7(&self) -> bool {
+        self.shared.meta.state().format() >= roomkeeper_meta::Format(7)
+    }
+
     /// The cluster's time.
     #[must_use]
     pub fn clock(&self) -> &Clock {
