@@ -336,7 +336,7 @@ components:
         user: {type: string}
         actions: {$ref: "#/components/schemas/Actions"}
         since: {enum: [beginning, now]}
-        unread: {description: "`false`: a new member starts with nothing unread. Needs format 6.", type: boolean, default: true}
+        unread: {description: "`false`: a new member starts with nothing unread.", type: boolean, default: true}
     revoke:
       type: object
       additionalProperties: false

@@ -1388,7 +1388,7 @@ components:
         user: {$ref: "#/components/schemas/User"}
         actions: {description: "The default is publish, subscribe, history and presence.", $ref: "#/components/schemas/Actions"}
         since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", enum: [beginning, now]}
-        unread: {description: "`false`: a new member starts with nothing unread. Needs format 6.", type: boolean, default: true}
+        unread: {description: "`false`: a new member starts with nothing unread.", type: boolean, default: true}
     Revoke:
       type: object
       additionalProperties: false

@@ -27,14 +27,13 @@ pub struct Identity {
     /// Rooms that further tokens open. Only the client's node knows of those tokens: [`Identity::without_end`] turns them into scopes.
     #[serde(skip)]
     channels: Option<Arc<BTreeMap<RoomName, Channel>>>,
-    /// Whether `create` in its scopes gives a room only the default options. Nodes before format 5 ignore it.
+    /// Whether `create` in its scopes gives a room only the default options.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_opens: bool,
     /// The number of scopes that [`Identity::without_end`] appended for `channels`. [`Identity::may_configure`] leaves those out.
-    /// They share a list with the token's scopes because nodes before format 5 read only that list, and ignore this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     channel_scopes: Option<NonZeroUsize>,
-    /// See [`Identity::visit`]. Nodes before format 5 ignore it.
+    /// See [`Identity::visit`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     visit: Option<NonZeroU32>,
 }

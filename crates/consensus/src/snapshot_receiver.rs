@@ -127,7 +127,9 @@ impl Download {
 
     async fn write(&mut self, piece: &pb::Snapshot) -> io::Result<()> {
         self.last_piece_at = Instant::now();
-        match piece.position.unwrap_or(self.received_bytes).cmp(&self.received_bytes) {
+        let position =
+            piece.position.ok_or_else(|| io::Error::other("a piece of a snapshot has no position"))?;
+        match position.cmp(&self.received_bytes) {
             Ordering::Less => return Ok(()),
             Ordering::Equal => {}
             Ordering::Greater => return Err(io::Error::other("a piece of a snapshot is missing")),
@@ -174,12 +176,12 @@ mod tests {
         let mut download = Download::begin(scratch.path(), &head).await.unwrap();
         let piece =
             |position, data: &'static str| pb::Snapshot { position, data: data.into(), ..Default::default() };
-        // A sender of format 3 names no position.
-        for (position, data) in [(Some(0), "ab"), (Some(0), "ab"), (Some(2), "c"), (None, "d")] {
+        for (position, data) in [(Some(0), "ab"), (Some(0), "ab"), (Some(2), "c")] {
             download.write(&piece(position, data)).await.unwrap();
         }
         assert!(download.write(&piece(Some(5), "f")).await.is_err());
+        assert!(download.write(&piece(None, "d")).await.is_err());
         download.close().await.unwrap();
-        assert_eq!(std::fs::read(&download.files.files().files[0]).unwrap(), b"abcd");
+        assert_eq!(std::fs::read(&download.files.files().files[0]).unwrap(), b"abc");
     }
 }

@@ -216,8 +216,7 @@ impl<'a> Upload<'a> {
         Ok(wire::vote_in(installed.vote)?)
     }
 
-    /// Repeats the piece after a broken connection, but not after a timeout: on the same connection, a receiver of format 3 or older
-    /// would store it twice.
+    /// Repeats a piece that got no answer. The receiver stores it only once.
     async fn send_piece(&self, piece: pb::Snapshot, timeout: Duration) -> Result<pb::Snapshotted, SendError> {
         let mut broken_since = None;
         loop {
@@ -228,13 +227,13 @@ impl<'a> Upload<'a> {
             match self.target.ask(Body::Snapshot(piece.clone()), timeout).await {
                 Ok(Body::Snapshotted(answer)) => return Ok(answer),
                 Ok(_) => return Err(io::Error::other("the peer's answer does not fit a snapshot").into()),
-                Err(error @ PeerError::Unreachable(..)) => {
+                Err(error @ (PeerError::Unreachable(..) | PeerError::Timeout(..))) => {
                     if broken_since.get_or_insert_with(Instant::now).elapsed() >= STALL_MAX {
                         return Err(error.into());
                     }
                     sleep(RESEND_PAUSE).await;
                 }
-                Err(error @ (PeerError::Timeout(..) | PeerError::Refused(..))) => return Err(error.into()),
+                Err(error @ PeerError::Refused(..)) => return Err(error.into()),
             }
         }
     }

@@ -55,8 +55,6 @@ pub(crate) struct Survey {
     names: NameFinder,
     /// Whether a room that does not know who wrote its trimmed items counts every user as an author.
     reaches_unknown_authors: bool,
-    /// Whether the streams that reply to the users' messages are removed too.
-    reaches_answers: bool,
     /// The users that the current room knows.
     known: BTreeMap<usize, Findings>,
     work: BTreeMap<Target, Work>,
@@ -68,15 +66,9 @@ impl Survey {
             names: NameFinder::new(&users),
             users,
             reaches_unknown_authors,
-            reaches_answers: false,
             known: BTreeMap::new(),
             work: BTreeMap::new(),
         }
-    }
-
-    /// In a running cluster this needs format 5: earlier releases would keep the answers.
-    pub(crate) fn reaching_answers(self, reaches_answers: bool) -> Self {
-        Self { reaches_answers, ..self }
     }
 
     /// What the current room has shown of a user so far.
@@ -147,7 +139,7 @@ impl Survey {
     }
 
     fn visit_answer<R: Rows>(&mut self, rows: &R, room: &Room, item: &Item) -> Result<(), RowsError> {
-        let Some(question) = item.question().filter(|_| self.reaches_answers) else { return Ok(()) };
+        let Some(question) = item.question() else { return Ok(()) };
         let question = roomkeeper_room::Target::read(rows, room.life, question)?;
         if let Some(user) = question.author()
             && let Some(work) = self.work_for(room, user)

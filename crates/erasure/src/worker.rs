@@ -182,8 +182,7 @@ impl Worker<'_> {
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
         let reaches_unknown_authors = jobs.iter().any(|job| job.reaches_unknown_authors);
         let mut survey =
-            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors)
-                .reaching_answers(true);
+            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors);
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {

@@ -127,8 +127,7 @@ impl PlaceKeeper {
 
     /// The heartbeat comes first, so that the cluster records no place that does not work.
     async fn announce(&mut self) -> Result<(), String> {
-        let must_record =
-            matches!(self.setting, PlaceSetting::Set(_)) && !self.is_recorded && self.node.has_format_6();
+        let must_record = matches!(self.setting, PlaceSetting::Set(_)) && !self.is_recorded;
         let patience = heartbeat_interval(&self.rooms);
         let may_record = must_record && timeout(patience, self.node.wait_for_records()).await.is_ok();
         self.confirm_move().await?;
@@ -204,6 +203,6 @@ pub(crate) async fn write_heartbeat(
     store: &FileStore,
 ) -> Result<SystemTime, Error> {
     let length = heartbeat_interval(rooms) * MISSED_HEARTBEATS;
-    let lease = Lease { length, is_provisional: !node.has_format_6() };
+    let lease = Lease { length, is_provisional: false };
     store.write_heartbeat(&node.identity().cluster.to_string(), lease).await
 }

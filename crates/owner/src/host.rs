@@ -62,11 +62,6 @@ pub trait Host: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Whether the cluster has format 6.
-    fn has_format_6(&self) -> bool {
-        true
-    }
-
     /// A node with a replica of the shard whose disk is too full for embedded uploads.
     fn replica_without_upload_space(&self, _shard: ShardId) -> Option<NodeId> {
         None
@@ -307,10 +302,6 @@ impl Host for cluster::Node {
 
     fn silences(&self) -> Vec<Duration> {
         self.silences()
-    }
-
-    fn has_format_6(&self) -> bool {
-        self.has_format_6()
     }
 
     fn replica_without_upload_space(&self, shard: ShardId) -> Option<NodeId> {

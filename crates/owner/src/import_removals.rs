@@ -76,7 +76,7 @@ impl<'a> Removals<'a> {
             filter: Filter::new(&exported, header.clone(), reader.as_of(), erasures(import)?)
                 .map_err(refusal)?,
             keeps_grants: wants_current && header.options.access == Access::Granted,
-            keeps_settings: wants_current && import.rooms.host.has_format_6(),
+            keeps_settings: wants_current,
             saved: BTreeMap::new(),
         };
         for name in copy.into_iter().chain([exported]) {

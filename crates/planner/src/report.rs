@@ -20,10 +20,10 @@ pub struct Report {
     pub total: Load,
     /// The shards that it owns and that have anything to do.
     pub shards: BTreeMap<ShardId, Load>,
-    /// Sent behind the other fields, from format 4 on: older releases would ignore the whole report.
+    /// Sent behind the other fields.
     #[serde(skip)]
     pub disk: Option<Disk>,
-    /// Sent behind `disk`, from format 5 on.
+    /// Sent behind `disk`.
     #[serde(skip)]
     pub clients: Option<Clients>,
 }

@@ -55,8 +55,7 @@ impl Connector {
     /// There is no free slot or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
     pub(crate) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<roomkeeper_net::Connection> {
         if let Some(PeerAddress { address, .. }) = (self.directory)(node) {
-            let connection = self.connections.connect_to_node(&address).await?;
-            return connection.ok_or_else(|| io::Error::other("its peer port refused the relay"));
+            return self.connections.connect_to_node(&address).await;
         }
         let is_encrypted = url.scheme() == Some(&Scheme::HTTPS) || url.scheme_str() == Some("wss");
         let host = url.host().ok_or_else(|| io::Error::other("its client URL names no host"))?;

@@ -35,7 +35,7 @@ impl Node {
         self.shared.backups.user_exports.get_or_init(|| handler);
     }
 
-    /// As [`Node::ask_backup`], to the other node's handler of user exports. From format 3 on.
+    /// As [`Node::ask_backup`], to the other node's handler of user exports.
     ///
     /// # Errors
     /// Why there is no answer.

@@ -23,7 +23,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Shared {
-    /// Fences an app that meta has committed. Needs format 6. The error says what is missing.
+    /// Fences an app that meta has committed. The error says what is missing.
     pub(super) async fn fence_app(&self, app: &AppName) -> Result<(), String> {
         let deadline = Instant::now() + TIMEOUT;
         let (state, leader) =

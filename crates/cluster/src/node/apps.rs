@@ -9,8 +9,8 @@ use futures::future::join_all;
 use roomkeeper_consensus::{Consensus, PeerError};
 use roomkeeper_detector::now_ms;
 use roomkeeper_meta::{
-    AppChange, AppOrder, CertificateOrder, Deployment, Deployments, Format, MetaCommand, MetaReply,
-    Published, Rotation, SessionSecret,
+    AppChange, AppOrder, CertificateOrder, Deployment, Deployments, MetaCommand, MetaReply, Published,
+    Rotation, SessionSecret,
 };
 use roomkeeper_types::{AppCode, AppName, AppVersion, Apps, RemovedApps, Timestamp};
 use tokio::sync::watch;
@@ -73,12 +73,6 @@ impl Node {
         if self.deployments().contains_key(&app) {
             return Ok(false);
         }
-        // Nodes of format 2 refuse the order, so their replicas would differ.
-        if self.shared.apps.meta.state().format() <= Format::UNMARKED {
-            return Err(OperateError::Refused(
-                "names can be reserved after `roomkeeper upgrade finish`".to_owned(),
-            ));
-        }
         self.change_app(app, AppChange::Restore(AppVersion::default()), by).await.map(|_| true)
     }
 
@@ -137,10 +131,7 @@ impl Node {
         if !is_removal || version > AppVersion::default() {
             self.wait_for_all(&app, version).await;
         }
-        if !is_removal
-            && self.has_format_6()
-            && let Err(why) = self.shared.fence_app(&app).await
-        {
+        if !is_removal && let Err(why) = self.shared.fence_app(&app).await {
             if !self.ran_before(&app, version) {
                 return Err(OperateError::Unavailable(format!(
                     "{app} is stored, but {why}, so some rooms may not use it yet: run this again when `roomkeeper status` is healthy"

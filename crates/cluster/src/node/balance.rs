@@ -21,7 +21,6 @@ pub struct NodeClients {
 
 impl Node {
     /// Tells the other nodes of this one's clients. Returns the recent reports of the nodes that take clients, including this one's.
-    /// There are none before format 5.
     #[must_use]
     pub fn exchange_clients(&self, own: Clients) -> BTreeMap<NodeId, NodeClients> {
         let shared = &self.shared;

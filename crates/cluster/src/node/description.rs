@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
-use roomkeeper_meta::Format;
 use roomkeeper_room::Quotas;
 use roomkeeper_types::NodeId;
 
@@ -13,8 +12,6 @@ use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first format whose nodes know [`Request::Settings`] and [`Request::Report`].
-const SINCE: Format = Format(3);
 
 /// See [`Node::describe`].
 pub struct Description {
@@ -73,8 +70,6 @@ impl Node {
         let ask = async |node: NodeId| {
             let answer = if node == shared.identity.node {
                 shared.describe(request).await
-            } else if shared.meta.state().format() < SINCE {
-                return Err("other nodes are asked only after `roomkeeper upgrade finish`".to_owned());
             } else if !shared.pings.is_alive(node) {
                 return Err("it is silent".to_owned());
             } else {

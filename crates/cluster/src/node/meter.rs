@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roomkeeper_meta::{Format, Override};
 use roomkeeper_planner::{Disk, Load, Report};
 use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{ReplicaId, ShardId};
@@ -24,7 +23,7 @@ pub(crate) async fn measure_load(shared: Arc<Shared>) {
     let mut meter = Meter::default();
     loop {
         let disk = measure_disk(&shared).await;
-        let clients = shared.loads.own_clients.lock().filter(|_| shared.meta.state().format() >= Format(5));
+        let clients = *shared.loads.own_clients.lock();
         let report = Report { disk, clients, ..meter.measure(&shared) };
         shared.loads.learn(shared.identity.node, report);
         let nodes = shared.meta.state();
@@ -33,11 +32,8 @@ pub(crate) async fn measure_load(shared: Arc<Shared>) {
     }
 }
 
-/// `None` if the disk does not tell, or other nodes could not read the result.
+/// `None` if the disk does not tell.
 async fn measure_disk(shared: &Shared) -> Option<Disk> {
-    if shared.meta.state().format() < Override::SINCE {
-        return None;
-    }
     let path = shared.dir.path().to_owned();
     let (free_bytes, total_bytes) =
         tokio::task::spawn_blocking(move || free_and_usable(&path)).await.ok()?.ok()?;

@@ -190,12 +190,6 @@ impl Node {
         self.shared.pings.is_alive(node) && !self.shared.pings.is_gone(node)
     }
 
-    /// Whether the cluster has format 6, as far as this node knows.
-    #[must_use]
-    pub fn has_format_6(&self) -> bool {
-        self.shared.meta.state().format() >= roomkeeper_meta::Format(6)
-    }
-
     /// Whether the cluster has format 7, as far as this node knows.
     #[must_use]
     pub fn has_format_7(&self) -> bool {

@@ -7,9 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_meta::{
-    Format, MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord,
-};
+use roomkeeper_meta::{MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord};
 use roomkeeper_types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -79,12 +77,12 @@ impl Shared {
     }
 
     /// Shows the leader's records until this node has applied as much of meta's log.
-    pub(crate) fn adopt_records(&self, leader: LeaderRecords, format: Format) {
+    pub(crate) fn adopt_records(&self, leader: LeaderRecords) {
         let applied = leader.applied;
         if self.meta.applied() < applied {
             let published = self.published.clone();
             let own = Records::clone(&published.records.borrow());
-            published.override_records(Some(leader.update(own, format)));
+            published.override_records(Some(leader.update(own)));
             let meta = self.meta.clone();
             self.tasks.spawn_loop(async move {
                 while meta.applied() < applied {
@@ -176,8 +174,7 @@ impl Node {
         self.shared.members()
     }
 
-    /// Asks every node for its progress with a table's records, for two seconds at most. Call it only if the table has a record:
-    /// nodes of format 2 do not know the question.
+    /// Asks every node for its progress with a table's records, for two seconds at most.
     pub async fn progress_of_all(&self, table: RecordTable) -> Vec<(NodeId, Result<Bytes, String>)> {
         let Some(nodes) = self.members() else {
             return vec![(self.identity().node, Err("it does not know the other nodes yet".to_owned()))];

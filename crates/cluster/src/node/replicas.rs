@@ -99,7 +99,7 @@ async fn hear_leader(shared: &Shared) -> Option<Arc<MetaState>> {
         };
         match fresh {
             Ok((state, records)) => {
-                shared.adopt_records(records, state.format());
+                shared.adopt_records(records);
                 return Some(state);
             }
             Err(error) => tracing::warn!(%error, "no shard is opened before meta's leader was heard"),

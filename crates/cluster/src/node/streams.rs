@@ -7,7 +7,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roomkeeper_meta::Format;
 use roomkeeper_types::{MessageId, NodeId};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -90,7 +89,7 @@ impl Node {
         if node == shared.identity.node {
             return shared.streams.find(id, cancels);
         }
-        if shared.meta.state().format() < Format(5) || shared.pings.is_gone(node) {
+        if shared.pings.is_gone(node) {
             return false;
         }
         let request = Request::Stream { id: id.0, cancels }.encode();

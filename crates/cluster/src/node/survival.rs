@@ -85,12 +85,10 @@ impl Shared {
         let state = self.meta.state();
         let voters = self.meta.group()?.status().voters;
         let mut survival = roomkeeper_planner::survival(&state, &voters, |node| self.pings.is_alive(node))?;
-        if state.format() >= TABLE.since() {
-            let now = self.pings.clock().now();
-            let newest = self.backup_in(self.backup_record().as_ref());
-            survival.backup_age_s = newest.map(|backup| backup.age(now).as_secs());
-            survival.gaps.extend(backup_gap(newest, now));
-        }
+        let now = self.pings.clock().now();
+        let newest = self.backup_in(self.backup_record().as_ref());
+        survival.backup_age_s = newest.map(|backup| backup.age(now).as_secs());
+        survival.gaps.extend(backup_gap(newest, now));
         Some(survival)
     }
 
@@ -114,7 +112,7 @@ impl Node {
         self.shared.backup_in(self.shared.backup_record().as_ref()).map(|backup| backup.time)
     }
 
-    /// Records a backup of this time that an operator has created, unless a newer one is known. Does nothing before format 5.
+    /// Records a backup of this time that an operator has created, unless a newer one is known.
     ///
     /// # Errors
     /// Meta did not store it.
@@ -153,9 +151,6 @@ impl Node {
         update: impl Fn(Option<Backup>) -> Option<Backup>,
     ) -> Result<(), OperateError> {
         let shared = &self.shared;
-        if shared.meta.state().format() < TABLE.since() {
-            return Ok(());
-        }
         // Another node may report at the same moment.
         for _ in 0..3 {
             let record = shared.backup_record();

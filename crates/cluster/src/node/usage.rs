@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use roomkeeper_meta::RecordTable;
 use roomkeeper_types::NodeId;
 
 use crate::node::Node;
@@ -42,9 +41,6 @@ impl Node {
             let handler =
                 shared.backups.usage.get().and_then(Weak::upgrade).ok_or("it is starting or stopping")?;
             return Ok(handler.answer(question).await);
-        }
-        if shared.meta.state().format() < RecordTable::Limits.since() {
-            return Err("other nodes are asked only after `roomkeeper upgrade finish`".to_owned());
         }
         if !shared.pings.is_alive(node) {
             return Err("it is silent".to_owned());

@@ -94,27 +94,27 @@ pub(crate) enum Request {
     Members(Vec<ReplicaId>),
     /// What do you run? Anybody may ask.
     Version,
-    /// Which settings do you use? From format 3.
+    /// Which settings do you use?
     Settings,
-    /// For the node's `BackupHandler`. From format 3 on.
+    /// For the node's `BackupHandler`.
     Backup(Bytes),
-    /// What is your report for `doctor`? From format 3 on.
+    /// What is your report for `doctor`?
     Report,
-    /// How far are you with the work that this table's records describe? From format 3 on.
+    /// How far are you with the work that this table's records describe?
     Progress(RecordTable),
-    /// For the node's handler of user exports. From format 3 on.
+    /// For the node's handler of user exports.
     UserExport(Bytes),
-    /// Which rooms are the largest in the page that begins at this life? For the owner of its shard. Releases before format 4 refuse it.
+    /// Which rooms are the largest in the page that begins at this life? For the owner of its shard.
     LargestRooms { from: LifeId, limit: u16 },
-    /// For the node's handler of customers' usage. From format 5 on.
+    /// For the node's handler of customers' usage.
     Usage(Bytes),
-    /// Do you read the streamed answer of this call? `Done` means yes, and `Later` no. From format 5 on.
+    /// Do you read the streamed answer of this call? `Done` means yes, and `Later` no.
     Stream { id: [u8; 16], cancels: bool },
-    /// I know no leader of these groups: do your replicas? Releases up to ef52f7c refuse it.
+    /// I know no leader of these groups: do your replicas?
     Standings(Vec<GroupId>),
     /// A majority knows no leader, so this replica should campaign, if it is still in this epoch. Only follows `Standings`.
     Campaign { group: GroupId, replica: ReplicaId, epoch: Epoch },
-    /// Store this app's fence in those of these shards that you own. From format 6 on.
+    /// Store this app's fence in those of these shards that you own.
     FenceApp { app: AppName, at: LogPosition, shards: BTreeSet<ShardId> },
 }
 
@@ -151,7 +151,7 @@ pub(crate) enum Answer {
     Facts(Vec<Fact>),
     /// To `Propose`, `ChangeApp` and `Certify`: meta's encoded reply.
     Reply(Bytes),
-    /// To `FreshState`, before format 5: meta's encoded state.
+    /// To `FreshState`, from an earlier release in a cluster before format 5. The asking node reads it, to get as far as refusing that release.
     State(Bytes),
     /// To `Accuse`: of every group that this node has a replica of.
     VoterReports(Vec<(GroupId, VoterReport)>),
@@ -193,7 +193,7 @@ pub(crate) enum Answer {
     Backup(Bytes),
     /// To `LargestRooms`.
     LargestRooms(LargestRooms),
-    /// To `FreshState`, from format 5 on: meta's encoded state, and the records.
+    /// To `FreshState`: meta's encoded state, and the records.
     StateAndRecords { state: Bytes, records: LeaderRecords },
     /// To `Standings`: of every group that this node has a replica of.
     Standings(Vec<(GroupId, Standing)>),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use roomkeeper_meta::{Format, RecordTable, Records};
+use roomkeeper_meta::{RecordTable, Records};
 use roomkeeper_types::LogPosition;
 use serde::{Deserialize, Serialize};
 
@@ -21,11 +21,9 @@ impl LeaderRecords {
         Self { applied, records: sent.map(|(id, record)| (id.clone(), record.clone())).collect() }
     }
 
-    /// Brings older records up to date. A leader of ef52f7c sends only the checks and their services.
-    pub(crate) fn update(self, mut older: Records, format: Format) -> Records {
-        older.retain(|(table, _), _| {
-            *table == RecordTable::Erasures || (format < Format(6) && *table != RecordTable::Checks)
-        });
+    /// Brings older records up to date.
+    pub(crate) fn update(self, mut older: Records) -> Records {
+        older.retain(|(table, _), _| *table == RecordTable::Erasures);
         older.extend(self.records);
         older
     }
@@ -49,11 +47,9 @@ mod tests {
     }
 
     #[test]
-    fn missing_record_counts_as_removed_only_if_every_leader_sends_its_table() {
+    fn missing_record_counts_as_removed_unless_it_is_an_erasure() {
         let own = records(&[(Webhooks, "old"), (Erasures, "old"), (Limits, "old"), (Checks, "old")]);
         let leader = LeaderRecords::new(&records(&[(Erasures, "new"), (Limits, "new")]), None);
-        let updated = |format| leader.clone().update(own.clone(), Format(format));
-        assert_eq!(updated(6), records(&[(Erasures, "old"), (Limits, "new")]));
-        assert_eq!(updated(5), records(&[(Webhooks, "old"), (Erasures, "old"), (Limits, "new")]));
+        assert_eq!(leader.update(own), records(&[(Erasures, "old"), (Limits, "new")]));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::PeerHandler;
-use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, RecordTable, Refusal};
+use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, Refusal};
 use roomkeeper_planner::Report;
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{MessageId, NodeId, ReplicaId};
@@ -218,9 +218,6 @@ impl Shared {
     }
 
     fn fresh_answer(&self, state: &MetaState) -> Answer {
-        if state.format() < RecordTable::Checks.since() {
-            return Answer::State(state.encode());
-        }
         let records = self.published.records.borrow().clone();
         Answer::StateAndRecords {
             state: state.encode(),

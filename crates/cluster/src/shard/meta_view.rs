@@ -22,7 +22,7 @@ pub(crate) struct MetaView {
 }
 
 impl MetaView {
-    /// Names the room's webhooks in a deletion, because applying cannot read meta. Needs format 6.
+    /// Names the room's webhooks in a deletion, because applying cannot read meta.
     pub(super) fn add_reporters(&self, command: &mut Command) {
         let (Command::Delete(delete), Some(reporters)) = (&*command, self.reporters.get()) else { return };
         let records = self.published.records.borrow().clone();

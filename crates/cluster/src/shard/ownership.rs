@@ -184,7 +184,7 @@ impl Ownership {
     /// Whether it has ended in a planned hand-over, to an owner that [waits](crate::Node::wait_for_stream) for this node's streams.
     #[must_use]
     pub fn was_handed_over(&self) -> bool {
-        self.has_ended() && self.inner.is_handing_over.load(Ordering::Acquire) && self.has_format_5()
+        self.has_ended() && self.inner.is_handing_over.load(Ordering::Acquire)
     }
 
     /// A hand-over begins, or has failed.
@@ -208,7 +208,7 @@ impl Ownership {
             tokio::spawn(async move { done.complete(Err(SubmitError::Unknown(why))) });
             return;
         }
-        if matches!(command, Command::Delete(_)) && self.inner.meta.borrow().format() >= Format(6) {
+        if matches!(command, Command::Delete(_)) {
             self.inner.view.add_reporters(&mut command);
         }
         self.inner.queue.submit(command, done).await;

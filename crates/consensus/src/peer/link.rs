@@ -70,7 +70,6 @@ struct Pipe {
     out: Option<mpsc::Sender<Envelope>>,
     waiting: HashMap<u64, Waiter>,
     connecting: bool,
-    takes_idle_heartbeats: bool,
     retry_at: Option<Instant>,
     /// Why the last attempt to connect failed.
     why: String,
@@ -130,12 +129,11 @@ impl Link {
     /// One connection's life.
     async fn connect(self: Arc<Self>) {
         match self.open().await {
-            Ok(Connected { out, mut answers, met: _met, takes_idle_heartbeats }) => {
+            Ok(Connected { out, mut answers, met: _met }) => {
                 let generation = {
                     let mut pipe = self.pipe.lock();
                     pipe.generation += 1;
                     pipe.out = Some(out);
-                    pipe.takes_idle_heartbeats = takes_idle_heartbeats;
                     pipe.connecting = false;
                     pipe.failures = 0;
                     pipe.generation
@@ -185,8 +183,7 @@ impl Link {
             }
             None => None,
         };
-        let takes_idle_heartbeats = answers.metadata().contains_key(header::IDLE_HEARTBEATS);
-        Ok(Connected { out, answers: answers.into_inner(), met, takes_idle_heartbeats })
+        Ok(Connected { out, answers: answers.into_inner(), met })
     }
 
     fn deliver(&self, envelope: Envelope) {
@@ -224,7 +221,7 @@ impl Link {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let asking = async {
             let (out, generation) = self.out().await?;
-            let short = IdleHeartbeat::of(&body).filter(|_| self.pipe.lock().takes_idle_heartbeats);
+            let short = IdleHeartbeat::of(&body);
             let body = short.map_or(body, Body::IdleHeartbeat);
             let (waiter, answer) = oneshot::channel();
             self.wait_for(call, generation, Waiter::Once(waiter))?;
@@ -318,7 +315,6 @@ struct Connected {
     out: mpsc::Sender<Envelope>,
     answers: Streaming<Envelope>,
     met: Option<UrlCheck>,
-    takes_idle_heartbeats: bool,
 }
 
 /// Opens connections to other nodes in the name of this one.

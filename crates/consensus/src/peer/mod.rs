@@ -47,7 +47,7 @@ pub(crate) mod header {
     pub(crate) const TO: &str = "roomkeeper-to";
     pub(crate) const SECRET: &str = "roomkeeper-secret";
     pub(crate) const INCARNATION: &str = "roomkeeper-incarnation";
-    /// The answering node reads the short form of heartbeats, which the release of format 5 does not.
+    /// Only for 32edbe5, which sends the short form of heartbeats only if the answer has this name.
     pub(crate) const IDLE_HEARTBEATS: &str = "roomkeeper-idle-heartbeats";
 }
 

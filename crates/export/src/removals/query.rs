@@ -56,7 +56,7 @@ pub enum Probe {
 pub struct Answer {
     /// The original's life, if it exists.
     pub life: Option<LifeId>,
-    /// That life's history, with a page of grants. Nodes before format 5 omit it.
+    /// That life's history, with a page of grants.
     pub described: Option<Life>,
     /// Whether it exists and has grants.
     pub is_granted: bool,

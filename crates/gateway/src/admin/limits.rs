@@ -169,8 +169,5 @@ async fn activity(
     if prefix.len() > RoomName::MAX_LEN {
         return Err(Refused::bad_request(format!("prefix: expected at most {} bytes", RoomName::MAX_LEN)));
     }
-    if limits.node.format() < TABLE.since().0 {
-        return Err(Refused::conflict("nodes count their activity only after `roomkeeper upgrade finish`"));
-    }
     Ok(Json(limits.exchange.activity(during, prefix).await))
 }

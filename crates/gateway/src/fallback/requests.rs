@@ -40,7 +40,7 @@ pub(super) struct Key {
     id: u128,
     /// Whose network connections the requests count as.
     user: UserId,
-    /// `None`: the token's names are too long, or a node of format 4 made the key.
+    /// `None`: the token's names are too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first_token: Option<FirstToken>,
 }

@@ -58,7 +58,6 @@ pub(crate) async fn multiplexed(
     let accepting = Accepting { edge, handshake, parts, ask };
     let who = accepting.who(&caller, None)?;
     if ask.relayed {
-        // A node of ef52f7c asks for this while it still replays the cluster's older formats.
         return Err(Error::new(ErrorCode::Unavailable, "nodes relay over links, not over sockets").into());
     }
     Ok(accepting.serve(who, Scope::Multiplexed, Purpose::Serve))

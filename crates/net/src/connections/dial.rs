@@ -20,24 +20,22 @@ impl Connections {
         if is_encrypted { connection.check(&self.encryption.roots, host).await } else { Ok(connection) }
     }
 
-    /// Connects to the peer port of another node, to relay to it for a client. `None`: that node takes no relay there without a
-    /// certificate, as one of format 2 does not.
+    /// Connects to the peer port of another node, to relay to it for a client.
     ///
     /// # Errors
-    /// As [`Connections::connect`].
-    pub async fn connect_to_node(&self, address: &str) -> io::Result<Option<Connection>> {
+    /// As [`Connections::connect`], or the node refuses the relay.
+    pub async fn connect_to_node(&self, address: &str) -> io::Result<Connection> {
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parts.ok_or_else(|| io::Error::other("its peer address is not host:port"))?;
         let connect = || self.connect(host.trim_matches(['[', ']']), port, false);
         if let Some(certificate) = &self.credentials.certificate {
             match connect().await?.join(certificate, address, Protocol::Relay).await {
                 Err(error) if self.credentials.has_no_certificate(address, &error) => {}
-                joined => return joined.map(Some),
+                joined => return joined,
             }
         }
         let mut connection = connect().await?;
-        let is_admitted =
-            connection.ask_to_relay(self.credentials.secret.as_deref().unwrap_or_default()).await?;
-        Ok(is_admitted.then_some(connection))
+        connection.ask_to_relay(self.credentials.secret.as_deref().unwrap_or_default()).await?;
+        Ok(connection)
     }
 }

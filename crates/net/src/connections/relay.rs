@@ -17,11 +17,14 @@ pub const RELAY_MAGIC: &[u8; 4] = b"RKRL";
 const ADMITTED: u8 = 1;
 
 impl Connection {
-    /// Asks the other end to take this connection as a relay. `false`: it did not, as a node of format 2 does not.
-    pub(super) async fn ask_to_relay(&mut self, secret: &str) -> io::Result<bool> {
+    /// Asks the other end to take this connection as a relay. It closes the connection if the secret is wrong.
+    pub(super) async fn ask_to_relay(&mut self, secret: &str) -> io::Result<()> {
         let len = u16::try_from(secret.len()).map_err(io::Error::other)?;
         self.write_all(&[RELAY_MAGIC, &len.to_be_bytes()[..], secret.as_bytes()].concat()).await?;
-        Ok(self.read_u8().await.is_ok_and(|answer| answer == ADMITTED))
+        match self.read_u8().await {
+            Ok(ADMITTED) => Ok(()),
+            Ok(_) | Err(_) => Err(io::Error::other("its peer port refused the relay")),
+        }
     }
 
     /// Reads that request, and admits a caller that knows the secret.

@@ -43,7 +43,7 @@ impl RoomTask {
                 replier.on_success = granting(Grant::More(credit.more));
                 return replier.respond(Ok(Reply::Credit));
             }
-            // A node of ef52f7c sends such a join while it still replays the cluster's older formats.
+            // Only a mirror can serve it.
             Command::Join(join) if !is_served_by_owner(join) => {
                 return replier.respond(Err(errors::no_owner()));
             }

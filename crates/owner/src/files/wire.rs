@@ -1,4 +1,4 @@
-//! The steps of uploads and downloads, and their answers, as nodes send them to each other. They need format 5.
+//! The steps of uploads and downloads, and their answers, as nodes send them to each other.
 //!
 //! ```text
 //! parcel    its head as one line of JSON │ line feed │ embedded bytes

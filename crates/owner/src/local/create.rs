@@ -34,9 +34,8 @@ impl LocalRoom {
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
-        // Earlier formats can store a plain create, but that does not say whether its sender is a backend.
-        let records_backend =
-            options.access == Access::Granted && self.is_exempt(identity) && self.rooms.host.has_format_6();
+        // A plain create does not say whether its sender is a backend.
+        let records_backend = options.access == Access::Granted && self.is_exempt(identity);
         if !records_backend && !create.if_missing && *create.conversation == Conversation::default() {
             let command = self.plain_create(identity, true, options, create.app);
             return self.submit_create(identity, options, 0, command).await;

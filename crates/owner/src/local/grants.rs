@@ -142,9 +142,6 @@ impl LocalRoom {
         unread: Option<bool>,
     ) -> Result<GrantOk, Error> {
         let starts_read = unread == Some(false);
-        if starts_read && !self.rooms.host.has_format_6() {
-            return Err(Error::bad_request("unread: this needs format 6: run `roomkeeper upgrade finish`"));
-        }
         let (room, from, is_exempt) = (self.name.clone(), identity.user().clone(), self.is_exempt(identity));
         let id = MessageId::from_random(rand::random());
         match self

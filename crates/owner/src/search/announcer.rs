@@ -26,7 +26,7 @@ pub(super) async fn announce_rooms(indexer: &Indexer, peers: &Peers) {
         while begun.elapsed() < REVIEW_EVERY {
             shared_tick(ANNOUNCE_EVERY).await;
             let lives = indexer.rooms();
-            if !lives.is_empty() && indexer.host.has_format_6() {
+            if !lives.is_empty() {
                 announce_new(indexer, peers, &lives, &mut told).await;
             }
         }

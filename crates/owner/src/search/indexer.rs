@@ -128,10 +128,6 @@ impl Indexer {
     }
 
     fn update(&self, life: LifeId) -> Result<Updated, UpdateError> {
-        // After a rollback, the previous release would never clean the files.
-        if !self.host.has_format_6() {
-            return Ok(Updated::Obsolete);
-        }
         let copy = self.host.local(life.shard).and_then(|copy| Some((copy.applied?.epoch, copy.view)));
         let Some((epoch, rows)) = copy else {
             return Ok(if expects_replica(self.host.as_ref(), life.shard) {

@@ -40,7 +40,7 @@ pub struct Request {
 const PING_ROOM: &str = "~cluster:ping";
 
 impl Request {
-    /// A request whose answer follows all reports so far. It asks for a missing room, because owners of ef52f7c know no other ping.
+    /// A request whose answer follows all reports so far. It asks for a missing room, because owners know no other ping.
     pub fn ping(node: NodeId) -> Self {
         let room: RoomName = PING_ROOM.parse().expect("the name is valid");
         let reader = Reader::new(&node_identity(node), &room);
@@ -229,8 +229,7 @@ pub struct Position {
     /// Boxed, because each line keeps a position and few users have settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<Box<Settings>>,
-    /// Counts only if it is above `committed`. Owners of ef52f7c send none.
-    #[serde(default)]
+    /// Counts only if it is above `committed`.
     pub read: Offset,
     /// `None`: the user has no unread replies.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -32,7 +32,7 @@ const SPREAD_PAUSE: Duration = Duration::from_millis(20);
 pub struct Listing {
     /// By name.
     pub checks: Vec<Listed>,
-    /// Whether the cluster's format allows secrets.
+    /// Whether checks may have secrets. Only an earlier release says no.
     #[serde(default)]
     pub can_sign: bool,
 }
@@ -79,7 +79,7 @@ async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
         let error = require_service(&node, &service).err().or(paused.map(str::to_owned));
         Listed { name, rooms, service, timeout_ms, on_failure, signed: secret.is_some(), error }
     });
-    Ok(Json(Listing { checks: checks.collect(), can_sign: node.has_format_6() }))
+    Ok(Json(Listing { checks: checks.collect(), can_sign: true }))
 }
 
 /// Adds or replaces. Succeeds with a note for the audit log.
@@ -98,12 +98,6 @@ async fn add(
     })?;
     definition.validate().map_err(Refused::bad_request)?;
     require_service(&node, &definition.service).map_err(Refused::conflict)?;
-    // An earlier release could not read the record, and would stop all publishes.
-    if definition.secret.is_some() && !node.has_format_6() {
-        return Err(Refused::conflict(
-            "a check's secret needs format 6: upgrade every node, then run `roomkeeper upgrade finish`",
-        ));
-    }
     let note = Note::new(serde_json::json!(CheckDefinition { secret: None, ..definition.clone() }));
     let present = record_of(&node);
     let mut definitions = decode(present.as_deref()).map_err(Refused::conflict)?;

@@ -42,7 +42,7 @@ pub struct CheckDefinition {
     /// What a failed request means.
     #[serde(default)]
     pub on_failure: OnFailure,
-    /// Signs the requests. A replacement without one keeps the present secret. Needs format 6.
+    /// Signs the requests. A replacement without one keeps the present secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<Secret>,
 }
