@@ -60,6 +60,28 @@ import { run } from "./ai-program.js";
 await run({ writer: ai, reader: ai, options: { url: process.argv[2], WebSocket }, key: "chat" });
 process.exit(0);
 """
+BACKEND_MAIN = """
+import * as backend from "@roomkeeper/backend";
+import { run } from "./backend-program.js";
+
+await run({ writer: backend, reader: backend, url: process.argv[2], key: "site" });
+"""
+UI_MAIN = """
+import { writeFileSync } from "node:fs";
+import * as ui from "@roomkeeper/ui";
+import * as text from "@roomkeeper/ui/text";
+import { chromium } from "playwright-core";
+import { open, run, store } from "./ui-program.js";
+
+const [url, dist, device, key] = process.argv.slice(2);
+const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-proxy-server"] });
+const setting = { ui, text, dist, browser, url, key };
+const entries = await store(setting);
+writeFileSync(device, JSON.stringify(entries));
+await open(setting, entries);
+await run(setting);
+await browser.close();
+"""
 CENTRIFUGE_MAIN = """
 import { run } from "./centrifuge-program.js";
 
@@ -137,6 +159,8 @@ def copy_declarations(file: Path, target: Path, copied: set[Path]) -> dict[str, 
     # today's becomes today's; one that does not fit stays, and fails the check.
     today = r'import("@roomkeeper/app").\1'
     text = re.sub(r"& Record<string, (Handler|View)>", rf"& Record<string, \1 extends {today} ? {today} : \1>", text)
+    # A class with private members is equal only to itself too.
+    text = re.sub(r"^ +(#private|private (?!constructor).*);\n", "", text, flags=re.M)
     (target / file.name).write_text(text)
     copied.add(file)
     exports = {
@@ -191,7 +215,9 @@ def compile_program(folder: Path, name: str, caller: str) -> Path:
     """Compiles a program of npm/ against the release's packages. Returns the path of a script with the code `caller`."""
     (SOURCE / name).write_text(read_program(folder, f"npm/{name}"))
     (SOURCE / "main.js").write_text(caller)
-    project = {"extends": "./tsconfig.base.json", "compilerOptions": {"types": ["node"]}, "files": [name]}
+    # Releases up to 32edbe5 have it at the top.
+    base = next(path for path in ("./clients/tsconfig.base.json", "./tsconfig.base.json") if (SOURCE / path).exists())
+    project = {"extends": base, "compilerOptions": {"types": ["node"]}, "files": [name]}
     (SOURCE / "tsconfig.json").write_text(json.dumps(project))
     run_node("tsc", "-p", SOURCE)
     return SOURCE / "main.js"
@@ -204,6 +230,24 @@ def add_ai(binary: Path, folder: Path) -> None:
         run_node("node", script, url)
     flags = ["--format", "esm", "--minify", "--external", "ai", "--external", "@roomkeeper/client"]
     run_node("rolldown", SOURCE / "clients/ai/dist/index.js", *flags, "--file", folder / "npm/ai.js")
+
+
+def add_backend(binary: Path, folder: Path) -> None:
+    """Runs npm/backend-program.ts against the release, and keeps a bundle of `@roomkeeper/backend`."""
+    script = compile_program(folder, "backend-program.ts", BACKEND_MAIN)
+    with released_node(binary, folder) as (url, _):
+        run_node("node", script, url)
+    flags = ["--format", "esm", "--minify", "--platform", "node"]
+    run_node("rolldown", SOURCE / "clients/backend/dist/index.js", *flags, "--file", folder / "npm/backend.js")
+
+
+def add_ui(binary: Path, folder: Path) -> None:
+    """Runs npm/ui-program.ts in Chromium against the release, and keeps what the chat wrote to `localStorage`."""
+    package = SOURCE / "clients/ui"
+    run_node("env", f"--chdir={package}", "node", "scripts/bundle.js")
+    script = compile_program(folder, "ui-program.ts", UI_MAIN)
+    with released_node(binary, folder) as (url, _):
+        run_node("node", script, url, package / "dist", folder / "npm/ui-device.json", folder.name)
 
 
 def check_centrifuge(binary: Path, folder: Path) -> None:
@@ -233,6 +277,9 @@ def add_npm(binary: Path, folder: Path) -> None:
     # The other packages import the client.
     for file in sorted(SOURCE.glob("clients/*/package.json"), key=lambda file: file.parent.name != "typescript"):
         package, manifest = file.parent, json.loads(file.read_text())
+        # The console is no library.
+        if "exports" not in manifest:
+            continue
         name, exports = manifest["name"], manifest["exports"]
         (SOURCE / "node_modules" / name).symlink_to(package)
         if (package / "tsconfig.build.json").exists():
@@ -246,6 +293,10 @@ def add_npm(binary: Path, folder: Path) -> None:
     shutil.copy(SOURCE / "clients/typescript/bundle/client.js", npm)
     if (SOURCE / "clients/ai").exists():
         add_ai(binary, folder)
+    if (SOURCE / "clients/backend").exists():
+        add_backend(binary, folder)
+    if (SOURCE / "clients/ui").exists():
+        add_ui(binary, folder)
     if (SOURCE / "docs/centrifuge.md").exists():
         check_centrifuge(binary, folder)
     write_exports(packages, entries, npm)

@@ -31,6 +31,7 @@ from typing import Any
 from release_cluster import ACCESS, FIRST_PORT, HOST, OPEN_MS, OPENED_AFTER_S, PASSED_MS, TOKEN_KEY, Cluster, Json, token_of, wait_for
 from release_format4 import Format4, check_follow_ups
 from release_format5 import VERDICT, Format5
+from release_format6 import Format6, record_drill
 
 APP = """
 import { app, tell, value } from "roomkeeper:app";
@@ -106,7 +107,8 @@ class Recording:
         self.has_revocations = cluster.has_command("token", "revoke")
         self.has_format_3 = cluster.has_command("webhook", "add")
         stored_format = cluster.ask("GET", "/v1/cluster").get("format", 0)
-        self.format_5 = Format5(cluster, is_backup) if stored_format >= 5 else None
+        self.format_6 = Format6(cluster, is_backup) if stored_format >= 6 else None
+        self.format_5 = Format5(cluster, is_backup) if stored_format == 5 else self.format_6
         self.format_4 = Format4(cluster) if stored_format == 4 else self.format_5
         self.begun = time.monotonic()
         self.stored |= {name: [] for name in ("changes", "forbidden", "admin_reads", "erasing")}
@@ -239,12 +241,16 @@ class Recording:
         self.send("hooked", "ann", ["delivered"])
         if self.format_5:
             self.format_5.add_check(f"http://{backend.address}/check")
+            if self.format_6:
+                self.format_6.sign_check(secret)
             self.format_5.add_notifier({"url": f"http://{backend.address}/push", "secret": secret})
             self.stored["admin_reads"] += self.format_5.admin_reads()
             wait_for("the notifying webhook's cursor", partial(is_cursor_stored, "notified", 3))
         wait_for("the webhook's cursor", partial(is_cursor_stored, "hooked", 1))
         backend.is_answering = False
         notification = self.format_5.leave_notification() if self.format_5 else None
+        removals = {"url": f"http://{backend.address}/deleted", "secret": secret}
+        deletion = self.format_6.leave_deletion(removals) if self.format_6 else None
         backlog = self.send("hooked", "ann", ["pending", "also pending"])["messages"]
         call, stream = self.send("caller:a", "ann", [{"type": "ask", "stream": flag} for flag in (False, True)])["answer"]["answers"]
         wait_for("the calls", lambda: {call, stream} <= backend.keys)
@@ -259,6 +265,8 @@ class Recording:
             "call": call,
             "is_rotating": bool(self.format_4),
             "notification": notification,
+            "deletion": deletion,
+            "is_check_signed": bool(self.format_6),
         }
 
     def fill_holds(self, part: int) -> None:
@@ -324,7 +332,7 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
 
     A single node restarts between the parts. Of three nodes, the third stops between them; in the end the first one stops and the
     second is killed. So each has applied a different part of the logs. From format 4 on, the single node that is killed began as a
-    restored backup.
+    restored backup. From format 6 on, the second of three is killed first, during a redaction.
     """
     cluster.start(*range(1, cluster.size + 1))
     recording = Recording(cluster)
@@ -338,6 +346,8 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
         cluster.stop(cluster.size)
     recording.fill(2)
     stored = recording.finish()
+    if recording.format_6 and cluster.size > 1:
+        stored["redaction"] = recording.format_6.interrupt_redaction()
     if not is_killed or cluster.size > 1:
         cluster.stop(1)
     cluster.kill()
@@ -414,6 +424,7 @@ def main() -> None:
     # The archive, the command that the release needs for it, its nodes, its folders and its recording.
     archives: list[tuple[str, str, int, str, Callable[[Cluster], Json]]] = [
         ("setup", "init", 1, "setup", record_setup),
+        ("drill", "outbound", 1, "node*", record_drill),
         ("backup", "backup", 1, "backup", record_backup),
         ("one-stopped", "serve", 1, "node*", partial(record, is_killed=False)),
         ("one-killed", "serve", 1, "node*", partial(record, is_killed=True)),

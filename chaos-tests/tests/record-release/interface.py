@@ -100,6 +100,7 @@ NOTIFY = '{"delay_ms":10000,"repeat_ms":900000,"content":false}'
 # Listener, method, path and body, in the order they are sent. Those that a release does not have are left out.
 REQUESTS = f"""
 client GET /healthz
+client GET /healthz?waited_ms=0
 client GET /readyz
 client GET /routez
 client GET /v1/cluster
@@ -180,6 +181,7 @@ client POST /v1/rooms/c/messages?user=ann {{"messages":[{{"id":"{ID}1","data":1}
 client POST /v1/rooms/c/edit?user=ann {{"messages":[{{"id":"{ID}3","ref":"{ID}1","data":3}}]}}
 client POST /v1/rooms/c/redact?user=ann {{"messages":[{{"id":"{ID}4","ref":"{ID}2"}}]}}
 client POST /v1/rooms/c/grant?user=ann {{"user":"bob","actions":["history"],"since":"now"}}
+client POST /v1/rooms/c/grant?user=ann {{"user":"cat","unread":false}}
 client GET /v1/rooms/c/grants?user=ann&after=a&limit=1
 client POST /v1/rooms/c/revoke?user=ann {{"user":"bob"}}
 client GET /v1/rooms/c/messages?user=ann&from=2
@@ -222,6 +224,7 @@ client POST /v1/unread?user=bob {{"users":["bob"],"prefix":"f"}}
 client POST /v1/rooms/f/search?user=bob {{"q":"soup","author":"ann","from_time":1,"to_time":4102444800000,"fields":[""],"limit":5}}
 client POST /v1/search?user=bob {{"has":"file","prefix":"f","granted":true,"partial":true}}
 client POST /v1/rooms/f/uploads?user=ann
+client POST /v1/rooms/f/uploads/?user=ann
 client PATCH /v1/rooms/f/uploads/{ID}9?user=ann
 client DELETE /v1/rooms/f/uploads/{ID}9?user=ann
 client GET /v1/rooms/f/files/{ID}9?user=ann&download=1
@@ -248,12 +251,16 @@ admin GET /v1/cluster/doctor
 admin GET /v1/upgrade
 admin POST /v1/upgrade
 admin PUT /v1/services/bot {{"url":"http://127.0.28.1:28100/","headers":{{"x-key":"a"}},"apps":["unused"]}}
+admin PUT /v1/services/bot {{"url":"http://127.0.28.1:28100/","keep_headers":true}}
 admin GET /v1/services
+admin GET /v1/outbound
+admin POST /v1/outbound/resume
 admin DELETE /v1/services/bot
 admin PUT /v1/services/moderate {{"url":"http://127.0.28.1:28100/"}}
 admin PUT /v1/checks/old {{"rooms":["unused"],"service":"moderate"}}
 admin DELETE /v1/checks/old
 admin PUT /v1/checks/new {{"rooms":["unused"],"service":"moderate","timeout_ms":2000,"on_failure":"accept"}}
+admin PUT /v1/checks/signed {{"rooms":["unused"],"service":"moderate","secret":"whsec_{"A" * 32}"}}
 admin GET /v1/checks
 admin PUT /v1/webhooks/old {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}"}}
 admin POST /v1/webhooks/old/secret {{"secret":"whsec_{"B" * 32}","overlap_ms":600000}}
@@ -263,6 +270,7 @@ admin PUT /v1/webhooks/new {{"rooms":["unused"],"url":"http://127.0.28.1:28100/"
 admin PUT /v1/webhooks/away {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}","notify":{NOTIFY}}}
 admin GET /v1/webhooks
 admin PUT /v1/backup/newest {{"cluster":"{ID}1","time":1}}
+admin DELETE /v1/backup/newest {{"cluster":"{ID}1","time":1}}
 admin POST /v1/backup
 admin POST /v1/backup/step
 admin POST /v1/backup/users/~ann
@@ -271,7 +279,8 @@ admin GET /v1/erasures/~zed
 admin GET /v1/erasures
 """.strip().splitlines()
 # The last belongs to a collector of traces. Only nodes use the others.
-OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/mirrors", "/v1/summaries", "/v1/centrifuge/orders", "/v1/centrifuge/trims", "/v1/traces"}
+OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/mirrors", "/v1/summaries", "/v1/searched-rooms"}
+OTHER_PATHS |= {"/v1/centrifuge/orders", "/v1/centrifuge/trims", "/v1/traces"}
 
 
 class Program:

@@ -56,12 +56,12 @@ def token_of(user: str, key: str = "main") -> str:
     return f"{signed}.{encode(hmac.digest(TOKEN_KEYS[key].encode(), signed.encode(), 'sha256'))}"
 
 
-def wait_for(what: str, is_done: Callable[[], bool]) -> None:
+def wait_for(what: str, is_done: Callable[[], bool], pause_s: float = 0.1) -> None:
     deadline = time.monotonic() + WAIT_S
     while not is_done():
         if time.monotonic() > deadline:
             sys.exit(f"data.py: waited {WAIT_S} s for {what}")
-        time.sleep(0.1)
+        time.sleep(pause_s)
 
 
 def encode_body(body: Json | str | None) -> str:
@@ -96,11 +96,11 @@ class Cluster:
         """Nodes that start from now on store new files in the folder `s3`."""
         self.file_settings = S3 | {"AWS_ENDPOINT_URL": Bucket(self.folder / "s3").url}
 
-    def restore(self, place: str) -> None:
+    def restore(self, place: str, *flags: str) -> None:
         """Replaces a single node with one that starts from the newest backup."""
         self.kill()
         shutil.rmtree(self.folder / "node1")
-        self.start(1, flags=("--restore", place))
+        self.start(1, flags=("--restore", place, *flags))
 
     def spawn(self, node: int, args: list[str], settings: dict[str, str]) -> None:
         env = {"PATH": os.environ["PATH"], **settings, **self.file_settings, **SETTINGS}
@@ -114,10 +114,11 @@ class Cluster:
         if status != 0:
             sys.exit(f"data.py: node {node} stopped with status {status}")
 
-    def kill(self) -> None:
-        for process in self.running.values():
+    def kill(self, *nodes: int) -> None:
+        """Kills these nodes, or else all."""
+        for node in nodes or list(self.running):
+            process = self.running.pop(node)
             process.kill()
-        self.running.clear()
 
     def ask(self, method: str, path: str, user: str = "ann", body: Json | str | None = None) -> Json:
         """Sends a request to node 1, which relays it to the room's owner."""

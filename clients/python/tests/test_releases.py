@@ -13,7 +13,7 @@ RELEASES = sorted(folder.parent for folder in REPOSITORY.glob("chaos-tests/tests
 
 
 def test_releases_are_found() -> None:
-    assert {"c704809", "ef52f7c"} <= {release.name for release in RELEASES}
+    assert {"c704809", "ef52f7c", "32edbe5"} <= {release.name for release in RELEASES}
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

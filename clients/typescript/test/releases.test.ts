@@ -4,13 +4,17 @@ import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } fr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as todaysAi from "@roomkeeper/ai";
+import * as todaysBackend from "@roomkeeper/backend";
+import * as todaysUi from "@roomkeeper/ui";
+import * as todaysText from "@roomkeeper/ui/text";
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 import * as today from "../src/index.js";
 import { fileStorage } from "../src/node.js";
-import { Pages, shown, stored } from "./support/browser.js";
+import { drained, onDisk, Pages, shown, stored } from "./support/browser.js";
 import { startNodes } from "./support/cluster.js";
 import { newRoom, until } from "./support/data.js";
+import { launchChromium } from "./support/launch.js";
 import { allReady, logOf, url } from "./support/nodes.js";
 
 const ROOT = join(import.meta.dirname, "../../..");
@@ -20,7 +24,7 @@ const releases = releasesWith("npm");
 
 let pages: Pages;
 beforeAll(async () => {
-  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e", "c704809", "ef52f7c"]));
+  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e", "c704809", "ef52f7c", "32edbe5"]));
   pages = await Pages.open();
   await allReady();
 });
@@ -140,6 +144,87 @@ it.each(releasesWith("npm/typescript/files"))(
     expect(file).toMatchObject({ name: "square.png", width: 960, height: 600 });
     expect([...new Uint8Array(await download.arrayBuffer())]).toEqual(bytes);
     expect(await after.evaluate(async (id) => (await createImageBitmap(await room.download(id))).width, file.thumbnail!)).toBe(480);
+  },
+);
+
+// The entry point `lazy` came with the outbox's transactions.
+describe.each(releasesWith("npm/typescript/lazy.d.ts"))("the outbox of release %s in a browser", (release) => {
+  async function openReleased() {
+    const person = await pages.person();
+    onTestFinished(() => person.close());
+    const options = { url: url(), user: "ann", room: newRoom() };
+    const before = await pages.tab(person, { ...options, connect: false, sdk: `/releases/${release}/npm/client.js` });
+    return { person, options, before };
+  }
+
+  it("is sent by today's SDK if it is large, and so has a revision", async () => {
+    const { person, options, before } = await openReleased();
+    const texts = Array.from({ length: 102 }, (_, number) => `message ${number}`);
+    for (const some of [texts.slice(0, -1), texts.slice(-1)]) {
+      await before.evaluate((some) => some.map((text) => room.send(text)), some);
+      await onDisk(before, some.at(-1)!);
+    }
+    await before.evaluate(() => client.close());
+    const keys = await before.evaluate(async () => {
+      const open = indexedDB.open("roomkeeper-ann");
+      await new Promise((resolve) => (open.onsuccess = resolve));
+      const all = open.result.transaction("entries").objectStore("entries").getAllKeys();
+      await new Promise((resolve) => (all.onsuccess = resolve));
+      return all.result;
+    });
+    expect(keys).toEqual(expect.arrayContaining(["revision", "journal/checkpoints"]));
+    await before.close();
+
+    await drained(await pages.tab(person, options));
+    expect(await logOf(options.room)).toEqual(texts);
+  });
+
+  it("is replayed by today's SDK from the journal of a page that unloaded", async () => {
+    const { options, before } = await openReleased();
+    const entries = await before.evaluate(async () => {
+      room.send("unsaved");
+      dispatchEvent(new Event("pagehide"));
+      await Promise.resolve();
+      return Object.entries(localStorage);
+    });
+    expect(entries).toContainEqual([expect.stringContaining(":journal/"), expect.stringContaining("unsaved")]);
+
+    // This browser lacks the page's transaction, as if the unload had aborted it.
+    const heir = await pages.person();
+    onTestFinished(() => heir.close());
+    await heir.addInitScript((entries) => {
+      for (const [key, value] of entries) localStorage.setItem(key, value);
+    }, entries);
+    const after = await pages.tab(heir, options);
+    await expect.poll(() => shown(after)).toEqual(stored("unsaved"));
+    expect(await logOf(options.room)).toEqual(["unsaved"]);
+  });
+});
+
+describe.each(releasesWith("npm/backend-program.ts"))("the backend program of release %s", (release) => {
+  const load = (name: string) => import(join(RELEASES, release, "npm", name));
+  const setting = (writer: unknown) => ({ writer, reader: todaysBackend, url: url(), key: newRoom() });
+
+  it("runs with today's package", async () => {
+    const { run } = await load("backend-program.ts");
+    await run(setting(todaysBackend));
+  });
+
+  it("runs with its bundle, and today's package finds its direct conversation", async () => {
+    const { run } = await load("backend-program.ts");
+    await run(setting(await load("backend.js")));
+  });
+});
+
+it.each(releasesWith("npm/ui-program.ts"))(
+  "the UI program of release %s runs with today's package, which finds its draft",
+  async (release) => {
+    const browser = await launchChromium();
+    onTestFinished(() => browser.close());
+    const setting = { ui: todaysUi, text: todaysText, dist: join(ROOT, "clients/ui/dist"), browser, url: url() };
+    const { open, run } = await import(join(RELEASES, release, "npm/ui-program.ts"));
+    await run({ ...setting, key: newRoom() });
+    await open({ ...setting, key: release }, JSON.parse(readFileSync(join(RELEASES, release, "npm/ui-device.json"), "utf8")));
   },
 );
 

@@ -58,3 +58,4 @@ program!(release_89fa779, "../../releases/89fa779/client.rs");
 program!(release_62b355e, "../../releases/62b355e/client.rs");
 program!(release_c704809, "../../releases/c704809/client.rs");
 program!(release_ef52f7c, "../../releases/ef52f7c/client.rs");
+program!(release_32edbe5, "../../releases/32edbe5/client.rs");

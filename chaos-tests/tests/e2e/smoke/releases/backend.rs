@@ -1,5 +1,5 @@
-//! The backend that an archive's webhooks and services name. It receives the backlog, the notification and the call that the release
-//! left open, and answers the check.
+//! The backend that an archive's webhooks and services name. It receives the backlog, the notification, the deletion and the call that
+//! the release left open, and answers the check.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -35,6 +35,10 @@ pub(super) struct Pending {
     is_rotating: bool,
     /// The next event of the notifying webhook, from format 5 on.
     notification: Option<Value>,
+    /// The event that reports a deleted room, from format 6 on.
+    deletion: Option<Value>,
+    #[serde(default)]
+    is_check_signed: bool,
 }
 
 /// The headers and the body of the first request to each path.
@@ -69,13 +73,17 @@ impl Backend {
     }
 
     pub(super) async fn check(&self, opened: &Opened) {
-        let Pending { webhook, backlog, call, is_rotating, notification, .. } = &self.pending;
+        let Pending { webhook, backlog, call, is_rotating, notification, deletion, is_check_signed, .. } =
+            &self.pending;
         let mut expected = json!({
             "/hook": { "body": { "data": { "room": "hooked", "items": backlog } } },
             "/bot": { "idempotency-key": call, "x-key": "not a secret", "body": { "question": "how much?" } },
         });
         if let Some(event) = notification {
             expected["/push"] = json!({ "body": event });
+        }
+        if let Some(event) = deletion {
+            expected["/deleted"] = json!({ "body": event });
         }
         let paths = expected.as_object().unwrap();
         let has_all = |requests: &Requests| paths.keys().all(|path| requests.contains_key(path));
@@ -86,6 +94,7 @@ impl Backend {
         opened.expect(&received, &expected);
         let signatures = received["/hook"]["webhook-signature"].as_str().unwrap().split(' ');
         assert_eq!(signatures.count(), if *is_rotating { 2 } else { 1 }, "{}", opened.name);
+        assert_eq!(received["/check"]["webhook-signature"].is_string(), *is_check_signed, "{}", opened.name);
 
         // Without `replace`, only the stored secret is accepted.
         let admin = opened.admin.clone().with("content-type", "application/json");

@@ -11,6 +11,7 @@ mod backend;
 mod bucket;
 mod chat;
 mod follow_ups;
+mod format_6;
 mod setup;
 
 use std::collections::BTreeMap;
@@ -38,7 +39,7 @@ const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
 /// The format of each release's cluster when today's code has opened it.
 const OPENED_FORMAT: u32 = 6;
-const RELEASES: usize = 5;
+const RELEASES: usize = 6;
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
 const TIMERS: [(&str, &str); 5] = [
@@ -75,6 +76,7 @@ struct Stored {
     #[serde(flatten)]
     chat: chat::Stored,
     backend: Option<backend::Pending>,
+    redaction: Option<format_6::Redaction>,
     #[serde(default)]
     follow_ups: Vec<follow_ups::FollowUp>,
     /// By room.
@@ -466,6 +468,7 @@ async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Op
     opened.check_reads().await;
     chat::check(&opened).await;
     follow_ups::check(&opened).await;
+    format_6::await_redaction(&opened).await;
     if let Some(backend) = &backend {
         backend.check(&opened).await;
     }

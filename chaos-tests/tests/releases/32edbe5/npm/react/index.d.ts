@@ -1,0 +1,22 @@
+export { RoomkeeperProvider, useClient } from "./provider.js";
+export type { RoomkeeperProviderProps } from "./provider.js";
+export { useConnection } from "./connection.js";
+export type { Connection } from "./connection.js";
+export { useFileSource } from "./file-source.js";
+export type { FileSource } from "./file-source.js";
+export { useFileUrl } from "./file-url.js";
+export type { FileUrl } from "./file-url.js";
+export { useGrantedRooms, useGrants } from "./grants.js";
+export type { GrantedRoomList, Grants } from "./grants.js";
+export { useMessages } from "./messages.js";
+export type { AppMessages, Messages, RoomActions } from "./messages.js";
+export { useEnter, usePresence, useSignals } from "./presence.js";
+export { useSearch } from "./search.js";
+export type { SearchResults, UseSearchOptions } from "./search.js";
+export { useSeen } from "./seen.js";
+export { useUnsent } from "./unsent.js";
+export type { Unsent } from "./unsent.js";
+export { useView } from "./view.js";
+export { useWindow } from "./window.js";
+export type { WindowMessages } from "./window.js";
+//# sourceMappingURL=index.d.ts.map
