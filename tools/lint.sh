@@ -63,11 +63,11 @@ if ((${#python[@]})); then
     check "Ruff (lint)" "$tools/ruff" check --quiet --no-cache "${ruff_check_flags[@]}" "${python[@]}"
     check "Ruff (format)" "$tools/ruff" format --quiet --no-cache "${ruff_format_flags[@]}" "${python[@]}"
 fi
-export MYPYPATH=clients/python/src
-check "mypy (clients/python)" "$tools/mypy" --strict --no-error-summary --cache-dir=target/mypy "$MYPYPATH" clients/python/tests/signatures.py
+export MYPYPATH=clients/python/src:tools
+check "mypy (clients/python)" "$tools/mypy" --strict --no-error-summary --cache-dir=target/mypy clients/python/src clients/python/tests/signatures.py
 for file in "${python[@]}"; do
     [[ $file == ./clients/python/* ]] && continue
-    [[ $file =~ /tests?/|/(test_[^/]*|[^/]*_test|conftest)\.py$ ]] && continue
+    [[ $file != */record-release/* && $file =~ /tests?/|/(test_[^/]*|[^/]*_test|conftest)\.py$ ]] && continue
     # One file at a time, as scripts in different folders may share a name. Errors in imported files are silent: those may be exempt.
     check "mypy ($file)" "$tools/mypy" --strict --follow-imports=silent --no-error-summary --cache-dir=target/mypy "$file"
 done

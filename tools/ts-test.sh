@@ -17,9 +17,10 @@ packages=(clients/typescript)
 if grep --quiet --invert-match -e ^clients/typescript/ -e ^clients/backend/ -e ^chaos-tests/model-tests/ <<<"$files" || [[ $files == *release* ]]; then
     packages+=(clients/react clients/ai)
 fi
-[[ $files != *examples/* && $files != *clients/ui/* ]] || packages+=(clients/ui)
+[[ $files != *examples/* && $files != *clients/ui/* && $files != *release* ]] || packages+=(clients/ui)
 [[ $files != *comparison/* ]] || packages+=(tools/comparison/users)
-[[ $files != *examples/* ]] || packages+=(clients/backend examples/chat-react examples/team-chat)
+[[ $files != *examples/* && $files != *release* ]] || packages+=(clients/backend)
+[[ $files != *examples/* ]] || packages+=(examples/chat-react examples/team-chat)
 
 mkdir -p target/npm
 # A package may contain the ones before it, so their sources count too.
