@@ -21,7 +21,7 @@ PYTHON := tools=$$(tools/python.sh) && $(WITH_SERVER) "$$tools/bin/python"
 # ONLY=failed repeats the phases that have not passed in the last run.
 PHASES := tools/phases.sh $(if $(filter failed,$(ONLY)),--only-failed)
 DATA ?= roomkeeper-dev
-DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
+DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps --restart-after 30s
 # Without a SEED, the long runs draw their own.
 SEED_IF_GIVEN := $(if $(SEED),--seed $(SEED))
 TEST_SEED_IF_GIVEN := $(if $(SEED),TEST_SEED=$(SEED))
