@@ -21,7 +21,7 @@ pub struct NodeConfig {
     pub advertise: Advertise,
     /// What this node fails together with (a rack, a room): copies of a shard are kept in different zones.
     pub zone: Option<String>,
-    /// Share of the load relative to other nodes, 0 to 100; 0: no shards.
+    /// Share of the load relative to other nodes, 0 to 100. With 0 it owns no shards, and keeps only the replicas that no other node can take.
     pub weight: u32,
     /// Shared by all nodes of the cluster, 32 bytes or more, and asked for on the peer port from nodes without a certificate. Without
     /// it and `encryption.nodes` the peer port must be on loopback.
@@ -123,6 +123,8 @@ pub struct Tuning {
     pub moves_max: usize,
     /// Minimum time between the starts of two moves.
     pub move_interval: Duration,
+    /// The zones in which owners should live. Empty: anywhere.
+    pub owner_zones: Vec<String>,
     /// A shard goes back to its preferred node when that node has been well for this long.
     pub restore_after: Duration,
     /// Minimum time between two shards that an owner gives back.
@@ -174,6 +176,7 @@ impl Default for Tuning {
             moves_per_node: 2,
             moves_max: 4,
             move_interval: Duration::from_millis(50),
+            owner_zones: Vec::new(),
             restore_after: Duration::from_secs(5),
             restore_interval: Duration::from_millis(500),
             queue_commands_max: 4_096,
@@ -327,6 +330,9 @@ impl Tuning {
     }
 
     fn validate(&self) -> Result<(), ConfigError> {
+        self.owner_zones
+            .iter()
+            .try_for_each(|zone| not_empty("a zone in placement.owner_zones", Some(zone)))?;
         timing("raft.meta_*", self.meta)?;
         timing("raft.shard_*", self.shard)?;
         let (ms, s) = (Duration::from_millis, Duration::from_secs);

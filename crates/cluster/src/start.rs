@@ -345,7 +345,7 @@ impl Shared {
         self.tasks.spawn_loop(offer_shards(leadership.clone()));
         self.tasks.spawn_loop(update_own_record(self.clone()));
         self.tasks.spawn_loop(reconcile_meta(leadership.clone()));
-        self.tasks.spawn_loop(place_shards(self.meta.clone()));
+        self.tasks.spawn_loop(place_shards(self.meta.clone(), tuning.clone()));
         self.tasks.spawn_loop(report_bootstraps(leadership.clone(), self.bootstraps.clone()));
         self.tasks.spawn_loop(report_recoveries(leadership.clone()));
         self.tasks.spawn_loop(drive_placement(leadership.clone(), tuning.clone()));
@@ -588,6 +588,9 @@ async fn update_own_record(shared: Arc<Shared>) {
             {
                 tracing::warn!(reason = why, peer = known.peer, "others still use the former peer address");
                 spec.peer.clone_from(&known.peer);
+            }
+            if shared.withholds_weight(&state) {
+                spec.weight = known.weight;
             }
             if spec != known {
                 let command = MetaCommand::UpdateNode { node, spec };

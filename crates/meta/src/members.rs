@@ -3,6 +3,7 @@
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::command::{MetaReply, Refusal};
+use crate::format::Format;
 use crate::state::{MetaState, NodeRecord, NodeState};
 
 impl MetaState {
@@ -62,6 +63,19 @@ impl MetaState {
         u32::try_from(held).unwrap_or(u32::MAX)
     }
 
+    /// The nodes besides this one that may take its replicas. Before format 7, meta's leader may be of a release that gives none
+    /// to a node of weight 0.
+    pub fn other_holders(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let counts_weight_zero = self.format() >= Format(7);
+        let may_hold = move |record: &NodeRecord| {
+            record.state == NodeState::Active && (record.spec.weight > 0 || counts_weight_zero)
+        };
+        self.nodes
+            .iter()
+            .filter(move |(other, record)| **other != node && may_hold(record))
+            .map(|(other, _)| *other)
+    }
+
     /// The node of a replica, of a shard or of meta.
     pub fn node_of(&self, replica: ReplicaId) -> Option<NodeId> {
         let of_meta = self.nodes.iter().find(|(_, record)| record.has_meta(replica)).map(|(node, _)| *node);
@@ -86,9 +100,7 @@ impl MetaState {
 
     /// How many nodes besides this one may hold shards.
     fn others(&self, node: NodeId) -> u32 {
-        let may_hold = |record: &NodeRecord| record.state == NodeState::Active && record.spec.weight > 0;
-        let others = self.nodes.iter().filter(|(other, record)| **other != node && may_hold(record));
-        u32::try_from(others.count()).unwrap_or(u32::MAX)
+        u32::try_from(self.other_holders(node).count()).unwrap_or(u32::MAX)
     }
 
     fn node(&mut self, node: NodeId) -> Result<&mut NodeRecord, Refusal> {

@@ -10,11 +10,14 @@ mod cost;
 mod loads;
 mod new_rooms;
 mod overrides;
+mod owners;
 mod report;
 mod silence;
 mod steps;
 mod survival;
 mod table;
+#[cfg(test)]
+mod testing;
 mod voters;
 #[cfg(test)]
 mod walk_test;
@@ -24,9 +27,10 @@ pub use busy::Bounds;
 pub use cost::Load;
 pub use loads::Loads;
 pub use new_rooms::{Candidate, choose};
+pub use owners::{OwnerRank, better_owners, owner_zones_warning};
 pub use report::{Clients, Disk, Report};
 pub use silence::Watch;
 pub use steps::{Step, Wanted, has_caught_up, next_step, wanted};
 pub use survival::survival;
-pub use table::{NewPlan, Silence, members, new_beginnings, next_plans};
+pub use table::{NewPlan, Silence, is_needed_without_weight, members, new_beginnings, next_plans};
 pub use voters::meta_members;

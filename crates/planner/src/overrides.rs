@@ -4,24 +4,30 @@
 //! changes that placement, [`carry_over`] applies the move to the new one.
 
 use roomkeeper_meta::{MetaState, Override};
+use roomkeeper_ring::Member;
 use roomkeeper_types::{NodeId, ShardId};
 
-/// The shard's override, unless one of the nodes between which it moved a replica is unusable. The ring must then start from the
-/// actual replicas.
-pub(crate) fn in_force(
-    state: &MetaState,
+/// The shard's override, unless one of the nodes between which it moved a replica is unusable, or the move would not be made
+/// today. The ring must then start from the actual replicas.
+pub(crate) fn in_force<'s>(
+    state: &'s MetaState,
     shard: ShardId,
-    is_usable: impl Fn(NodeId) -> bool,
-) -> Option<&Override> {
+    members: &[Member],
+    is_abandoned: impl Fn(NodeId) -> bool,
+) -> Option<&'s Override> {
     let stored = state.overrides.get(&shard)?;
     let actual = state.shard(shard)?.wanted_nodes();
-    let is_in_force = only_in(&actual, &stored.ring).chain(only_in(&stored.ring, &actual)).all(is_usable);
+    let member = |node: NodeId| members.iter().find(|member| member.node == node && !is_abandoned(node));
+    let is_in_force = only_in(&stored.ring, &actual).all(|node| member(node).is_some())
+        && only_in(&actual, &stored.ring).all(|node| member(node).is_some_and(|it| it.weight > 0))
+        && !is_barred_from_owning(members, actual[0]);
     is_in_force.then_some(stored)
 }
 
 /// The new nodes of a shard that is on `actual`, and that the ring now places on `next`, which must not be empty.
 pub(crate) fn carry_over(
     state: &MetaState,
+    members: &[Member],
     former: &Override,
     actual: &[NodeId],
     next: &[NodeId],
@@ -41,7 +47,11 @@ pub(crate) fn carry_over(
         let replacement = nodes.iter().position(|node| !actual.contains(node));
         nodes[..=owner.or(replacement).unwrap_or(0)].rotate_right(1);
     }
-    nodes
+    if is_barred_from_owning(members, nodes[0]) { next.to_vec() } else { nodes }
+}
+
+fn is_barred_from_owning(members: &[Member], node: NodeId) -> bool {
+    members.iter().any(|member| member.node == node && !member.may_own)
 }
 
 /// The most replicas on these nodes that one zone's failure would take. A node without a zone fails alone.

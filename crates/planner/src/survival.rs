@@ -91,7 +91,7 @@ impl<'s> Risks<'s> {
     /// The nodes that may be given replicas.
     fn holders(&self) -> Vec<NodeId> {
         let nodes = self.state.nodes.iter();
-        let holders = nodes.filter(|(_, record)| record.state == NodeState::Active && record.spec.weight > 0);
+        let holders = nodes.filter(|(_, record)| record.state == NodeState::Active);
         holders.map(|(node, _)| *node).collect()
     }
 

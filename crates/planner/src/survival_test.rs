@@ -3,69 +3,12 @@
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
-use roomkeeper_meta::testing::cluster_of;
-use roomkeeper_meta::{FORMAT, JoinNonce, MetaCommand, NodeSpec};
-use roomkeeper_types::ShardCount;
+use roomkeeper_meta::MetaCommand;
 
 use super::*;
-use crate::{Bounds, Silence, members, meta_members, next_plans};
-
-struct Cluster {
-    state: MetaState,
-    voters: Vec<Member>,
-}
+use crate::testing::Cluster;
 
 impl Cluster {
-    /// One node joins for each letter, which is its zone; `-` is none. The shards are placed on the first `initial` nodes.
-    fn grown(zones: &str, initial: usize, replicas: u32) -> Self {
-        let shards = ShardCount::new(8).unwrap();
-        let mut cluster = Self { state: cluster_of(1, shards), voters: Vec::new() };
-        let founded = cluster.state.founded.as_mut().unwrap();
-        founded.replicas = replicas;
-        founded.initial_nodes = initial as u32;
-        for (number, zone) in (1_u8..).zip(zones.chars()) {
-            let state = &mut cluster.state;
-            let zone = (zone != '-').then(|| zone.to_string());
-            let spec =
-                NodeSpec { zone, peer: format!("n{number}:1"), ..state.nodes[&NodeId(1)].spec.clone() };
-            state.apply(match number {
-                1 => MetaCommand::UpdateNode { node: NodeId(1), spec },
-                _ => MetaCommand::Join { nonce: JoinNonce([number; 16]), format: FORMAT, node: spec },
-            });
-            if state.wants_placement() {
-                let placed = roomkeeper_ring::place(&members(state, |_| false), shards, replicas as usize);
-                let table = placed.unwrap().shards.into_iter().map(|shard| shard.nodes).collect();
-                state.apply(MetaCommand::Place { table });
-                let replicas = state.shards.iter().map(|record| record.replicas[0].replica).collect();
-                state.apply(MetaCommand::Born { replicas });
-            }
-            cluster.settle();
-        }
-        cluster
-    }
-
-    fn settle(&mut self) {
-        self.voters = meta_members(&self.state, &self.voters, |_| true).voters;
-        assert_eq!(
-            meta_members(&self.state, &self.voters, |_| true).voters,
-            self.voters,
-            "votes keep moving"
-        );
-        for _ in 0..100 {
-            let plans = next_plans(&self.state, |_| Silence::None, Bounds { per_node: 8, all: 8 }).unwrap();
-            if plans.is_empty() {
-                return;
-            }
-            for plan in plans {
-                let shard = plan.shard;
-                self.state.apply(plan.into());
-                let version = self.state.shard(shard).unwrap().version;
-                self.state.apply(MetaCommand::Finish { shard, version });
-            }
-        }
-        panic!("replicas keep moving");
-    }
-
     fn survival(&self, silent: &[u32]) -> Option<Survival> {
         survival(&self.state, &self.voters, |node| !silent.contains(&node.0))
     }

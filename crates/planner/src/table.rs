@@ -1,11 +1,14 @@
 //! Which shard should be where, and which plans bring that about. Pure.
 
-use roomkeeper_meta::{MetaCommand, MetaState, NodeState, Override, PlanVersion, ShardRecord, voters};
+use roomkeeper_meta::{
+    MetaCommand, MetaState, NodeRecord, NodeState, Override, PlanVersion, ShardRecord, voters,
+};
 use roomkeeper_ring as ring;
 use roomkeeper_types::{NodeId, ShardId};
 
 use crate::busy::{Bounds, Busy};
 use crate::overrides;
+use crate::owners::OwnerRank;
 
 /// How a node's silence counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,21 +44,38 @@ impl From<NewPlan> for MetaCommand {
 }
 
 /// The nodes that may hold shards, as the ring sees them. Lost ones only while there are too few others: then they
-/// keep what they have, since a replica that may come back is better than none.
-pub fn members(state: &MetaState, is_silent: impl Fn(NodeId) -> bool) -> Vec<ring::Member> {
+/// keep what they have, since a replica that may come back is better than none. Owners need the best rank that an active node has.
+pub fn members(
+    state: &MetaState,
+    owner_zones: &[String],
+    is_silent: impl Fn(NodeId) -> bool,
+) -> Vec<ring::Member> {
     let replicas = state.founded.map_or(1, |founded| founded.replicas as usize);
-    let of_state = |wanted: NodeState| {
-        state.nodes.iter().filter(move |(_, record)| record.state == wanted && record.spec.weight > 0)
-    };
+    let of_state = |wanted: NodeState| state.nodes.iter().filter(move |(_, record)| record.state == wanted);
     let needed = of_state(NodeState::Active).count() < replicas;
     let lost = of_state(NodeState::Lost).filter(|_| needed);
-    let member = |(node, record): (&NodeId, &roomkeeper_meta::NodeRecord)| ring::Member {
+    let rank = |record: &NodeRecord| OwnerRank::of(&record.spec, owner_zones);
+    let best_rank = of_state(NodeState::Active).map(|(_, record)| rank(record)).min();
+    let member = |(node, record): (&NodeId, &NodeRecord)| ring::Member {
         node: *node,
         weight: record.spec.weight,
+        may_own: best_rank.is_none_or(|best| rank(record) <= best),
         zone: record.spec.zone.clone(),
         silent: record.state == NodeState::Lost || is_silent(*node),
     };
     of_state(NodeState::Active).chain(lost).map(member).collect()
+}
+
+/// Whether this node would have to keep replicas with the weight 0, because the nodes with a weight are too few or in too few zones.
+pub fn is_needed_without_weight(state: &MetaState, node: NodeId) -> bool {
+    let Some(founded) = state.founded else { return false };
+    let mut members = members(state, &[], |_| false);
+    members.retain(|member| member.node == node || (member.weight > 0 && !member.silent));
+    for member in members.iter_mut().filter(|member| member.node == node) {
+        member.weight = 0;
+    }
+    ring::place(&members, founded.shards, founded.replicas as usize)
+        .is_ok_and(|placement| placement.shards.iter().any(|shard| shard.nodes.contains(&node)))
 }
 
 /// Shards that were never served and whose voters are too few to begin, and where they are to begin instead. While
@@ -65,6 +85,7 @@ pub fn members(state: &MetaState, is_silent: impl Fn(NodeId) -> bool) -> Vec<rin
 /// No node may hold shards.
 pub fn new_beginnings(
     state: &MetaState,
+    owner_zones: &[String],
     silence: impl Fn(NodeId) -> Silence,
 ) -> Result<Vec<NewPlan>, ring::RingError> {
     let is_there = |node: NodeId| silence(node) != Silence::Long;
@@ -77,7 +98,7 @@ pub fn new_beginnings(
     let stuck: Vec<_> =
         state.shards().filter(|(_, record)| !record.bootstrapped && !may_begin(record)).collect();
     let Some(founded) = state.founded.filter(|_| !stuck.is_empty()) else { return Ok(Vec::new()) };
-    let mut active = members(state, |_| false);
+    let mut active = members(state, owner_zones, |_| false);
     active.retain(|member| !member.silent);
     let wanted = active.len().min(founded.replicas as usize);
     active.retain(|member| is_there(member.node));
@@ -98,17 +119,18 @@ pub fn new_beginnings(
 /// No node may hold shards.
 pub fn next_plans(
     state: &MetaState,
+    owner_zones: &[String],
     silence: impl Fn(NodeId) -> Silence,
     bounds: Bounds,
 ) -> Result<Vec<NewPlan>, ring::RingError> {
     let Some(founded) = state.founded else { return Ok(Vec::new()) };
-    let members = members(state, |node| silence(node) != Silence::None);
+    let members = members(state, owner_zones, |node| silence(node) != Silence::None);
     let may_hold = |node: NodeId| members.iter().any(|member| member.node == node);
     let is_abandoned = |record: &ShardRecord, node: NodeId| {
         is_arriving(record, node) && (!may_hold(node) || silence(node) == Silence::Long)
     };
     let override_of = |shard: ShardId, record: &ShardRecord| {
-        overrides::in_force(state, shard, |node| may_hold(node) && !is_abandoned(record, node))
+        overrides::in_force(state, shard, &members, |node| is_abandoned(record, node))
     };
     let counted = state.shards().map(|(shard, record)| {
         let mut nodes =
@@ -142,7 +164,7 @@ pub fn next_plans(
         }
         let former = override_of(shard, record);
         let nodes = match former {
-            Some(former) => overrides::carry_over(state, former, &target, &after.nodes),
+            Some(former) => overrides::carry_over(state, &members, former, &target, &after.nodes),
             None => after.nodes.clone(),
         };
         let is_settled = is_same(&target, &nodes) && former.is_none_or(|it| is_same(&it.ring, &after.nodes));

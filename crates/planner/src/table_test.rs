@@ -39,7 +39,7 @@ fn cluster(count: u32) -> MetaState {
     });
     (2..=count).for_each(|node| join(&mut state, node));
     let founded = state.founded.unwrap();
-    let placed = ring::place(&members(&state, |_| false), founded.shards, 3).unwrap();
+    let placed = ring::place(&members(&state, &[], |_| false), founded.shards, 3).unwrap();
     let table = placed.shards.into_iter().map(|shard| shard.nodes).collect();
     assert_eq!(state.apply(MetaCommand::Place { table }), MetaReply::Done);
     let replicas = state.shards.iter().map(|record| record.replicas[0].replica).collect();
@@ -48,8 +48,8 @@ fn cluster(count: u32) -> MetaState {
 }
 
 fn begin(state: &mut MetaState, silence: impl Fn(NodeId) -> Silence) -> Vec<ShardId> {
-    let mut plans = new_beginnings(state, &silence).unwrap();
-    plans.extend(next_plans(state, silence, FEW).unwrap());
+    let mut plans = new_beginnings(state, &[], &silence).unwrap();
+    plans.extend(next_plans(state, &[], silence, FEW).unwrap());
     for plan in &plans {
         assert_eq!(state.apply(plan.clone().into()), MetaReply::Done);
     }
@@ -89,7 +89,7 @@ fn preferred(state: &MetaState, node: u32) -> usize {
 #[test]
 fn cluster_at_rest_has_no_plans() {
     for count in [1, 2, 3, 5] {
-        assert_eq!(next_plans(&cluster(count), heard, FEW), Ok(vec![]), "{count} nodes");
+        assert_eq!(next_plans(&cluster(count), &[], heard, FEW), Ok(vec![]), "{count} nodes");
     }
 }
 

@@ -24,21 +24,21 @@ pub struct ShardReplicas {
     pub nodes: Vec<NodeId>,
 }
 
-/// Places `shards` shards with `replicas` copies each (one per member of weight above 0, if those are fewer).
+/// Places `shards` shards with `replicas` copies each (one per member, if those are fewer).
 /// The result depends on the members only, not on their order.
 ///
 /// A shard goes to the nodes that follow it on the ring, as far as these bounds allow:
 /// - **Owners**: no node is the preferred owner of more shards than its share rounded up. The share is
-///   shards × weight / all weights.
+///   shards × weight / all weights, among the members that may own.
 /// - **Zones**: no zone holds more than one copy of a shard, unless there are too few zones, or too few nodes in
 ///   the others; then no more than that makes necessary.
 /// - **Copies**: no node holds more copies than its share rounded up. The share is copies × weight / all
 ///   weights as far as weights can be followed: a node holds a shard once at most, however large its weight, and
-///   a zone with few nodes holds more than their weights say. Should an owner ever be in the way of a copy that
+///   a zone with few nodes holds more than their weights say. So does a node that must own more. Should an owner ever be in the way of a copy that
 ///   zones leave one place for, that place gets one too many; random placements have not shown it once.
 ///
 /// # Errors
-/// The members make no sense, or there are none of weight above 0.
+/// The members make no sense, or there are none.
 pub fn place(members: &[Member], shards: ShardCount, replicas: usize) -> Result<Placement, RingError> {
     let members = check(members, replicas)?;
     let mut plan = Plan::new(&members, shards, replicas.min(members.len()));
@@ -53,7 +53,7 @@ pub fn place(members: &[Member], shards: ShardCount, replicas: usize) -> Result<
     Ok(plan.placement(&members, shards))
 }
 
-/// The members that get shards, sorted by node.
+/// The members, sorted by node.
 pub(crate) fn check(members: &[Member], replicas: usize) -> Result<Vec<&Member>, RingError> {
     if replicas == 0 {
         return Err(RingError::NoReplicas);
@@ -66,7 +66,6 @@ pub(crate) fn check(members: &[Member], replicas: usize) -> Result<Vec<&Member>,
     if let Some(pair) = sorted.windows(2).find(|pair| pair[0].node == pair[1].node) {
         return Err(RingError::DuplicateNode(pair[0].node));
     }
-    sorted.retain(|member| member.weight > 0);
     if sorted.is_empty() { Err(RingError::NoMembers) } else { Ok(sorted) }
 }
 
@@ -80,6 +79,8 @@ pub(crate) struct Plan {
     pub(crate) zone_max: usize,
     /// Whether each member may get copies that it has not.
     pub(crate) open: Vec<bool>,
+    /// Whether each member may own shards.
+    pub(crate) may_own: Vec<bool>,
     /// How many more shards each member may own; below 0: it owns more than its share.
     pub(crate) ownable: Vec<i64>,
     /// How many more copies each member may hold; below 0: it holds more than its share.
@@ -94,17 +95,28 @@ impl Plan {
         let zone_max = zone_max(&zones, replicas);
         let weights: Vec<u64> = members.iter().map(|member| u64::from(member.weight)).collect();
         let shards = u64::from(shards.get());
-        let (has, member_max) = (vec![0; members.len()], vec![shards; members.len()]);
-        let owners = Bounds { has: &has, member_max: &member_max, zones: &zones, zone_max: shards };
-        let copies =
-            Bounds { has: &has, member_max: &member_max, zones: &zones, zone_max: shards * zone_max as u64 };
+        let may_own = may_own(members);
+        let none = vec![0; members.len()];
+        let owned_max: Vec<u64> = may_own.iter().map(|may_own| if *may_own { shards } else { 0 }).collect();
+        let owners =
+            Bounds { has: &none, member_min: &none, member_max: &owned_max, zones: &zones, zone_max: shards };
+        let owned = deal(&weights, shards, &owners);
+        let held_max = vec![shards; members.len()];
+        let copies = Bounds {
+            member_min: &owned,
+            member_max: &held_max,
+            zone_max: shards * zone_max as u64,
+            ..owners
+        };
+        let held = deal(&weights, shards * replicas as u64, &copies);
         let whole = |dealt: Vec<u64>| dealt.into_iter().map(|seats| seats as i64).collect();
         Self {
             replicas,
             zone_max,
             open: vec![true; members.len()],
-            ownable: whole(deal(&weights, shards, &owners)),
-            holdable: whole(deal(&weights, shards * replicas as u64, &copies)),
+            may_own,
+            ownable: whole(owned),
+            holdable: whole(held),
             held: vec![Vec::with_capacity(replicas); shards as usize],
             zones,
         }
@@ -144,12 +156,21 @@ impl Plan {
         self.holdable[member] -= 1;
     }
 
-    /// Whether the shard may have a copy at `member`, once its copy at `without` is gone.
+    /// Whether the shard may have a copy at `member`, once its copy at `without` is gone. Its last possible owner gives way only to another.
     pub(crate) fn fits(&self, shard: usize, member: usize, without: Option<usize>) -> bool {
         let mut others = self.held[shard].iter().filter(|&&held| Some(held) != without);
         let in_zone = others.clone().filter(|&&held| self.zones[held] == self.zones[member]).count();
-        self.open[member] && in_zone < self.zone_max && others.all(|&held| held != member)
+        let loses_owner = !self.may_own[member]
+            && without.is_some_and(|gone| self.may_own[gone])
+            && !others.clone().any(|&held| self.may_own[held]);
+        self.open[member] && in_zone < self.zone_max && !loses_owner && others.all(|&held| held != member)
     }
+}
+
+/// Whether each member may own shards. At least one may.
+pub(crate) fn may_own(members: &[&Member]) -> Vec<bool> {
+    let has_owners = members.iter().any(|member| member.may_own);
+    members.iter().map(|member| member.may_own || !has_owners).collect()
 }
 
 /// Each member's zone as an index: that of the first member of the same zone.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use roomkeeper_types::{NodeId, ShardCount};
 
-use crate::place::{Plan, check, zone_max, zones};
+use crate::place::{Plan, check, may_own, zone_max, zones};
 use crate::quota::{Bounds, deal};
 use crate::walk::Ring;
 use crate::{Member, Placement, RingError};
@@ -18,7 +18,7 @@ use crate::{Member, Placement, RingError};
 /// asked for.
 ///
 /// # Errors
-/// The members make no sense, or there are none of weight above 0.
+/// The members make no sense, or there are none.
 pub fn rebalance(
     current: &Placement,
     members: &[Member],
@@ -31,6 +31,7 @@ pub fn rebalance(
     let ring = Ring::new(&members);
     for shard in shards.iter() {
         let index = shard.0 as usize;
+        plan.put_possible_owner_first(index, ring.walk(shard));
         plan.drop_surplus(index);
         plan.choose_copies(index, ring.walk(shard));
         plan.fill_anyhow(index);
@@ -38,9 +39,12 @@ pub fn rebalance(
     for member in 0..members.len() {
         while plan.holdable[member] < 0 && plan.relieve(member) {}
     }
-    let is_member = |node: &NodeId| members.iter().any(|member| member.node == *node);
+    let may_own = |node: &NodeId| {
+        members.binary_search_by_key(node, |member| member.node).is_ok_and(|member| plan.may_own[member])
+    };
     let (owned, orphaned): (Vec<usize>, Vec<usize>) = (0..plan.held.len()).partition(|&shard| {
-        current.shards.get(shard).and_then(|shard| shard.nodes.first()).is_some_and(is_member)
+        current.shards.get(shard).and_then(|shard| shard.nodes.first()).is_some_and(may_own)
+            && plan.may_own[plan.held[shard][0]]
     });
     plan.spare_copies(&had, &owned);
     for shard in owned {
@@ -74,20 +78,60 @@ impl Plan {
         };
         let copies = count(&mut held.iter().flatten().copied());
         let owned = count(&mut held.iter().filter_map(|held| held.first().copied()));
-        let seats = (shards * replicas as u64, shards * zone_max as u64);
-        let mut holdable = share(members, &zones, shards, seats, &copies);
+        let may_own = may_own(members);
+        let weights: Vec<u64> = members.iter().map(|member| u64::from(member.weight)).collect();
+        // A silent member gets no more seats than it has.
+        let most = |member: usize, has: &[u64]| if members[member].silent { has[member] } else { shards };
+        let owned_max: Vec<u64> =
+            (0..members.len()).map(|member| if may_own[member] { most(member, &owned) } else { 0 }).collect();
+        let none = vec![0; members.len()];
+        let bounds = Bounds {
+            has: &owned,
+            member_min: &none,
+            member_max: &owned_max,
+            zones: &zones,
+            zone_max: shards,
+        };
+        let owner_shares = deal(&weights, shards, &bounds);
+        let held_max: Vec<u64> = (0..members.len()).map(|member| most(member, &copies)).collect();
+        let bounds = Bounds {
+            has: &copies,
+            member_min: &owner_shares,
+            member_max: &held_max,
+            zones: &zones,
+            zone_max: shards * zone_max as u64,
+        };
+        let whole = |dealt: Vec<u64>| -> Vec<i64> { dealt.into_iter().map(|seats| seats as i64).collect() };
+        let mut holdable = whole(deal(&weights, shards * replicas as u64, &bounds));
         for member in held.iter().flatten() {
             holdable[*member] -= 1;
         }
-        let ownable = share(members, &zones, shards, (shards, shards), &owned);
         Self {
             replicas,
             zone_max,
             open: members.iter().map(|member| !member.silent).collect(),
-            ownable,
+            may_own,
+            ownable: whole(owner_shares),
             holdable,
             held,
             zones,
+        }
+    }
+
+    /// Begins the shard's members with one that may own it. If no holder may, the first member of its walk with room gets a copy.
+    fn put_possible_owner_first(&mut self, shard: usize, walk: impl Iterator<Item = usize>) {
+        let may_take = |member: &usize| self.may_own[*member] && self.open[*member];
+        let held = &self.held[shard];
+        if held.first().is_some_and(|first| self.may_own[*first]) {
+            return;
+        }
+        if let Some(place) = held.iter().position(may_take) {
+            self.held[shard][..=place].rotate_right(1);
+        } else if !held.iter().any(|member| self.may_own[*member])
+            && let Some(member) = walk.filter(may_take).min_by_key(|member| self.holdable[*member] <= 0)
+        {
+            self.hold(shard, member);
+            self.held[shard].rotate_right(1);
         }
     }
 
@@ -119,11 +163,12 @@ impl Plan {
         }
     }
 
-    /// A shard whose owner is gone goes to the holder that is the furthest below its share.
+    /// A shard whose owner is gone, or may not own, goes to the possible owner that is the furthest below its share.
     fn adopt(&mut self, shard: usize) {
         let held = &self.held[shard];
         let places = (0..held.len()).rev();
-        let best = places.max_by_key(|&place| (self.open[held[place]], self.ownable[held[place]]));
+        let claim = |member: usize| (self.open[member], self.may_own[member].then_some(self.ownable[member]));
+        let best = places.max_by_key(|&place| claim(held[place]));
         if let Some(place) = best {
             self.ownable[held[place]] -= 1;
             self.held[shard][..=place].rotate_right(1);
@@ -153,7 +198,7 @@ impl Plan {
             }
             for (shard, held) in self.held.iter().enumerate().filter(|(_, held)| held.first() == Some(&from))
             {
-                for &to in held.iter().skip(1).filter(|&&to| self.open[to]) {
+                for &to in held.iter().skip(1).filter(|&&to| self.open[to] && self.may_own[to]) {
                     if to != member && got[to].is_none() {
                         got[to] = Some((shard, from));
                         queue.push_back(to);
@@ -163,19 +208,4 @@ impl Plan {
         }
         false
     }
-}
-
-/// Each member's share of the seats, at most one for each shard; a silent member gets no more than it has.
-fn share(
-    members: &[&Member],
-    zones: &[usize],
-    shards: u64,
-    (seats, zone_max): (u64, u64),
-    has: &[u64],
-) -> Vec<i64> {
-    let weights: Vec<u64> = members.iter().map(|member| u64::from(member.weight)).collect();
-    let most = |(member, has): (&&Member, &u64)| if member.silent { shards.min(*has) } else { shards };
-    let member_max: Vec<u64> = members.iter().zip(has).map(most).collect();
-    let bounds = Bounds { has, member_max: &member_max, zones, zone_max };
-    deal(&weights, seats, &bounds).into_iter().map(|seats| seats as i64).collect()
 }

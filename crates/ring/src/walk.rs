@@ -11,6 +11,10 @@ use crate::Member;
 /// to send more of them elsewhere; more cost time and hardly help.
 const POINTS_PER_WEIGHT: u32 = 128;
 
+fn points_of(member: &Member) -> u32 {
+    member.weight.max(1) * POINTS_PER_WEIGHT
+}
+
 /// One of a node's points on the ring.
 #[derive(Debug, Clone, Copy)]
 struct Point {
@@ -59,7 +63,7 @@ impl Ring {
     pub(crate) fn new(members: &[&Member]) -> Self {
         let mut points = Vec::new();
         for (index, member) in members.iter().enumerate() {
-            let numbers = 0..member.weight * POINTS_PER_WEIGHT;
+            let numbers = 0..points_of(member);
             points.extend(numbers.map(|number| Point { member: index, node: member.node, number }));
         }
         let mut ring = HashRing::new();
@@ -67,7 +71,7 @@ impl Ring {
         ring.batch_add(points);
         let mut around = Vec::with_capacity(ring.len());
         let mut places: Vec<Vec<usize>> =
-            members.iter().map(|member| vec![0; (member.weight * POINTS_PER_WEIGHT) as usize]).collect();
+            members.iter().map(|member| vec![0; points_of(member) as usize]).collect();
         for (place, point) in ring.clone().into_iter().enumerate() {
             around.push(point.member);
             places[point.member][point.number as usize] = place;

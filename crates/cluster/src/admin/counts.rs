@@ -86,10 +86,12 @@ impl Node {
         self.shared.stage_times()
     }
 
-    /// Trouble with the node's disk space or certificates, in words.
+    /// Trouble with the node's disk space, certificates or settings for placement, in words.
     #[must_use]
     pub fn resource_warnings(&self) -> Vec<String> {
-        self.shared.space.warning().into_iter().chain(self.connections().encryption().warnings()).collect()
+        let warnings =
+            self.shared.space.warning().into_iter().chain(self.connections().encryption().warnings());
+        warnings.chain(self.shared.placement_warnings()).collect()
     }
 
     /// A folder on the data directory's disk for temporary files.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_consensus::{Role, Status};
+use roomkeeper_planner::OwnerRank;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -31,19 +32,19 @@ impl Node {
     /// called before [`Node::shutdown`]; clients are still served, and told where to go. A shard that no other
     /// replica can take stays until the deadline, or less long if no other node is there.
     pub async fn drain(&self, deadline: Instant) -> Drained {
-        self.shared.leadership.drain(deadline).await
+        self.shared.leadership.drain(&self.shared.tuning.owner_zones, deadline).await
     }
 }
 
 impl Leadership {
-    async fn drain(&self, deadline: Instant) -> Drained {
+    async fn drain(&self, owner_zones: &[String], deadline: Instant) -> Drained {
         let heard = self.pings.set_leaving();
         let mut handed_over = BTreeSet::new();
         loop {
             let owned: Vec<ShardId> = self.table.held().iter().map(|held| held.shard()).collect();
             let mut owners = self.owned_by_others();
             let plan: Vec<(ShardId, Option<NodeId>)> =
-                owned.iter().map(|shard| (*shard, self.heir(*shard, &mut owners))).collect();
+                owned.iter().map(|shard| (*shard, self.heir(*shard, owner_zones, &mut owners))).collect();
             let moves = plan.into_iter().map(|(shard, heir)| async move {
                 match heir {
                     Some(to) => (shard, self.hand_over(shard, to, "this node stops").await),
@@ -89,15 +90,25 @@ impl Leadership {
         owners
     }
 
-    /// The node that should own the shard instead: the ring's choice, else the one that owns the fewest. Throttled
-    /// nodes come last.
-    fn heir(&self, shard: ShardId, owners: &mut BTreeMap<NodeId, usize>) -> Option<NodeId> {
+    /// The node that should own the shard instead: the ring's choice, else the one of the best rank that owns the
+    /// fewest. Throttled nodes come last.
+    fn heir(
+        &self,
+        shard: ShardId,
+        owner_zones: &[String],
+        owners: &mut BTreeMap<NodeId, usize>,
+    ) -> Option<NodeId> {
         let status = self.shards.get(shard)?.group.status();
         let fit = self.fit_voters(&status);
-        let preferred = self.meta.state().shard(shard).map(|record| record.preferred);
+        let state = self.meta.state();
+        let preferred = state.shard(shard).map(|record| record.preferred);
         let rank = |node: &NodeId| {
             let owned = owners.get(node).copied().unwrap_or_default();
-            (self.pings.is_throttled(*node), preferred != Some(*node), owned, *node)
+            let owner_rank = state
+                .nodes
+                .get(node)
+                .map_or(OwnerRank::Weightless, |it| OwnerRank::of(&it.spec, owner_zones));
+            (self.pings.is_throttled(*node), preferred != Some(*node), owner_rank, owned, *node)
         };
         let heir = fit.into_iter().min_by_key(rank)?;
         *owners.entry(heir).or_default() += 1;

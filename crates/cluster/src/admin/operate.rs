@@ -5,9 +5,7 @@
 use std::time::Duration;
 
 use roomkeeper_consensus::Member;
-use roomkeeper_meta::{
-    Format, MetaCommand, MetaReply, MetaState, NodeRecord, NodeState, RevocationOrder, ShardRecord,
-};
+use roomkeeper_meta::{Format, MetaCommand, MetaReply, MetaState, RevocationOrder, ShardRecord};
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
@@ -160,10 +158,7 @@ fn check_removal(
 /// Refuses to give up the copies on a node while there are too few others to hold as many.
 fn check_copies(state: &MetaState, node: NodeId, is_there: impl Fn(NodeId) -> bool) -> Result<(), String> {
     let copies = state.founded.map_or(0, |founded| founded.replicas as usize);
-    let may_hold = |(other, record): &(&NodeId, &NodeRecord)| {
-        **other != node && record.state == NodeState::Active && record.spec.weight > 0 && is_there(**other)
-    };
-    let left = state.nodes.iter().filter(may_hold).count();
+    let left = state.other_holders(node).filter(|other| is_there(*other)).count();
     let holds = |record: &ShardRecord| record.bootstrapped && record.on(node).is_some();
     if left >= copies || !state.shards().any(|(_, record)| holds(record)) {
         return Ok(());

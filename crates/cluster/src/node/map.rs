@@ -81,6 +81,7 @@ impl Shared {
                 .chain(self.pings.clock().warning())
                 .chain(self.pings.warning())
                 .chain(self.connections.encryption().warnings())
+                .chain(self.placement_warnings())
                 .collect(),
             shards: state.shards().map(|(shard, record)| self.shard_entry(&state, shard, record)).collect(),
             nodes: state.nodes.iter().map(|(node, record)| self.node_entry(*node, record)).collect(),

@@ -23,6 +23,7 @@ pub(crate) mod streams;
 mod survival;
 mod upload_space;
 mod usage;
+mod weight;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;

@@ -38,8 +38,10 @@ async fn run_round(
     let mut reports = loads.recent(tuning.load_age_max);
     reports.retain(|node, _| pings.is_well(*node));
     let is_full = |node| if node == leadership.me { leadership.space.is_full() } else { pings.is_full(node) };
-    let may_own = |node| !pings.is_throttled(node) && !is_full(node);
-    let plans = balancer.next_moves(&leadership.meta.state(), &reports, may_own, policy, pings.clock().now());
+    let is_fit = |node| !pings.is_throttled(node) && !is_full(node);
+    let state = leadership.meta.state();
+    let plans =
+        balancer.next_moves(&state, &tuning.owner_zones, &reports, is_fit, policy, pings.clock().now());
     for plan in plans {
         let event = plan.with.as_ref().map(|with| Event {
             shard: Some(plan.shard),

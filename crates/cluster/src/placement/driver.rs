@@ -67,13 +67,16 @@ async fn drive(
             _ => {}
         }
     }
-    let anew = new_beginnings(state, |node| watch.of(node)).map_err(|error| error.to_string())?;
+    let owner_zones = &tuning.owner_zones;
+    let anew =
+        new_beginnings(state, owner_zones, |node| watch.of(node)).map_err(|error| error.to_string())?;
     for plan in anew {
         tracing::warn!(shard = %plan.shard, nodes = ?plan.nodes, "too few nodes of a new shard are available: bootstrapping it on other nodes");
         propose(leadership, plan.into()).await?;
     }
     let bounds = tuning.move_bounds();
-    let plans = next_plans(state, |node| watch.of(node), bounds).map_err(|error| error.to_string())?;
+    let plans =
+        next_plans(state, owner_zones, |node| watch.of(node), bounds).map_err(|error| error.to_string())?;
     for plan in plans {
         tracing::info!(shard = %plan.shard, version = %plan.version, nodes = ?plan.nodes, "planned a move of the shard");
         propose(leadership, plan.into()).await?;

@@ -8,10 +8,11 @@ use roomkeeper_ring as ring;
 use roomkeeper_types::NodeId;
 
 use crate::backoff::QUICK_BACKOFF;
+use crate::config::Tuning;
 use crate::meta::Meta;
 
 /// Places the shards when enough nodes have joined, if this node leads meta then.
-pub(crate) async fn place_shards(meta: Arc<Meta>) {
+pub(crate) async fn place_shards(meta: Arc<Meta>, tuning: Arc<Tuning>) {
     let Some(mut leadership) = meta.group().map(|group| group.watch()) else { return };
     let mut states = meta.states();
     let mut backoff = QUICK_BACKOFF;
@@ -20,7 +21,7 @@ pub(crate) async fn place_shards(meta: Arc<Meta>) {
         let state = states.borrow_and_update().clone();
         let mut pause = None;
         if meta.leads() && state.wants_placement() {
-            match place(&meta, &state).await {
+            match place(&meta, &state, &tuning.owner_zones).await {
                 Ok(()) => tracing::info!(nodes = state.nodes.len(), "shards are placed"),
                 Err(error) => {
                     tracing::warn!(error, "shards are not placed yet");
@@ -36,8 +37,8 @@ pub(crate) async fn place_shards(meta: Arc<Meta>) {
     }
 }
 
-async fn place(meta: &Meta, state: &MetaState) -> Result<(), String> {
-    let table = first_table(state).map_err(|error| error.to_string())?;
+async fn place(meta: &Meta, state: &MetaState, owner_zones: &[String]) -> Result<(), String> {
+    let table = first_table(state, owner_zones).map_err(|error| error.to_string())?;
     match meta.propose_here(MetaCommand::Place { table }.encode()).await {
         // Another proposal came first.
         Ok(MetaReply::Done | MetaReply::Refused(Refusal::AlreadyPlaced)) => Ok(()),
@@ -50,9 +51,9 @@ async fn place(meta: &Meta, state: &MetaState) -> Result<(), String> {
 }
 
 /// The ring's choice for all shards: nodes in order of preference. Nodes that drain have no part in it.
-fn first_table(state: &MetaState) -> Result<Vec<Vec<NodeId>>, ring::RingError> {
+fn first_table(state: &MetaState, owner_zones: &[String]) -> Result<Vec<Vec<NodeId>>, ring::RingError> {
     let Some(founded) = state.founded else { return Ok(Vec::new()) };
-    let members = members(state, |_| false);
+    let members = members(state, owner_zones, |_| false);
     let placement = ring::place(&members, founded.shards, founded.replicas as usize)?;
     Ok(placement.shards.into_iter().map(|shard| shard.nodes).collect())
 }

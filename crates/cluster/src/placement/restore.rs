@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_meta::{MetaState, NodeState, Override, ShardRecord};
-use roomkeeper_planner::has_caught_up;
+use roomkeeper_meta::{MetaState, Override};
+use roomkeeper_planner::{OwnerRank, better_owners, has_caught_up};
 use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
@@ -33,10 +33,9 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
             trust.observe(*node, is_well, now);
         }
         let mut pause = until_shared_tick(TICK);
-        if let Some((shard, to)) = next(&leadership, &state, |shard, node| trust.gives(shard, node, now)) {
-            let last_move = state.overrides.get(&shard).filter(|it| it.from == leadership.me && it.to == to);
-            let reason =
-                last_move.map_or_else(|| "the preferred owner is healthy again".to_owned(), Override::reason);
+        let may = |shard, node| trust.gives(shard, node, now);
+        if let Some((shard, to)) = next(&leadership, &state, &tuning.owner_zones, may) {
+            let reason = reason(&state, &tuning.owner_zones, shard, leadership.me, to);
             // Its event tells how it went.
             let done = leadership.hand_over(shard, to, &reason).await;
             tracing::debug!(%shard, %to, ?done, "given back");
@@ -50,22 +49,28 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
 fn next(
     leadership: &Leadership,
     state: &MetaState,
+    owner_zones: &[String],
     mut may: impl FnMut(ShardId, NodeId) -> bool,
 ) -> Option<(ShardId, NodeId)> {
-    let me = leadership.me;
     leadership.table.held().into_iter().map(|held| held.shard()).find_map(|shard| {
-        let record = state.shard(shard).filter(|record| is_restorable(state, record, me))?;
-        let to = record.preferred;
-        let status = leadership.shards.get(shard)?.group.status();
-        let heir = status.voters.iter().find(|voter| voter.node == to)?;
-        (has_caught_up(heir, &status) && may(shard, to)).then_some((shard, to))
+        let better = better_owners(state, owner_zones, state.shard(shard)?, leadership.me);
+        better.into_iter().find_map(|to| {
+            let status = leadership.shards.get(shard)?.group.status();
+            let heir = status.voters.iter().find(|voter| voter.node == to)?;
+            (has_caught_up(heir, &status) && may(shard, to)).then_some((shard, to))
+        })
     })
 }
 
-/// Whether another node should own the shard, and it is not on its way anyway.
-fn is_restorable(state: &MetaState, record: &ShardRecord, me: NodeId) -> bool {
-    let active = state.nodes.get(&record.preferred).is_some_and(|node| node.state == NodeState::Active);
-    record.preferred != me && record.plan.is_none() && active
+/// Why the shard changes its owner, for the event.
+fn reason(state: &MetaState, owner_zones: &[String], shard: ShardId, from: NodeId, to: NodeId) -> String {
+    let last_move = state.overrides.get(&shard).filter(|it| it.from == from && it.to == to);
+    let cause = match state.nodes.get(&from).map(|record| OwnerRank::of(&record.spec, owner_zones)) {
+        Some(OwnerRank::Weightless) => "this node has the weight 0",
+        Some(OwnerRank::OtherZone) => "this node is outside placement.owner_zones",
+        Some(OwnerRank::Wanted) | None => "the preferred owner is healthy again",
+    };
+    last_move.map_or_else(|| cause.to_owned(), Override::reason)
 }
 
 /// Which nodes may be given shards. A node is on trial until it has been well for some time without a break. If it fails

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roomkeeper_cluster::{Node, SubmitError};
+use roomkeeper_cluster::{Node, ShardEntry, Start, SubmitError};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::{NodeId, Offset, RoomName};
 
@@ -73,5 +73,33 @@ async fn overloaded_node_hands_over_shards_and_the_moves_survive_it() {
     let map = nodes[2].map();
     assert!(map.moves.len() >= 2, "{:?}", map.moves);
     assert!(map.moves.iter().all(|it| map.shards[it.shard.0 as usize].preferred == Some(it.to)), "{map:?}");
+    stop_all(sites).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_of_weight_zero_votes_and_owns_only_while_no_other_voter_can() {
+    let mut sites = three_tuned(6, |tuning| tuning.restore_after = Duration::ZERO).await;
+    let witness = sites[2].node().identity().node;
+    sites[2].stop().await;
+    sites[2].weight = 0;
+    sites[2].start(Start::Existing).await;
+    let observer = sites[2].node().clone();
+    let until_owned_by_others = || {
+        until(|| {
+            let is_settled = |entry: &&ShardEntry| {
+                entry.preferred != Some(witness) && entry.owner.is_some_and(|owner| owner != witness)
+            };
+            let shards = observer.map().shards;
+            shards.iter().find(|entry| !is_settled(entry)).map_or(Ok(()), |entry| Err(format!("{entry:?}")))
+        })
+    };
+    until_owned_by_others().await;
+    assert!(observer.map().shards.iter().all(|entry| entry.replicas.len() == 3 && entry.missing_voters == 0));
+
+    sites[0].stop().await;
+    for room in rooms(12) {
+        publish_for_sure(&[sites[1].node(), &observer], &room, "served").await;
+    }
+    until_owned_by_others().await;
     stop_all(sites).await;
 }

@@ -72,6 +72,7 @@ pub(crate) struct Site {
     pub(crate) certificate: Option<NodeCertificate>,
     /// Whether it also has the secret then.
     pub(crate) has_both: bool,
+    pub(crate) weight: u32,
     node: Option<Node>,
     /// Reserves the port of `address` and all former ones, so that they refuse connections while the node is not there.
     ports: Vec<UdpSocket>,
@@ -91,6 +92,7 @@ impl Site {
             advertised: None,
             certificate: None,
             has_both: false,
+            weight: 1,
             node: None,
             ports: vec![port],
         }
@@ -122,7 +124,7 @@ impl Site {
                 admin: None,
             },
             zone: None,
-            weight: 1,
+            weight: self.weight,
             secret: (self.certificate.is_none() || self.has_both)
                 .then(|| "what the nodes of these tests share".to_owned()),
             encryption: Encryption { nodes: self.certificate.clone(), ..Encryption::default() },

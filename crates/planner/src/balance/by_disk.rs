@@ -38,7 +38,7 @@ impl Round<'_> {
             let may_take = |to: &NodeId| {
                 self.fits(shard, record, from, *to) && self.busy.allows(record, &exchanged(record, from, *to))
             };
-            let nodes = self.nodes.keys().copied().filter(may_take);
+            let nodes = self.takers(record, from).filter(may_take);
             Some((shard, record, nodes.min_by(|one, other| usage(one).total_cmp(&usage(other)))?))
         });
         let Some((shard, record, to)) = found else { return false };

@@ -51,7 +51,7 @@ impl<'a> Round<'a> {
         overloaded
     }
 
-    /// The level of a node that may get shards.
+    /// The level of a node that may become an owner.
     pub(super) fn level(&self, node: NodeId) -> f64 {
         self.level_with(node, 0.0)
     }

@@ -74,19 +74,20 @@ impl Overload {
 
 impl Balancer {
     /// Runs one round, and returns the plans to store. `reports` holds the recent reports of healthy nodes: other nodes neither
-    /// give nor get shards. `may_own` is false for a node that should get none in spite of its report.
+    /// give nor get shards. `is_fit` is false for a node that should get none in spite of its report.
     pub fn next_moves(
         &mut self,
         state: &MetaState,
+        owner_zones: &[String],
         reports: &BTreeMap<NodeId, Report>,
-        may_own: impl Fn(NodeId) -> bool,
+        is_fit: impl Fn(NodeId) -> bool,
         policy: Policy,
         now: Timestamp,
     ) -> Vec<NewPlan> {
         if state.format() < Override::SINCE {
             return Vec::new();
         }
-        let mut round = Round::new(state, reports, may_own, policy, now);
+        let mut round = Round::new(state, owner_zones, reports, is_fit, policy, now);
         self.costs = round.add_shards(&self.costs);
         self.relieve_disks(&mut round);
         self.relieve_loads(&mut round);

@@ -1,8 +1,9 @@
 //! The cluster in one round, as it will be once all planned moves are done.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use roomkeeper_meta::{MetaState, MoveCause, Override, ShardRecord};
+use roomkeeper_ring::Member;
 use roomkeeper_types::{NodeId, ShardId, Timestamp};
 
 use super::Policy;
@@ -21,11 +22,11 @@ pub(super) struct Round<'a> {
     pub(super) state: &'a MetaState,
     pub(super) reports: &'a BTreeMap<NodeId, Report>,
     pub(super) policy: Policy,
-    /// The nodes that may get shards.
+    /// The nodes that may become owners.
     pub(super) nodes: BTreeMap<NodeId, Share>,
     pub(super) busy: Busy,
     /// The nodes of the ring.
-    members: BTreeSet<NodeId>,
+    members: Vec<Member>,
     /// The cost of each shard that has any.
     costs: BTreeMap<ShardId, f64>,
     pub(super) moves: Vec<NewPlan>,
@@ -49,17 +50,18 @@ impl<'a> Round<'a> {
     /// A round in which nodes have only the load that belongs to none of their shards: deliveries that they relay.
     pub(super) fn new(
         state: &'a MetaState,
+        owner_zones: &[String],
         reports: &'a BTreeMap<NodeId, Report>,
-        may_own: impl Fn(NodeId) -> bool,
+        is_fit: impl Fn(NodeId) -> bool,
         policy: Policy,
         now: Timestamp,
     ) -> Self {
-        let members = members(state, |node| !may_own(node));
-        let nodes = members.iter().filter(|member| !member.silent).filter_map(|member| {
+        let members = members(state, owner_zones, |node| !is_fit(node));
+        let nodes = members.iter().filter(|member| member.may_own && !member.silent).filter_map(|member| {
             let report = reports.get(&member.node)?;
             let owned: f64 = report.shards.values().map(|load| load.traffic_cost() as f64).sum();
             let cost = (report.total.traffic_cost() as f64 - owned).max(0.0);
-            Some((member.node, Share { cost, weight: member.weight.into() }))
+            Some((member.node, Share { cost, weight: member.weight.max(1).into() }))
         });
         let bounds = Bounds { per_node: 1, all: policy.bounds.all.div_ceil(2) };
         Self {
@@ -68,7 +70,7 @@ impl<'a> Round<'a> {
             policy,
             nodes: nodes.collect(),
             busy: Busy::of(state, bounds),
-            members: members.iter().map(|member| member.node).collect(),
+            members,
             costs: BTreeMap::new(),
             moves: Vec::new(),
             now,
@@ -105,6 +107,14 @@ impl<'a> Round<'a> {
         self.reports.get(&node)?.disk.as_ref()
     }
 
+    /// The nodes that may take over the shard's replica on `from`. The owner's replica needs a node that may own.
+    pub(super) fn takers(&self, record: &ShardRecord, from: NodeId) -> impl Iterator<Item = NodeId> {
+        let may_take = move |member: &&Member| {
+            !member.silent && member.weight > 0 && (member.may_own || record.preferred != from)
+        };
+        self.members.iter().filter(may_take).map(|member| member.node)
+    }
+
     /// The shard's record, if the shard is at rest and may move.
     pub(super) fn movable(&self, shard: ShardId) -> Option<&'a ShardRecord> {
         let record = self.state.shard(shard)?;
@@ -114,7 +124,7 @@ impl<'a> Round<'a> {
         let is_movable = record.bootstrapped
             && record.plan.is_none()
             && record.recovery.is_none()
-            && record.replicas.iter().all(|member| self.members.contains(&member.node))
+            && record.replicas.iter().all(|replica| self.members.iter().any(|it| it.node == replica.node))
             && !self.state.overrides.get(&shard).is_some_and(is_recent)
             && self.moves.iter().all(|plan| plan.shard != shard);
         is_movable.then_some(record)
@@ -146,7 +156,7 @@ impl<'a> Round<'a> {
         }
         let nodes = exchanged(record, from, to);
         self.busy.begin(record, &nodes);
-        let former = in_force(self.state, shard, |node| self.members.contains(&node));
+        let former = in_force(self.state, shard, &self.members, |_| false);
         let ring = former.map_or_else(|| record.wanted_nodes(), |former| former.ring.clone());
         let with = Some(Override { ring, from, to, at: self.now, cause });
         self.moves.push(NewPlan { shard, version: record.version, nodes, with });

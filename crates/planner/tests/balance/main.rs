@@ -5,4 +5,5 @@
 mod disks;
 mod loads;
 mod membership;
+mod owners;
 mod world;

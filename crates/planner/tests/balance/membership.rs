@@ -83,7 +83,7 @@ fn random_changes_amid_moves_end_in_a_whole_cluster_at_rest() {
     }
 }
 
-fn change_at_random(world: &mut World) {
+pub(crate) fn change_at_random(world: &mut World) {
     let nodes = world.state.nodes.iter();
     let active: Vec<NodeId> =
         nodes.filter(|(_, it)| it.state == NodeState::Active).map(|(node, _)| *node).collect();

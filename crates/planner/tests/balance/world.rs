@@ -23,6 +23,7 @@ const MEMORY: f64 = 10.0;
 
 pub(crate) struct World {
     pub(crate) state: MetaState,
+    pub(crate) owner_zones: Vec<String>,
     pub(crate) balancer: Balancer,
     pub(crate) random: StdRng,
     /// By shard: messages a second.
@@ -60,13 +61,14 @@ impl World {
         let count = ShardCount::new(shards).unwrap();
         let mut state = cluster_of(nodes, count);
         state.nodes.iter_mut().for_each(|(node, record)| describe(*node, &mut record.spec));
-        let placed = roomkeeper_ring::place(&members(&state, |_| false), count, 3).unwrap();
+        let placed = roomkeeper_ring::place(&members(&state, &[], |_| false), count, 3).unwrap();
         state.apply(MetaCommand::Place {
             table: placed.shards.into_iter().map(|shard| shard.nodes).collect(),
         });
         let replicas = state.shards.iter().map(|record| record.replicas[0].replica).collect();
         state.apply(MetaCommand::Born { replicas });
         Self {
+            owner_zones: Vec::new(),
             balancer: Balancer::default(),
             random: StdRng::seed_from_u64(47),
             rates: vec![0.0; shards as usize],
@@ -137,7 +139,7 @@ impl World {
 
     pub(crate) fn plan_by_count(&mut self) {
         let silence = |node| if self.silent.contains(&node) { Silence::Long } else { Silence::None };
-        for plan in next_plans(&self.state, silence, POLICY.bounds).unwrap() {
+        for plan in next_plans(&self.state, &self.owner_zones, silence, POLICY.bounds).unwrap() {
             self.ring_plans += 1;
             self.apply(plan.into());
         }
@@ -152,7 +154,9 @@ impl World {
             if !self.is_stalled {
                 self.carry_out();
             }
-            for plan in self.balancer.next_moves(&self.state, &reports, |_| true, POLICY, self.now) {
+            for plan in
+                self.balancer.next_moves(&self.state, &self.owner_zones, &reports, |_| true, POLICY, self.now)
+            {
                 self.moves.push(plan.clone());
                 self.apply(plan.into());
             }

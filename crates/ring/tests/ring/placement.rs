@@ -76,13 +76,13 @@ fn place_weights_share_in_proportion() {
 }
 
 #[test]
-fn place_weight_zero_gets_nothing() {
-    let mut members = equal(4);
-    members[1].weight = 0;
-    let placement = place(&members, shards(32), 3).unwrap();
-    assert_eq!(held(&placement, NodeId(2)), 0);
-    let without: Vec<Member> = members.into_iter().filter(|member| member.weight > 0).collect();
-    assert_eq!(place(&without, shards(32), 3), Ok(placement));
+fn place_weight_zero_gets_only_copies_that_others_cannot_take() {
+    for (nodes, copies) in [(4, 0), (3, 32)] {
+        let mut members = equal(nodes);
+        members[1].weight = 0;
+        let placement = place(&members, shards(32), 3).unwrap();
+        assert_eq!((owned(&placement, NodeId(2)), held(&placement, NodeId(2))), (0, copies));
+    }
 }
 
 #[test]
@@ -111,7 +111,6 @@ fn place_two_zones_never_hold_all_three_copies() {
 fn place_senseless_members_refused() {
     let of = |members: &[Member], replicas| place(members, shards(32), replicas).unwrap_err();
     assert_eq!(of(&[], 3), RingError::NoMembers);
-    assert_eq!(of(&[Member { weight: 0, ..Member::new(NodeId(1)) }], 3), RingError::NoMembers);
     assert_eq!(of(&equal(3), 0), RingError::NoReplicas);
     let twice = [Member::new(NodeId(2)), Member::new(NodeId(1)), Member::new(NodeId(2))];
     assert_eq!(of(&twice, 3), RingError::DuplicateNode(NodeId(2)));
@@ -134,7 +133,7 @@ fn place_three_hundred_nodes_in_zones() {
 /// which min(shards, factor × weight), no more than a zone may hold, adds up to all copies.
 fn copy_shares(members: &[Member], shards: f64, replicas: usize) -> BTreeMap<NodeId, f64> {
     let mut zones: BTreeMap<String, Vec<&Member>> = BTreeMap::new();
-    for member in members.iter().filter(|member| member.weight > 0) {
+    for member in members {
         let zone = member.zone.clone().unwrap_or_else(|| member.node.to_string());
         zones.entry(zone).or_default().push(member);
     }
@@ -167,7 +166,7 @@ fn copy_shares(members: &[Member], shards: f64, replicas: usize) -> BTreeMap<Nod
 }
 
 fn any_members() -> impl Strategy<Value = Vec<Member>> {
-    let weight = prop_oneof![4 => Just(1_u32), 3 => 0..6_u32, 1 => Just(20_u32)];
+    let weight = prop_oneof![4 => Just(1_u32), 3 => 1..6_u32, 1 => Just(20_u32)];
     let zone = prop_oneof![Just(None), (0..4_u32).prop_map(|zone| Some(format!("z{zone}")))];
     proptest::collection::btree_map(1..1000_u32, (weight, zone), 1..12).prop_map(|members| {
         let member = |(node, (weight, zone))| Member { weight, zone, ..Member::new(NodeId(node)) };
@@ -182,14 +181,12 @@ proptest! {
         count in prop_oneof![1..40_u32, 1..300_u32],
         replicas in 1..6_usize,
     ) {
-        let live: Vec<&Member> = members.iter().filter(|member| member.weight > 0).collect();
-        prop_assume!(!live.is_empty());
         let placement = place(&members, shards(count), replicas).unwrap();
         let mut sorted = members.clone();
         sorted.sort_by_key(|member| member.node);
         prop_assert_eq!(&placement, &place(&sorted, shards(count), replicas).unwrap());
 
-        let replicas = replicas.min(live.len());
+        let replicas = replicas.min(members.len());
         for (shard, id) in placement.shards.iter().zip(shards(count).iter()) {
             prop_assert_eq!(shard.shard, id);
             let mut nodes = shard.nodes.clone();
@@ -197,16 +194,16 @@ proptest! {
             nodes.dedup();
             prop_assert_eq!(nodes.len(), replicas);
         }
-        let all: u32 = live.iter().map(|member| member.weight).sum();
+        let all: u32 = members.iter().map(|member| member.weight).sum();
         let shares = copy_shares(&members, f64::from(count), replicas);
-        for member in live {
+        for member in &members {
             let owners = owned(&placement, member.node);
             prop_assert!(owners <= (count * member.weight).div_ceil(all) as usize);
             let (copies, share) = (held(&placement, member.node) as f64, shares[&member.node]);
             prop_assert!(copies < share + 1.0 + 1e-6, "{} holds {copies}, share {share}", member.node);
         }
         let mut zones: BTreeMap<String, usize> = BTreeMap::new();
-        for member in members.iter().filter(|member| member.weight > 0) {
+        for member in &members {
             *zones.entry(member.zone.clone().unwrap_or_else(|| member.node.to_string())).or_default() += 1;
         }
         let zone_max =

@@ -232,21 +232,17 @@ proptest! {
             let member = |(node, &(weight, z)): (&u32, &(u32, u32))| {
                 Member { weight, zone: zone(z), ..Member::new(NodeId(*node)) }
             };
-            let mut members: Vec<Member> = map.iter().map(member).collect();
-            // One at least has to take shards.
-            members[0].weight += u32::from(members.iter().all(|member| member.weight == 0));
-            members
+            map.iter().map(member).collect()
         };
         let (before, after) = (members(&before), members(&after));
         let from = first(&before, count);
         let to = rebalance(&from, &after, shards(count), REPLICAS).unwrap();
-        let live: Vec<&Member> = after.iter().filter(|member| member.weight > 0).collect();
         for shard in &to.shards {
             let mut nodes = shard.nodes.clone();
             nodes.sort();
             nodes.dedup();
-            prop_assert_eq!(nodes.len(), REPLICAS.min(live.len()));
-            prop_assert!(nodes.iter().all(|node| live.iter().any(|member| member.node == *node)));
+            prop_assert_eq!(nodes.len(), REPLICAS.min(after.len()));
+            prop_assert!(nodes.iter().all(|node| after.iter().any(|member| member.node == *node)));
         }
         prop_assert_eq!(&rebalance(&to, &after, shards(count), REPLICAS).unwrap(), &to);
     }

@@ -51,7 +51,8 @@ settings! {
         data_dir: PathBuf = "data".into(),
         /// Failure domain, such as a rack or availability zone. A shard's replicas are placed in different zones.
         zone: Option<String>,
-        /// Share of the load relative to other nodes, 0 to 100.
+        /// Share of the load relative to other nodes, 0 to 100. With 0, the node owns no shards, and keeps only the replicas that
+        /// the other nodes or their zones are too few for.
         weight: u32 = 1,
         /// Whether the client port and the admin port serve the web console at /.
         console: bool = true,
@@ -179,6 +180,8 @@ settings! {
     /// When and how fast shards move between nodes. Meta's leader and the owners use their own node's settings: keep
     /// them the same everywhere.
     Placement {
+        /// Zones in which the shards' owners should live. Nodes elsewhere still vote, and take over in a failover. Empty: any zone.
+        owner_zones: Vec<String> => owner_zones,
         /// How long a node may be unreachable before its replicas are rebuilt on other nodes, if there are enough nodes.
         replace_after: Time => replace_after,
         /// Maximum number of concurrent shard moves to or from one node.

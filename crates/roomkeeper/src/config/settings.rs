@@ -92,7 +92,7 @@ macro_rules! settings {
             fn tune(&self, tuning: &mut Tuning) {
                 $(
                     $crate::config::settings::Setting::tune(&self.$key, tuning);
-                    $(tuning.$($of).+ = self.$key.into();)?
+                    $(tuning.$($of).+ = Clone::clone(&self.$key).into();)?
                 )*
             }
         }
