@@ -4,6 +4,7 @@ mod backups;
 mod cluster_runtime;
 mod console;
 mod founding;
+mod hosts;
 mod panics;
 mod reload;
 pub(crate) mod restore;
@@ -260,6 +261,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     }
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
+    hosts::certify(&config, &mut node_config)?;
     node_config.encryption.follow();
     let private_roots = config.tls.ca.as_ref().map(|_| node_config.encryption.roots.clone());
     for warning in roomkeeper_platform::weaker_guarantees() {

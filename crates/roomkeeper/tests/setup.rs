@@ -182,6 +182,21 @@ fn set_up_and_data_are_never_overwritten() {
 }
 
 #[test]
+fn node_adds_its_new_hosts_to_its_certificate() {
+    let machine = Machine::new();
+    machine.init("--nodes 1 --alias chat.example");
+    let flags = "--advertise-peer localhost:7701 --advertise https://[::1]:7700";
+    machine.succeeds(&format!(
+        "roomkeeper serve --config etc/roomkeeper.toml {flags} --until-stdin-closes </dev/null"
+    ));
+    let certificate = fs::read_to_string(machine.path("etc/certificates/node.crt")).unwrap();
+    assert_eq!(
+        roomkeeper_tls::names_in(&certificate).unwrap(),
+        [machine.host.as_str(), "chat.example", "::1", "localhost"]
+    );
+}
+
+#[test]
 fn bad_input_is_refused_before_anything_is_written() {
     let (first, machine) = (Machine::new(), Machine::new());
     let line = first.init("");

@@ -1,6 +1,7 @@
 //! A small certificate authority, for clusters that have no other one.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
@@ -160,6 +161,23 @@ impl Authority {
         self.certify(&names_of(&former)?, until, former.public_key().raw).map(Some)
     }
 
+    /// Issues a certificate (in DER format) again, with further names. Its key and its validity stay, so a wrong clock does no harm.
+    /// `None`: it is not from this authority, or has expired.
+    ///
+    /// # Errors
+    /// As [`Authority::certify`].
+    pub fn add_names(&self, certificate: &[u8], names: &[String]) -> Result<Option<String>, AuthorityError> {
+        if !self.has_issued(certificate)? {
+            return Ok(None);
+        }
+        let (_, former) = parse_x509_certificate(certificate).map_err(|_| AuthorityError::NoCertificate)?;
+        let Range { start, end } = validity(certificate).map_err(|_| AuthorityError::NoCertificate)?;
+        let names = [&names_of(&former)?, names].concat();
+        let mut params = node_params(&names, end)?;
+        params.not_before = start.into();
+        self.sign(&params, former.public_key().raw).map(Some)
+    }
+
     fn has_issued(&self, certificate: &[u8]) -> Result<bool, rustls::Error> {
         let mut own = RootCertStore::empty();
         own.add(self.certificate.clone())?;
@@ -178,17 +196,26 @@ impl Authority {
         until: SystemTime,
         public_key: &[u8],
     ) -> Result<String, AuthorityError> {
-        let mut params = params(names, until)?;
-        if let Some(name) = names.first() {
-            params.distinguished_name.push(DnType::CommonName, name.as_str());
-        }
-        params.use_authority_key_identifier_extension = true;
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        self.sign(&node_params(names, until)?, public_key)
+    }
+
+    fn sign(&self, params: &CertificateParams, public_key: &[u8]) -> Result<String, AuthorityError> {
         let public_key = SubjectPublicKeyInfo::from_der(public_key)?;
         Ok(params.signed_by(&public_key, &self.issuer)?.pem())
     }
+}
+
+/// A certificate that serves both ends of a connection.
+fn node_params(names: &[String], until: SystemTime) -> Result<CertificateParams, AuthorityError> {
+    let mut params = params(names, until)?;
+    if let Some(name) = names.first() {
+        params.distinguished_name.push(DnType::CommonName, name.as_str());
+    }
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    Ok(params)
 }
 
 fn seal_key(key: &KeyPair) -> [u8; 32] {

@@ -104,7 +104,7 @@ impl Addresses {
 pub(crate) fn unreached(witness: impl Display, node: NodeId, address: &str, why: impl Display) -> String {
     format!(
         "{witness} does not reach {node} at {address}, the peer address that {node} advertises ({why}): restart {node} \
-         with the right advertise.peer (--advertise-peer), or open the way to that port"
+         with the right advertise.peer (--advertise-peer) and a certificate for that host, or open the way to that port"
     )
 }
 

@@ -110,7 +110,7 @@ impl Contacts {
         };
         Err(format!(
             "{} does not reach this node at {peer}, the peer address that it advertises ({why}): correct advertise.peer \
-             (--advertise-peer), or open the way to that port",
+             (--advertise-peer), give this node a certificate for that host, or open the way to that port",
             self.me
         ))
     }

@@ -86,8 +86,8 @@ pub(super) fn address(host: &str, port: u16) -> String {
 pub(super) fn check_no_node(data_dir: &Path) -> Result<()> {
     ensure!(
         !has_identity(data_dir) && !data_dir.join(BOOTSTRAP_FILE).exists(),
-        "this machine is a node already, with its data in {}; nothing was changed. If the node was removed or its data is \
-             worthless, stop it, empty that folder and run this again",
+        "this machine is a node already, with its data in {}; nothing was changed. To change its addresses, edit \
+             [advertise] and [listen] in {CONFIG}, and restart it. If the node was removed or its data is worthless, stop it, empty that folder and run this again",
         data_dir.display()
     );
     Ok(())

@@ -242,3 +242,21 @@ async fn authority_that_was_stored_renews_what_it_has_issued() {
     meet("fd00::1", &office.roots(), &office.certificate()).await.unwrap();
     assert!(names_in("none").is_err() && Authority::read(&Issued { key: String::new(), ..own }).is_err());
 }
+
+#[test]
+fn certificate_with_further_names_keeps_its_names_key_and_end() {
+    let office = Office::open();
+    office.issue(SystemTime::now() + DAY);
+    let [certificate, key, authorities] = &["node.crt", "node.key", "ca.crt"].map(|name| office.file(name));
+    let read =
+        || NodeCertificate::read(NodeFiles { certificate, key, authorities, authority_key: None }).unwrap();
+    let former = read();
+    let added = ["fd00::2".to_owned(), "moved.example".to_owned()];
+    assert!(former.is_for("Node1.Example") && !former.is_for(&added[0]) && !former.is_for(&added[1]));
+    assert!(Office::open().authority.add_names(&former.certificate(), &added).unwrap().is_none());
+
+    former.replace(&office.authority.add_names(&former.certificate(), &added).unwrap().unwrap()).unwrap();
+    let present = read();
+    assert!([HOST, "10.0.0.1", &added[0], &added[1]].iter().all(|host| present.is_for(host)));
+    assert_eq!((present.key(), present.expires()), (former.key(), former.expires()));
+}
