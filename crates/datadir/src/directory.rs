@@ -36,6 +36,8 @@ use crate::peer_positions::Memory;
 pub const LOCK: &str = "LOCK";
 const LOG: &str = "log";
 const DATA: &str = "data";
+/// The folders of the two databases.
+pub const DATABASES: [&str; 2] = [LOG, DATA];
 const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
 pub(crate) const EVENTS: &str = "events";

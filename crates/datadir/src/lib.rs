@@ -9,8 +9,8 @@ pub mod last_run;
 mod peer_positions;
 
 pub use directory::{
-    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, SEARCH_FILTERS, TOKEN_KEYS, UNFINISHED_RESTORE,
-    has_format_5, take_lock,
+    BOOTSTRAP_FILE, DATABASES, DataDir, LOCK, LOST_AND_FOUND, RESTORED, SEARCH_FILTERS, TOKEN_KEYS,
+    UNFINISHED_RESTORE, has_format_5, take_lock,
 };
 pub use error::DataDirError;
 pub use peer_positions::{Memory, RememberedPositions};

@@ -12,6 +12,7 @@ mod bench;
 mod cert;
 mod check;
 mod config;
+mod data_owner;
 mod dev;
 mod doctor;
 mod events;

@@ -79,6 +79,7 @@ struct MetaArgs {
 async fn meta(args: &MetaArgs) -> Result<u8> {
     let config = load_with_environment(args.config.as_deref(), Vec::new())?;
     let credentials = Credentials { secret: config.cluster.secret.clone(), certificate: config.nodes()? };
+    crate::data_owner::check_root(&args.data_dir)?;
     let copy = read_meta(&args.data_dir)?;
     println!("{} of cluster {} knows these nodes:\n", copy.node, copy.cluster);
     let mut table = print::table(["NODE", "PEER", "FROM NOW ON"]);

@@ -46,6 +46,7 @@ use crate::cli::{input, print};
 use crate::config::{
     Config, ConfigError, LogFormat, Origins, Overrides, default_file, load, load_with_origins,
 };
+use crate::data_owner::{self, OwnerError};
 use crate::settings;
 use crate::token_keys::{self, Configured, Follower};
 
@@ -71,6 +72,9 @@ pub(crate) enum ServeError {
     /// The data directory or the cluster refuses this node.
     #[error(transparent)]
     Start(#[from] StartError),
+    /// The data directory belongs to another user.
+    #[error(transparent)]
+    Owner(#[from] OwnerError),
     /// A backup was not restored.
     #[error(transparent)]
     Restore(BackupError),
@@ -103,6 +107,16 @@ pub(crate) fn exit(result: Result<(), ServeError>) -> ExitCode {
 }
 
 impl ServeError {
+    /// Replaces an error of storage that another user's file explains.
+    fn blame_owner(self, data_dir: &Path) -> Self {
+        match self {
+            Self::Start(
+                StartError::Storage(_) | StartError::DataDir { .. } | StartError::IdentityUnreadable(_),
+            ) => data_owner::find_unreadable(data_dir).map_or(self, Self::Owner),
+            other => other,
+        }
+    }
+
     /// 3 configuration, 4 port, 5 refused by the data directory or the cluster, 6 a failure that a restart may cure, 1
     /// anything else.
     fn exit_code(&self) -> ExitCode {
@@ -111,7 +125,7 @@ impl ServeError {
             Self::Port { .. } => 4,
             Self::Start(error) if error.may_pass() => 6,
             Self::Restore(BackupError::Unavailable { .. }) => 6,
-            Self::Start(_) | Self::Restore(_) => 5,
+            Self::Start(_) | Self::Owner(_) | Self::Restore(_) => 5,
             Self::Failed(_) => 6,
             Self::System(..) => 1,
         })
@@ -246,6 +260,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
     let (config, origins) = args.config()?;
     let mut node_config = config.validate()?;
+    data_owner::check_root(&config.data_dir)?;
     let tokens = config.auth.load()?;
     node_config.encryption = config.encryption()?;
     let description =
@@ -320,7 +335,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         Ok::<_, ServeError>((cluster_runtime.start_node(node_config, peer, hub.clone()).await?, founds))
     };
     let (node, founds) = tokio::select! {
-        node = start => node?,
+        node = start => node.map_err(|error| error.blame_owner(&config.data_dir))?,
         () = asked.stop.cancelled() => return Ok(()),
     };
     founding::finish(&node, &config.data_dir, founds).await;

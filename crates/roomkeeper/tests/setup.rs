@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -162,6 +163,40 @@ fn user_of_the_service_owns_only_its_data_and_certificates() {
             assert_eq!((file.uid(), file.gid(), file.mode() & 0o777), expected, "{name}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn root_stays_out_of_another_users_data_unless_it_has_files_there() {
+    let machine = Machine::new();
+    machine.init("--nodes 1");
+    let serve = "roomkeeper serve --config etc/roomkeeper.toml --until-stdin-closes </dev/null";
+    // As on a container's volume.
+    machine.succeeds(&format!("/bin/chown -R nobody etc/data && {serve}"));
+    machine.succeeds("/bin/mkdir -p etc/data/log && /bin/chown -R nobody etc/data");
+    let before = files(machine.root.path());
+    let (code, said) = machine.run(serve);
+    assert!(code == 5 && said.contains("etc/data belongs to the user nobody"), "{said}");
+    assert!(files(machine.root.path()) == before);
+
+    machine.succeeds(&format!(": >etc/data/log/of-root && {serve}"));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn unreadable_file_of_another_user_is_named() {
+    let machine = Machine::new();
+    machine.init("--nodes 1 --user nobody");
+    machine.succeeds("/bin/cp \"$0\" program && /bin/chmod 755 . program && umask 077 && : >etc/data/LOCK");
+    let user = nix::unistd::User::from_name("nobody").unwrap().unwrap();
+    let mut serve = Command::new(machine.path("program"));
+    serve.args(["serve", "--config", "etc/roomkeeper.toml"]).current_dir(machine.root.path()).env_clear();
+    let output = serve.uid(user.uid.as_raw()).gid(user.gid.as_raw()).output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        output.status.code() == Some(5) && said.contains("data/LOCK belongs to root, and nobody may not"),
+        "{said}"
+    );
 }
 
 #[test]
