@@ -32,6 +32,9 @@ const STORIES = {
     answer bob oldest nobody, refusePushes 2, answer ann oldest nobody, readThread bob, awaitPushes, answer ann oldest nobody, awaitPushes`,
   "a notification has the latest text, and none that was redacted": `plain pair conversation, refusePushes 4, publish ann,
     mention ann bob message, redact ann newest, edit ann newest, awaitPushes`,
+  // Eve's notification shows that the second message has had its round.
+  "a later message replaces a cleared notification, also where only the first one notifies": `plain open conversation, notify bob all audible,
+    notify eve mentions audible, mention ann bob message, awaitPushes, mention ann eve message, awaitPushes, redact ann oldest, awaitPushes`,
   "nobody is missed when the owner changes": `plain pair three-nodes conversation, addCheck, stopOwner SIGKILL ann, awaitPushes, move bob,
     awaitPushes, refusePushes 2, mention ann bob message, stopOwner SIGTERM ann, awaitPushes`,
   "a restore keeps today's settings, and notifies only about later messages": `plain pair conversation, publish ann, vote bob newest up,

@@ -35,7 +35,7 @@ export class Phone {
   readonly #states: State[] = [];
   /** The states before this index justify no further notification. */
   #firstState = 0;
-  /** The messages that have been news ever since they were written. Each needs a notification with this reason or a stronger one. */
+  /** The messages that have been news ever since they were written. Each needs a notification with this reason or a stronger one, and keeps one on the phone. */
   #debts = new Map<Text, { reason: Reason; isPaid: boolean }>();
   /** The messages that were complete in an earlier state. */
   readonly #completed = new Set<Text>();
@@ -55,16 +55,21 @@ export class Phone {
     const notices: Notice[] = [];
     const former = this.#debts;
     this.#debts = new Map();
+    const followsShown =
+      news.some(({ message }) => message.text === this.#latest?.message) && news.every(({ message }) => message.time >= began);
     for (const { message, reason } of audible(model, this.#user, news)) {
       const { text } = message;
       const completion = completionOf(model, message);
       if (!completion || completion.time < began) continue;
       notices.push({ message: text, reason, texts: isPrivate ? [model.latest(text), ...model.parts(text)] : [] });
 
-      // Only in a room with a few grants does every round with an ordinary message notify.
-      if ((reason === "message" && !isPrivate) || completion.isRemoved || message.time < began) continue;
-      const debt = this.#completed.has(text) ? former.get(text) : { reason, isPaid: false };
-      if (debt) this.#debts.set(text, { ...debt, reason: isAsStrong(reason, debt.reason) ? debt.reason : reason });
+      if (completion.isRemoved || message.time < began) continue;
+      // Only in a room with a few grants does every round with an ordinary message notify. Elsewhere, it is owed only as a replacement.
+      const needsRound = reason !== "message" || isPrivate;
+      const newDebt = needsRound || followsShown ? { reason, isPaid: false } : undefined;
+      const debt = this.#completed.has(text) ? former.get(text) : newDebt;
+      if (debt)
+        this.#debts.set(text, { reason: isAsStrong(reason, debt.reason) ? debt.reason : reason, isPaid: debt.isPaid || !needsRound });
     }
     for (const entry of model.log) if (completionOf(model, entry)) this.#completed.add(entry.text);
     this.#states.push({ title: isPrivate ? title : undefined, ...totalOf(news), news: news.map(({ message }) => message.text), notices });
@@ -95,8 +100,11 @@ export class Phone {
     const isRepeat = this.#covered.has(message) && !isReplacement;
 
     this.#latest = { message, isCleared: false };
-    for (const debt of this.#debts.values()) debt.isPaid ||= isAsStrong(reason, debt.reason);
-    for (const notice of earliest?.notices ?? []) this.#covered.add(notice.message);
+    // A replacement is silent, so the rounds of its messages must still notify.
+    if (!isReplacement) {
+      for (const debt of this.#debts.values()) debt.isPaid ||= isAsStrong(reason, debt.reason);
+      for (const notice of earliest?.notices ?? []) this.#covered.add(notice.message);
+    }
 
     if (!states.some(justifies) || !states.some((state) => state.title === title)) return "a notification is wrong";
     if (!earliest) return "a notification miscounts";
@@ -120,7 +128,8 @@ export class Phone {
     const isRead = shown && hasRead(model, this.#user, shown);
     const isReadable = shown && model.messages(this.#user, false).includes(shown);
     if ((isRead || !isReadable) && !this.#latest.isCleared) return "a notification is not cleared";
-    return shown?.isRemoved && !isRead && this.#debts.size > 0 ? "a redaction silences another message" : undefined;
+    const isOutOfDate = isRead || !isReadable || shown?.isRemoved;
+    return isOutOfDate && this.#debts.size > 0 ? "a cleared notification silences another message" : undefined;
   }
 }
 

@@ -122,7 +122,7 @@ export interface Recipient {
   offset: number;
   unread: number;
   mentions?: number;
-  /** The offset of a deleted message that the user was notified of. Replace that push, but send no second mail. */
+  /** The offset of a notification that was cleared while this message was unread. Replace that push, but send no second mail. */
   replaces?: number;
 }
 

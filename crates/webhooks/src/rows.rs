@@ -119,7 +119,7 @@ impl Cursors {
         let stored = self.stored_start(rows, &room)?;
         let start = match stored {
             Some(start) => start,
-            None => self.first_since(rows, &room)?.min(first_seen.unwrap_or(room.next)),
+            None => first_since(rows, &room, self.since)?.min(first_seen.unwrap_or(room.next)),
         };
         let start = if self.is_notifying { start.max(copied_end(rows, life)?.min(room.next)) } else { start };
         let mut oldest = if first_seen == Some(start) { None } else { time_at(rows, &room, start)? };
@@ -184,22 +184,22 @@ impl Cursors {
             room.created >= self.since || read::cursor(rows, room.life, &self.first_pending)?.is_some();
         Ok(is_all_new.then_some(Offset::FIRST))
     }
+}
 
-    /// The first kept offset whose time is `since` or later, by binary search. It tries the newest item first, since most rooms
-    /// without a cursor have nothing new.
-    fn first_since<R: Rows>(&self, rows: &R, room: &RoomInfo) -> Result<Offset, RowsError> {
-        let (mut low, mut high) = (room.first.get(), room.next.get());
-        let mut probe = high - 1;
-        while low < high {
-            if time_at(rows, room, Offset(probe))?.is_some_and(|time| time >= self.since) {
-                high = probe;
-            } else {
-                low = probe + 1;
-            }
-            probe = low.midpoint(high);
+/// The first kept offset whose time is `since` or later, by binary search. It tries the newest item first, since most rooms
+/// have nothing new.
+pub(crate) fn first_since<R: Rows>(rows: &R, room: &RoomInfo, since: Timestamp) -> Result<Offset, RowsError> {
+    let (mut low, mut high) = (room.first.get(), room.next.get());
+    let mut probe = high - 1;
+    while low < high {
+        if time_at(rows, room, Offset(probe))?.is_some_and(|time| time >= since) {
+            high = probe;
+        } else {
+            low = probe + 1;
         }
-        Ok(Offset(low))
+        probe = low.midpoint(high);
     }
+    Ok(Offset(low))
 }
 
 /// The time of the first kept item from this offset on.

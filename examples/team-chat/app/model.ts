@@ -64,7 +64,7 @@ export interface Notice {
   tag: string;
   /** The address of the message. */
   url: string;
-  /** It only replaces the notification of a deleted message. */
+  /** It only replaces a notification that was cleared. */
   isSilent?: boolean;
 }
 

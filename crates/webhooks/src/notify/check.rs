@@ -1,8 +1,9 @@
-//! Finds the notifications that no longer apply, and replaces those whose message was redacted while another one is unread.
+//! Finds the notifications that no longer apply, and replaces them while another message that notifies is unread.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use roomkeeper_room::lineage::copied_end;
 use roomkeeper_room::read::{self, Tail};
 use roomkeeper_room::{CursorId, Rows, RowsError};
 use roomkeeper_types::{LifeId, MessageId, Offset, ReadMark, RoomName, ShardId, Timestamp, UserId};
@@ -12,6 +13,7 @@ use super::decision::{Decision, Draft, Recipient};
 use super::events::Cleared;
 use super::query::{Next, Query};
 use super::round::LOOK_BACK;
+use crate::rows::first_since;
 use crate::webhook::Webhook;
 
 /// Most items that a check examines.
@@ -62,20 +64,23 @@ impl Check {
         for (_, Shown { offset, .. }) in &users {
             if let Entry::Vacant(unknown) = redacted.entry(*offset) {
                 let message = read::history(rows, life, *offset, *offset, 1, 0)?.pop();
-                let is_redacted = *unknown.insert(message.is_some_and(|message| !message.has_content()));
-                lowest = lowest.min(offset.get().saturating_sub(if is_redacted { LOOK_BACK } else { 0 }));
+                unknown.insert(message.is_some_and(|message| !message.has_content()));
+                lowest = lowest.min(offset.get().saturating_sub(LOOK_BACK));
             }
         }
         let mut tail = Tail::down_to(Offset(lowest.max(room.next.get().saturating_sub(ITEMS_MAX))));
         tail.advance(rows, &room)?;
 
+        let copied_end = copied_end(rows, life)?;
+        let delay_ms = webhook.notify.unwrap_or_default().delay_ms;
+        let first_young = first_since(rows, &room, Timestamp((now.millis() + 1).saturating_sub(delay_ms)))?;
         let audience = Audience::of(&room);
         let query = Query { webhook, life, start: room.next, rest: None, users_max: usize::MAX, now };
         let next = Next::Round { start: room.next, wait_from: now };
         let mut draft = Draft::new(rows, &room, query, &audience);
         let mut checked = Checked::default();
         for (user, Shown { offset, in_thread, covered, .. }) in users {
-            let Some(since) = audience.since(rows, life, &user)?.filter(|since| *since <= offset) else {
+            let Some(since) = audience.since(rows, life, &user)? else {
                 checked.cleared.push(Cleared { user, offset });
                 continue;
             };
@@ -85,13 +90,16 @@ impl Check {
             } else {
                 offset > news.read
             };
-            if is_unread && !redacted[&offset] {
+            if is_unread && since <= offset && !redacted[&offset] {
                 continue;
             }
-            let is_covered = |other: Offset| tail.completion(other).is_some_and(|at| at < covered);
-            if redacted[&offset]
-                && let Some(listener) = audience.listener(rows, &room, &user, now)?
-                && let Some(other) = listener.choose(&tail, &room, &news, is_covered)
+            // In a larger room, a later message has notified nobody while this one was unread. Younger ones still have their round.
+            let may_replace = |other: Offset| {
+                tail.completion(other).is_some_and(|at| (copied_end..covered.max(first_young)).contains(&at))
+                    && webhook.next_skip(life, other) != Some(other)
+            };
+            if let Some(listener) = audience.listener(rows, &room, &user, now)?
+                && let Some(other) = listener.choose(&tail, &room, &news, may_replace)
             {
                 let recipient =
                     Recipient { replaces: Some(offset), ..Recipient::new(&user, other, &news, covered) };

@@ -50,7 +50,7 @@ pub struct Recipient {
     pub unread: u64,
     /// The mentions among those.
     pub mentions: u64,
-    /// The redacted message that the user's last notification showed.
+    /// The message that the user's last notification showed, before it was cleared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaces: Option<Offset>,
     /// The notification covers the items below this offset.

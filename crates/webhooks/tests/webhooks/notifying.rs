@@ -296,16 +296,17 @@ async fn burst_is_covered_only_for_those_who_were_notified() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reading_the_shown_message_does_not_repeat_its_burst() {
+async fn reading_the_shown_message_shows_the_rest_of_its_burst_only_as_a_replacement() {
     let chat = Chat::of(&["bob"]).await;
     let _running = chat.node.run(&chat.webhook);
     let first = chat.say_with("ann", "one", &mention(&["bob"]));
     pass(8).await;
-    chat.say("ann", "two");
+    let second = chat.say("ann", "two");
     pass(4).await;
     chat.mark_read("bob", None, first);
     pass(30).await;
-    assert_eq!(named(&chat.node, UNREAD), [about("bob", first)]);
+    assert_eq!(named(&chat.node, UNREAD), [about("bob", first), about("bob", second)]);
+    assert_eq!(accepted(&chat.node, UNREAD)[1].data["users"][0]["replaces"], json!(first.offset));
     assert_eq!(named(&chat.node, CLEARED), [about("bob", first)]);
 }
 
@@ -341,6 +342,36 @@ async fn redaction_brings_back_the_notification_of_another_unread_message() {
     chat.mark_read("bob", None, question);
     pass(2).await;
     assert_eq!(named(&chat.node, CLEARED), [about("bob", slip), about("cat", slip), about("bob", question)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn larger_room_shows_a_later_message_once_the_first_is_cleared_and_the_delay_has_passed() {
+    for (is_redacted, age_s) in [(true, 30), (false, 30), (true, 0), (false, 0)] {
+        let chat = Chat::of_many(11).await;
+        chat.grant("bob", Actions::ALL, None);
+        let _running = chat.node.run(&chat.webhook);
+        let of_bob = || -> Vec<Offset> {
+            named(&chat.node, UNREAD)
+                .into_iter()
+                .filter(|(user, _)| user == "bob")
+                .map(|(_, offset)| offset)
+                .collect()
+        };
+        let slip = chat.say("ann", "at 9");
+        pass(12).await;
+        let correction = chat.say("ann", "at 8");
+        pass(age_s).await;
+        assert_eq!(of_bob(), [slip.offset]);
+
+        match is_redacted {
+            true => chat.redact(slip),
+            false => chat.mark_read("bob", None, slip),
+        }
+        pass(2).await;
+        assert_eq!(of_bob().contains(&correction.offset), age_s > 0);
+        pass(30).await;
+        assert_eq!(of_bob(), [slip.offset, correction.offset], "{is_redacted}, {age_s} s");
+    }
 }
 
 #[tokio::test(start_paused = true)]
