@@ -4,7 +4,7 @@
 //! - [`interleave()`] puts a list into that order.
 //! - [`FairSemaphore`] hands out shared permits in that order.
 //! - [`KeyedSemaphore`] gives each key its own permits.
-//! - [`Steps`] makes long work on blocking threads take turns.
+//! - [`Steps`] makes long work on blocking threads take turns, but never under a [`Mutex`] or [`RwLock`].
 //! - [`RunQueues`] keeps a key with many tasks from filling the runtime's queue.
 //!
 //! All of them forget unused keys by themselves. Their callers bound how many requests wait.
@@ -14,6 +14,7 @@
 mod bucket;
 mod interleave;
 mod keyed;
+mod locks;
 mod queue;
 mod semaphore;
 mod steps;
@@ -24,6 +25,7 @@ use std::time::Duration;
 pub use bucket::{Bucket, Buckets, CurrentRate, Rate};
 pub use interleave::interleave;
 pub use keyed::{KeyedPermit, KeyedSemaphore};
+pub use locks::{Locked, Mutex, RwLock};
 pub use queue::{FairQueue, Lane, Ticket};
 pub use semaphore::{FairPermit, FairSemaphore};
 pub use steps::{Steps, spend};

@@ -1,9 +1,11 @@
 //! Cuts long work on blocking threads into steps, of which only a few run at once.
 //!
 //! The work only reports its progress with [`spend`]. Its thread pauses there, so a read keeps its snapshot and its iterators.
+//! Under a [lock](crate::locks) it goes on instead, and takes the missed turns afterwards.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::hash::Hash;
+use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -17,10 +19,14 @@ const STEP_ROWS: u32 = 512;
 
 thread_local! {
     static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
+    /// How many [`NoPause`]s this thread holds.
+    static NO_PAUSES: Cell<u32> = const { Cell::new(0) };
 }
 
 struct Running {
     rows_left: u32,
+    /// The steps that have ended since the last turn.
+    turns_owed: u32,
     /// Owns the current turn, and exchanges it for the next.
     take_turn: Box<dyn FnMut()>,
 }
@@ -43,7 +49,8 @@ impl<K: Hash + Eq + Clone + 'static> Steps<K> {
     pub fn run<T>(self, key: K, work: impl FnOnce() -> T) -> T {
         let mut turn = None;
         let take_turn = Box::new(move || turn = self.next_turn(&key, turn.take()));
-        let _restore = Restore(RUNNING.replace(Some(Running { rows_left: STEP_ROWS, take_turn })));
+        let _restore =
+            Restore(RUNNING.replace(Some(Running { rows_left: STEP_ROWS, turns_owed: 0, take_turn })));
         work()
     }
 
@@ -65,16 +72,38 @@ impl<K: Hash + Eq + Clone + 'static> Steps<K> {
     }
 }
 
-/// Counts rows that this thread has read, and waits for a turn after each step. Does nothing outside [`Steps::run`].
+/// Counts rows that this thread has read, and waits for a turn after each step, unless it holds a lock. Does nothing outside [`Steps::run`].
 pub fn spend(rows: u32) {
     RUNNING.with_borrow_mut(|running| {
         let Some(running) = running else { return };
         running.rows_left = running.rows_left.saturating_sub(rows);
         if running.rows_left == 0 {
-            (running.take_turn)();
+            running.turns_owed += 1;
             running.rows_left = STEP_ROWS;
         }
+        while running.turns_owed > 0 && NO_PAUSES.get() == 0 {
+            (running.take_turn)();
+            running.turns_owed -= 1;
+        }
     });
+}
+
+/// Keeps its thread from waiting for a turn, until it is dropped. It cannot move to another thread.
+pub(crate) struct NoPause(PhantomData<*const ()>);
+
+impl NoPause {
+    #[inline]
+    pub(crate) fn begin() -> Self {
+        NO_PAUSES.set(NO_PAUSES.get() + 1);
+        Self(PhantomData)
+    }
+}
+
+impl Drop for NoPause {
+    #[inline]
+    fn drop(&mut self) {
+        NO_PAUSES.set(NO_PAUSES.get() - 1);
+    }
 }
 
 /// Ends the thread's turn, also after a panic.
@@ -97,9 +126,10 @@ impl Wake for ThreadWaker {
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::Mutex;
+    use std::rc::Rc;
 
     use super::*;
+    use crate::{Mutex, RwLock};
 
     #[test]
     fn long_work_alternates_by_key_and_short_work_never_waits() {
@@ -126,6 +156,30 @@ mod tests {
             drop(held);
         });
         assert_eq!(*order.lock(), "abababa");
+    }
+
+    #[test]
+    fn work_takes_no_turn_under_any_lock_and_the_missed_ones_afterwards() {
+        let turns = Rc::new(Cell::new(0));
+        let counter = turns.clone();
+        let take_turn = Box::new(move || counter.set(counter.get() + 1));
+        let _restore =
+            Restore(RUNNING.replace(Some(Running { rows_left: STEP_ROWS, turns_owed: 0, take_turn })));
+        let mutex = Mutex::new(());
+        let rw_lock = RwLock::<()>::default();
+
+        let outer = mutex.lock();
+        spend(STEP_ROWS);
+        let inner = rw_lock.read();
+        drop(outer);
+        spend(STEP_ROWS);
+        drop(inner);
+        let writing = rw_lock.write();
+        spend(STEP_ROWS);
+        drop(writing);
+        assert_eq!(turns.get(), 0);
+        spend(1);
+        assert_eq!(turns.get(), 3);
     }
 
     #[test]

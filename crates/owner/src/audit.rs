@@ -13,9 +13,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use roomkeeper_auth::{Identity, Role};
 use roomkeeper_cluster::Clock;
+use roomkeeper_fair::Mutex;
 use roomkeeper_room::RoomOptions;
 use roomkeeper_types::{MessageId, NodeId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
+use roomkeeper_fair::Mutex;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Command, Heartbeat, Hello, Push};
 use roomkeeper_relay::link::Lane;

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lru::LruCache;
-use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode, OwnerHint};
 use roomkeeper_room::read;
 use roomkeeper_room::row::NameRow;

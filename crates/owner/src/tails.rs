@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lru::LruCache;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::Tail;
 use roomkeeper_types::LifeId;

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::RoomName;
 

@@ -271,6 +271,16 @@ fn clients_node_reaches_a_room_only_through_its_upstream() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+/// Only `owner` reads in steps. A read must not wait for a turn under a lock, and only the locks of `fair` prevent that.
+#[test]
+fn owner_blocks_only_on_the_locks_of_the_fair_queue() {
+    assert!(!dependencies()["owner"].contains("parking_lot"));
+    let mut found = lines_with("owner/src", &["Mutex", "RwLock", "Condvar"]);
+    found.retain(|line| line.contains("std::sync"));
+    found.extend(lines_with("owner/src", &["blocking_lock", "blocking_read", "blocking_write"]));
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 #[test]
 fn neither_side_has_public_fields() {
     for file in ["owner/src/rooms.rs", "client-node/src/node.rs"] {

@@ -13,14 +13,15 @@ mod responder;
 use std::borrow::Cow;
 use std::collections::HashSet;
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::channel::mpsc::UnboundedSender;
 use futures::future::OptionFuture;
-use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_fair::Mutex;
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
 use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
@@ -376,7 +377,7 @@ impl Client {
     }
 
     /// The client's present identity.
-    pub(crate) fn principal(&self) -> MutexGuard<'_, Principal> {
+    pub(crate) fn principal(&self) -> impl Deref<Target = Principal> {
         self.who.lock()
     }
 

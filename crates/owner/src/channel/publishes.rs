@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Error, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;

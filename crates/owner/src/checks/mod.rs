@@ -14,9 +14,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
-use roomkeeper_fair::FairSemaphore;
+use roomkeeper_fair::{FairSemaphore, Mutex};
 use roomkeeper_room::NewMessage;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::watch;

@@ -7,8 +7,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
-use roomkeeper_fair::FairPermit;
+use roomkeeper_fair::{FairPermit, Mutex};
 use roomkeeper_types::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

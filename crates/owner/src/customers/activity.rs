@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::{Mutex, RwLock};
+use roomkeeper_fair::{Mutex, RwLock};
 use roomkeeper_room::Effect;
 use roomkeeper_types::{NodeId, RoomName, ShardId, UserId};
 use serde::{Deserialize, Serialize};

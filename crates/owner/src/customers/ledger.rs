@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::Notify;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_room::read::{self, NameRange};
 use roomkeeper_room::{Rows, RowsError};
 use roomkeeper_types::{RoomName, ShardId};

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use roomkeeper_cluster::Audience;
-use roomkeeper_fair::{Bucket, Rate};
+use roomkeeper_fair::{Bucket, Mutex, Rate};
 use roomkeeper_protocol::Push;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;

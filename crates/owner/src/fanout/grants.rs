@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::Item;
 use roomkeeper_types::{Action, Actions, ItemKind, Offset, UserId};
 

@@ -26,9 +26,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::{Audience, Clock, Observer};
-use roomkeeper_fair::Rate;
+use roomkeeper_fair::{Mutex, Rate, RwLock};
 use roomkeeper_protocol::Push;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{IdMap, LifeId, Offset, RoomName, ShardId, Timestamp};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
 

@@ -12,8 +12,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use roomkeeper_fair::{FairQueue, Ticket, user_slots_max};
+use roomkeeper_fair::{FairQueue, Mutex, Ticket, user_slots_max};
 use roomkeeper_types::{NodeId, UserId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_net::{Connection, Connections, Party, Slot};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_tls::Person;

@@ -92,7 +92,7 @@ impl Limiter {
 #[cfg(test)]
 mod tests {
     use futures::future::join_all;
-    use parking_lot::Mutex;
+    use roomkeeper_fair::Mutex;
 
     use super::*;
     use crate::config::GatewayConfig;

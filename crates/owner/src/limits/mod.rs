@@ -16,8 +16,7 @@ mod work;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use roomkeeper_fair::{Bucket, Buckets, CurrentRate, Rate, RunQueues};
+use roomkeeper_fair::{Bucket, Buckets, CurrentRate, Mutex, Rate, RunQueues};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::time::Instant;

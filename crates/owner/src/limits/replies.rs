@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{CurrentMessage, Hit, Item, Member, Reply, RoomSummary};
 use roomkeeper_room::ITEM_OVERHEAD;
 use roomkeeper_types::UserId;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use tokio::time::Instant;
 
 use super::{Bound, Exceeded, Limiter};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Command, Error, HoldRef, NewMessage, Publish};
 use roomkeeper_room::{RowsError, is_notice_room, read};
 use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Via};

@@ -28,9 +28,9 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
 use roomkeeper_auth::{Identity, LinkHolder};
 use roomkeeper_cluster::from_memory;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{GrantChange, Refusal, RowsError};

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
+use roomkeeper_fair::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::RwLock;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
+use roomkeeper_fair::RwLock;
 use roomkeeper_telemetry::{Histogram, Times, Trace};
 use roomkeeper_types::NodeId;
 

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::num::NonZeroUsize;
 
 use lru::LruCache;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_search::Position;
 use roomkeeper_types::{Epoch, LifeId, Offset, UserId};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lru::LruCache;
-use parking_lot::Mutex;
+use roomkeeper_fair::Mutex;
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_search::{
     Coverage, Manifest, SEGMENT_ITEMS, SPAN_ITEMS, Segment, Segments, Span, Spans, segment_start, span_start,

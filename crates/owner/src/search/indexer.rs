@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lru::LruCache;
-use parking_lot::Mutex;
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::Mutex;
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_types::{LifeId, ShardId};
 use tokio::sync::Notify;

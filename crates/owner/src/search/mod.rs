@@ -31,9 +31,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::Mutex;
 use roomkeeper_relay::Peers;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, ShardId, Via};

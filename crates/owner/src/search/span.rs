@@ -80,7 +80,7 @@ pub(super) fn read_span(
     Ok(read)
 }
 
-/// Lets other users' reads take their turn. Hold no lock.
+/// Lets other users' reads take their turn.
 pub(super) fn spend_bytes(bytes: usize) {
     spend(u32::try_from(bytes.div_ceil(BYTES_PER_ROW)).unwrap_or(u32::MAX));
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{FutureExt, StreamExt};
-use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::Reads;
+use roomkeeper_fair::{Mutex, RwLock};
 use roomkeeper_room::{Effect, RowsError};
 use roomkeeper_types::ShardId;
 use tokio::sync::{Notify, mpsc};
