@@ -33,6 +33,7 @@ use crate::shard::cost::Size;
 use crate::shard::erased::ErasedUsers;
 use crate::shard::ownership::SubmitError;
 use crate::shard::schedule::{Account, Schedule, Waiting};
+use crate::shard::step_size::{Commit, StepSize};
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
@@ -213,6 +214,7 @@ pub(crate) struct Batcher {
     verdicts: Arc<Verdicts>,
     erased: Arc<ErasedUsers>,
     schedule: Schedule<Job>,
+    step_size: StepSize,
     /// How many of its jobs are lazy.
     lazy_jobs: usize,
     backlog: Backlog<Job>,
@@ -256,6 +258,7 @@ impl Batcher {
             verdicts,
             erased: queue.erased.clone(),
             schedule: Schedule::new(),
+            step_size: StepSize::default(),
             lazy_jobs: 0,
             backlog: Backlog::new(),
             ended,
@@ -372,7 +375,7 @@ impl Batcher {
         let fits = |job: &Job, bytes: usize| bytes == 0 || bytes + job.size.bytes <= bytes_max;
         let mut bytes = 0;
         let mut jobs = Vec::new();
-        self.schedule.begin_entry(&mut self.path.contention.lock(), Instant::now());
+        self.schedule.begin_entry(&mut self.path.contention.lock(), self.step_size.units(), Instant::now());
         let has_deferred_step = !self.backlog.is_empty() && self.schedule.try_add_deferred();
         while has_deferred_step
             && jobs.len() < self.backlog.share().min(self.entry_commands_max)
@@ -411,6 +414,7 @@ impl Batcher {
     async fn propose(&mut self, jobs: Vec<Job>) {
         // A failure begins the next generation, and only this task causes one.
         let generation = self.verdicts.current.load(Ordering::Acquire);
+        let units = jobs.iter().map(|job| u64::from(job.size.units())).sum();
         let (commands, waiting): (Vec<_>, Vec<_>) =
             jobs.into_iter().map(|job| (job.command, job.done)).unzip();
         waiting.iter().for_each(|done| done.end_stage("queue"));
@@ -432,10 +436,13 @@ impl Batcher {
                 unknown(format!("no answer within {:?}", self.answer_timeout))
             }
         };
-        self.path.commit.observe(proposed.elapsed());
+        let took = proposed.elapsed();
+        self.path.commit.observe(took);
         waiting.iter().for_each(|done| done.end_stage("commit"));
         let error = match answer.map(Reply::into_value::<Vec<Outcome>>) {
             Ok(Some(outcomes)) if outcomes.len() == waiting.len() => {
+                let applying = self.path.contention.lock().last_run();
+                self.step_size.note(&Commit { commands: outcomes.len(), units, took, applying });
                 let mut deferred = Vec::new();
                 for ((command, done), outcome) in batch.commands.into_iter().zip(waiting).zip(outcomes) {
                     match outcome {

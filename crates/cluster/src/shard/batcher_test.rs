@@ -578,3 +578,54 @@ async fn light_user_passes_a_queue_that_another_has_filled_and_a_failure_ends_al
     bench.fail(unknown()).await;
     assert_eq!((bench.said(), bench.proposals()), (["noisy:unknown"; 6].join(" "), 0));
 }
+
+/// Eve floods a shard while Ann chats on another. Returns the number of Eve's commands, of about half a step each, in each entry.
+async fn flooded_entries(bench: &Bench, count: usize, commit_time: impl Fn(u32) -> Duration) -> Vec<usize> {
+    let mut sizes = Vec::new();
+    for _ in 0..count {
+        bench.path.contention.lock().note_entry(&[confirm("chat")], Instant::now());
+        let commands = bench.group.proposed.lock()[0].0.commands.len();
+        tokio::time::advance(commit_time(commands as u32)).await;
+        sizes.push(bench.commit().await.len());
+    }
+    sizes
+}
+
+async fn flooded_bench() -> Bench {
+    let bench = Bench::new(|_| {});
+    bench.submit("chat").await;
+    let ids = vec![MessageId([1; 16]); 120];
+    let half_step = HoldRef { room: "noisy".parse().unwrap(), life: None, from: "eve".parse().unwrap(), ids };
+    for _ in 0..500 {
+        tokio::spawn(bench.submission_of(Command::Confirm(half_step.clone())));
+    }
+    settle().await;
+    bench.commit().await;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_grows_with_slow_commits_but_not_with_its_own_size_and_shrinks_again() {
+    let bench = flooded_bench().await;
+    let slow = |commands| Duration::from_millis(20) + Duration::from_millis(1) * commands;
+    let sizes = flooded_entries(&bench, 40, slow).await;
+    assert_eq!(sizes, [[2; 16].as_slice(), &[10; 16], &[2], &[10; 7]].concat());
+    let sizes = flooded_entries(&bench, 30, |commands| Duration::from_millis(1) * commands).await;
+    assert_eq!(sizes, [[10; 9].as_slice(), &[2; 21]].concat());
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_stays_small_on_a_fast_disk_although_most_commits_are_late() {
+    let bench = flooded_bench().await;
+    for _ in 0..3 {
+        assert_eq!(flooded_entries(&bench, 1, |_| Duration::from_millis(7)).await, [2]);
+        assert_eq!(flooded_entries(&bench, 15, |_| Duration::from_millis(100)).await, [2; 15]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_stays_small_if_commits_are_slow_because_of_their_commands() {
+    let bench = flooded_bench().await;
+    bench.path.contention.lock().note_run(Duration::from_millis(6), Instant::now() - REST_MAX);
+    assert_eq!(flooded_entries(&bench, 40, |_| Duration::from_millis(40)).await, [2; 40]);
+}

@@ -30,6 +30,7 @@ pub(crate) struct Contention {
     /// The size of `bursts` at which its expired entries are removed.
     prune_at: usize,
     rest_until: Option<Instant>,
+    last_run: Duration,
 }
 
 /// Where a node sees a command.
@@ -109,6 +110,12 @@ impl Contention {
     /// Notes how long any replica has just taken to apply a run.
     pub(super) fn note_run(&mut self, took: Duration, now: Instant) {
         self.rest_until = self.rest_until.max(Some(now + REST_MAX.min(took * REST_FACTOR)));
+        self.last_run = took;
+    }
+
+    /// How long the latest run took to apply. Right after a commit, that is nearly always the commit's own.
+    pub(super) fn last_run(&self) -> Duration {
+        self.last_run
     }
 
     /// The end of the rest after a step that has just been applied.

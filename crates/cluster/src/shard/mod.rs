@@ -17,6 +17,7 @@ pub(crate) mod rounds;
 #[cfg(feature = "sabotage")]
 pub(crate) mod sabotaged;
 mod schedule;
+mod step_size;
 pub(crate) mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;

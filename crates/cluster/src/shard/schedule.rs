@@ -9,7 +9,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use roomkeeper_fair::{FairQueue, STEP_UNITS};
+use roomkeeper_fair::FairQueue;
 use roomkeeper_room::Command;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
@@ -135,8 +135,8 @@ impl<J: AsRef<Command>> Schedule<J> {
         waiting.enter(&mut self.queue);
     }
 
-    /// Notes who waits, and sets the entry's step.
-    pub(super) fn begin_entry(&mut self, contention: &mut Contention, now: Instant) {
+    /// Notes who waits, and sets the entry's step: `step_units` while light users are active.
+    pub(super) fn begin_entry(&mut self, contention: &mut Contention, step_units: u32, now: Instant) {
         let mut is_light_user_waiting = false;
         for (account, lane) in self.queue.lanes() {
             if let Some(user) = lane.items().find_map(|waiting| waiting_user(waiting.job.as_ref()))
@@ -156,7 +156,7 @@ impl<J: AsRef<Command>> Schedule<J> {
         self.step = if self.rest_until.is_some() || (is_light_user_waiting && follows_step) {
             Some(0)
         } else {
-            has_light_users.then_some(STEP_UNITS)
+            has_light_users.then_some(step_units)
         };
         self.heavy_units = 0;
         self.has_deferred = false;
@@ -170,6 +170,11 @@ impl<J: AsRef<Command>> Schedule<J> {
     fn is_heavy(&self, next: &Waiting<J>, lane_units: u64) -> bool {
         lane_units > LIGHT_UNITS
             && (self.bursts.is_empty() || !self.bursts.contains(&Account::of(next.job.as_ref())))
+    }
+
+    /// A command that exceeds a whole step gets one for itself.
+    fn fits(&self, units: u32, step: u32) -> bool {
+        step > 0 && self.heavy_units.saturating_add(units.min(step)) <= step
     }
 
     /// Whether the entry may repeat [deferred](super::backlog) commands. They count as heavy work, whatever their size.
@@ -190,7 +195,7 @@ impl<J: AsRef<Command>> Schedule<J> {
         while let Some(step) = self.step
             && let Some((next, lane)) = self.queue.peek()
             && self.is_heavy(next, lane.cost())
-            && self.heavy_units + next.units.min(STEP_UNITS) > step
+            && !self.fits(next.units, step)
         {
             self.queue.skip();
         }

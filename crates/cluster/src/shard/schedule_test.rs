@@ -1,6 +1,6 @@
 //! Traces of a shard's schedule. `eve@a:200` is Eve's command of 200 units for the room `a`.
 
-use roomkeeper_fair::ACTIVE_FOR;
+use roomkeeper_fair::{ACTIVE_FOR, STEP_UNITS};
 use roomkeeper_room::{AppFence, Delete, HoldRef};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition};
 
@@ -48,7 +48,7 @@ impl Shard {
             let [who, room, units] = word.split(['@', ':']).collect::<Vec<_>>()[..] else { panic!("{word}") };
             self.schedule.push(Job(who.to_owned(), command(who, room)), units.parse().unwrap());
         }
-        self.schedule.begin_entry(&mut self.contention, self.now);
+        self.schedule.begin_entry(&mut self.contention, STEP_UNITS, self.now);
         let mut senders = Vec::new();
         if self.has_backlog && self.schedule.try_add_deferred() {
             senders.push("deferred".to_owned());
