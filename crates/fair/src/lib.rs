@@ -4,6 +4,7 @@
 //! - [`interleave()`] puts a list into that order.
 //! - [`FairSemaphore`] hands out shared permits in that order.
 //! - [`KeyedSemaphore`] gives each key its own permits.
+//! - [`Windows`] lets each key have as much in flight as finishes in time.
 //! - [`Steps`] makes long work on blocking threads take turns, but never under a [`Mutex`] or [`RwLock`].
 //! - [`RunQueues`] keeps a key with many tasks from filling the runtime's queue.
 //!
@@ -19,6 +20,7 @@ mod queue;
 mod semaphore;
 mod steps;
 mod tasks;
+mod window;
 
 use std::time::Duration;
 
@@ -30,8 +32,9 @@ pub use queue::{FairQueue, Lane, Ticket};
 pub use semaphore::{FairPermit, FairSemaphore};
 pub use steps::{Steps, spend};
 pub use tasks::{QueuedTask, RunQueues};
+pub use window::{WindowPermit, Windows};
 
-/// The heavy work that runs at once while other users are active, unless a single command is larger.
+/// The heavy work that runs at once while other users are active, unless a single command is larger or commits are slow.
 pub const STEP_UNITS: u32 = 256;
 /// How long a user counts as active after a command.
 pub const ACTIVE_FOR: Duration = Duration::from_secs(5);

@@ -32,15 +32,15 @@ use roomkeeper_owner::units::{READ_UNITS, UNIT_BYTES, UNITS_MAX};
 use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
-    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push,
-    Reply, ReplySize, Seen,
+    CloseCode, Command, CommandId, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push, Reply,
+    ReplySize, Seen,
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::limits::{PageUnits, PublishAllowance};
+use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
 use crate::node::ClientNode;
 
 pub use deliveries::{Deliveries, Delivery};
@@ -87,11 +87,17 @@ pub struct Claim {
     /// A watch's units for its first value.
     value_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
-    backlog: Option<OwnedSemaphorePermit>,
+    backlog: Option<BacklogPlace>,
     /// Whether its reply may be long.
     is_long: bool,
     /// If so, its share of the node's budget for unread replies.
     charge: Option<Box<Charge>>,
+}
+
+/// Where a publish goes, and its [cost](roomkeeper_fair::cost) there.
+pub(crate) struct PublishLoad<'r> {
+    pub(crate) room: &'r RoomName,
+    pub(crate) cost: u32,
 }
 
 impl Claim {
@@ -116,7 +122,9 @@ impl Claim {
 
     /// The reply is made. A reply that could have been long now claims its real size.
     pub(crate) fn settle(&mut self, reply: &Result<Reply, Error>) {
-        self.backlog = None;
+        if let Some(place) = self.backlog.take().filter(|_| reply.is_ok()) {
+            place.finish();
+        }
         if !self.is_long {
             return;
         }
@@ -323,12 +331,16 @@ impl Client {
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
     /// replies that it does not read, to 1,024 small commands or 4 MiB. [Overdue pages](PageUnits) count less.
     /// A publish also waits for a place in the node's backlog. Cancel-safe.
-    pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
+    pub(crate) async fn admit(&self, units: u32, publish: Option<PublishLoad<'_>>) -> Claim {
         // It is never closed.
         let own = self.units.clone().acquire_many_owned(units).await.ok();
-        let is_counted = kind == Some(CommandKind::Publish);
-        let backlog = if is_counted { Some(self.publishes.acquire(units).await) } else { None };
-        Claim { units: own, backlog, ..Claim::default() }
+        let Some(PublishLoad { room, cost }) = publish else {
+            return Claim { units: own, ..Claim::default() };
+        };
+        // Pinned rooms are rare, and only share another shard's window.
+        let window = || (self.user(), self.rooms.host().hash_shard(room));
+        let backlog = self.publishes.acquire(units, cost, window).await;
+        Claim { units: own, backlog: Some(backlog), ..Claim::default() }
     }
 
     /// Waits until every command is answered and its reply written.

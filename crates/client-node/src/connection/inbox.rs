@@ -6,10 +6,11 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_owner::units::units;
 use roomkeeper_protocol::{Command, ReplySize, Request};
+use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal, summaries};
-use crate::client::{Claim, Client, Responder};
+use crate::client::{Claim, Client, PublishLoad, Responder};
 use crate::limits::Step;
 
 /// The requests that a transport has decoded.
@@ -19,14 +20,16 @@ pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
 pub(super) struct Inbox<'c> {
     requests: Requests<'c>,
     client: &'c Arc<Client>,
+    /// The room of a room socket.
+    bound: Option<RoomName>,
     /// Read, but not admitted yet.
     parked: Option<Received>,
     step: Step,
 }
 
 impl<'c> Inbox<'c> {
-    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>) -> Self {
-        Self { requests, client, parked: None, step: Step::default() }
+    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>, bound: Option<RoomName>) -> Self {
+        Self { requests, client, bound, parked: None, step: Step::default() }
     }
 
     /// The next command, once its units are free. Until then nothing more is read, which holds up a client that does not read its
@@ -42,7 +45,8 @@ impl<'c> Inbox<'c> {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
                 let parts = command.map_or(0, summaries::units);
-                let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply, parts)).await;
+                let publish = command.and_then(|command| publish_load(command, *bytes, self.bound.as_ref()));
+                let claim = self.client.admit(units(*bytes, reply, parts), publish).await;
                 if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
                     return Ok(admitted);
                 }
@@ -84,4 +88,15 @@ impl<'c> Inbox<'c> {
             }
         }
     }
+}
+
+/// `None` for other commands, and for a publish without a room, which is refused.
+fn publish_load<'c>(
+    command: &'c Command,
+    bytes: usize,
+    bound: Option<&'c RoomName>,
+) -> Option<PublishLoad<'c>> {
+    let Command::Publish(publish) = command else { return None };
+    let room = bound.or(publish.room.room.as_ref())?;
+    Some(PublishLoad { room, cost: roomkeeper_fair::cost(publish.messages.len(), bytes) })
 }

@@ -106,7 +106,11 @@ impl Connection {
             Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
             Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
         };
-        let mut inbox = Inbox::new(requests, &client);
+        let bound = match &*scope {
+            Scope::Bound { room, .. } => Some(room.clone()),
+            Scope::Multiplexed => None,
+        };
+        let mut inbox = Inbox::new(requests, &client, bound);
         let commands = async {
             match *scope {
                 Scope::Bound { room, here } => {

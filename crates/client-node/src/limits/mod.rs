@@ -5,7 +5,7 @@ mod checked;
 mod page_units;
 mod turns;
 
-pub(crate) use backlog::{PublishAllowance, PublishBudget};
+pub(crate) use backlog::{BacklogPlace, PublishAllowance, PublishBudget};
 pub(crate) use checked::{CheckedPublishes, CheckedUnits};
 pub(crate) use page_units::PageUnits;
 pub(crate) use turns::{SocketTurns, Step};

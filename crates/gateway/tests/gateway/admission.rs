@@ -177,6 +177,37 @@ async fn sockets_share_a_backlog_of_publishes_and_each_keeps_a_few_places() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn users_sockets_share_a_window_for_each_shard_which_small_publishes_pass() {
+    let (cluster, node) = one_node_with(|_| ()).await;
+    let shard = cluster.shard_of("busy");
+    let other_room = (0..).map(|n| format!("room{n}")).find(|room| cluster.shard_of(room) != shard).unwrap();
+    let publish = |room: &str, count: usize| {
+        let messages: Vec<_> = (0..count).map(|n| json!({ "id": uuid(), "data": n })).collect();
+        json!({ "room": room, "messages": messages })
+    };
+    node.client("/v1/ws?user=eve").await.ok("publish", publish("busy", 1)).await;
+    cluster.set_log(shard, Log::Stalls);
+    let mut clients = Vec::new();
+    for (user, messages, admitted) in [("eve", 500, 3), ("eve", 500, 0), ("eve", 1, 4), ("ann", 500, 3)] {
+        let before = cluster.submissions(shard);
+        let mut client = node.client(&format!("/v1/ws?user={user}")).await;
+        for _ in 0..4 {
+            client.send("publish", publish("busy", messages)).await;
+        }
+        sleep(Duration::from_millis(100)).await;
+        assert_eq!(cluster.submissions(shard) - before, admitted, "{user}, {messages} messages");
+        clients.push(client);
+    }
+    node.client("/v1/ws?user=eve").await.ok("publish", publish(&other_room, 500)).await;
+    cluster.set_log(shard, Log::Works);
+    for client in &mut clients {
+        for _ in 0..4 {
+            assert!(client.reply().await.get("ok").is_some());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn false_ticket_waits_behind_joins_and_needs_no_quorum() {
     let (cluster, node, _crowd, rooms) = busy_node(4).await;
     let room = &rooms[0];
