@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -95,6 +96,17 @@ impl Net {
             }
         };
         bridged.carrier.insert(carrier).set(distance);
+        Ok(())
+    }
+
+    /// Gives two nodes another round trip than the distance has.
+    ///
+    /// # Errors
+    /// There is no distance.
+    pub fn set_round_trip(&self, a: usize, b: usize, round_trip: Duration) -> Result<()> {
+        let Self::Bridged(bridged) = self else { bail!("packets on loopback are not delayed") };
+        let carrier = bridged.carrier.as_ref().context("no packets are delayed")?;
+        carrier.set_round_trip(bridged.address(a), bridged.address(b), round_trip);
         Ok(())
     }
 

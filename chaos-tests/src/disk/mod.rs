@@ -2,6 +2,7 @@
 
 mod image;
 mod stall;
+mod tracer;
 pub mod wreck;
 
 use std::fs;
@@ -11,6 +12,7 @@ use anyhow::{Context, Result, bail};
 
 pub use image::{Image, PowerCut};
 pub use stall::{Frozen, Slowed};
+pub(crate) use tracer::Tracer;
 
 /// Which kind of disk nodes get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

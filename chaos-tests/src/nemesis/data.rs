@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -11,9 +10,9 @@ use tokio::time::sleep;
 
 use super::{Done, ENDED, Field, Nemesis, Target};
 use crate::check::POWER_CUT;
+use crate::disk::Tracer;
 use crate::disk::wreck::{Damage, Part, copy_folder, damage};
-use crate::guard::processes::MARKER;
-use crate::guard::{Guard, marker};
+use crate::guard::Guard;
 
 /// Kills a node and empties its disk; in the end it joins under its old addresses. It has to be a new node: its
 /// old self had voted.
@@ -339,18 +338,6 @@ pub struct FailingSync {
     tracer: Option<Tracer>,
 }
 
-#[derive(Debug)]
-struct Tracer(Child);
-
-impl Drop for Tracer {
-    fn drop(&mut self) {
-        // It ends by itself with the process it traces; else it lets that go on.
-        if let Err(error) = self.0.kill().and_then(|()| self.0.wait()) {
-            eprintln!("cannot end strace: {error}");
-        }
-    }
-}
-
 impl FailingSync {
     /// Of one node.
     #[must_use]
@@ -371,17 +358,7 @@ impl Nemesis for FailingSync {
     fn begin<'a>(&'a mut self, field: &'a mut Field, nodes: &'a [usize]) -> Done<'a> {
         Box::pin(async move {
             let node = *nodes.first().context("no node")?;
-            let child = Command::new("strace")
-                .args(["--follow-forks", "--output=/dev/null", "--trace=fdatasync,fsync"])
-                .arg("--inject=fdatasync,fsync:error=EIO")
-                .arg(format!("--attach={}", field.cluster.pid(node)?))
-                .env(MARKER, marker()?)
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-                .context("cannot start strace")?;
-            self.tracer = Some(Tracer(child));
+            self.tracer = Some(Tracer::fail_syncs(field.cluster.pid(node)?)?);
             let ended = field.ended_within(nodes, END_LIMIT).await?;
             let (_, after) = ended.with_context(|| format!("still runs after {END_LIMIT:?}"))?;
             field.recorder.count("stopped_on_eio", 1);

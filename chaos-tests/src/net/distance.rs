@@ -4,7 +4,7 @@
 //! receiver's device. So the nodes' TCP sees real round trips, retransmissions and refused connections. Clients still use the
 //! bridge. Devices and routes disappear with this process's descriptors, so the journal does not list them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::Ipv4Addr;
@@ -43,6 +43,8 @@ pub struct Distance {
 #[derive(Debug, Default)]
 struct State {
     distance: Distance,
+    /// The round trips that differ from it, by sender and receiver.
+    round_trips: HashMap<(Ipv4Addr, Ipv4Addr), Duration>,
     delayed: u64,
     lost: u64,
 }
@@ -102,6 +104,10 @@ impl Carrier {
         self.state.lock().distance = distance;
     }
 
+    pub(super) fn set_round_trip(&self, a: Ipv4Addr, b: Ipv4Addr, round_trip: Duration) {
+        self.state.lock().round_trips.extend([((a, b), round_trip), ((b, a), round_trip)]);
+    }
+
     /// Returns how many packets were delayed, and how many were lost.
     pub(super) fn end(mut self) -> Result<(u64, u64)> {
         if let Some(ended) = self.tasks.try_join_next() {
@@ -119,29 +125,33 @@ async fn carry(
     state: Arc<Mutex<State>>,
     mut rng: StdRng,
 ) -> io::Result<()> {
-    let mut under_way: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
+    // By their due time, and then their number.
+    let mut under_way: BTreeMap<(Instant, u64), (Ipv4Addr, Vec<u8>)> = BTreeMap::new();
+    let mut last_due: HashMap<Ipv4Addr, Instant> = HashMap::new();
     let mut buffer = [0; PACKET_MAX];
     loop {
-        let next = under_way.front().map(|(due, _)| *due);
+        let next = under_way.keys().next().map(|(due, _)| *due);
         tokio::select! {
             read = devices[&from].async_io(Interest::READABLE, |mut device| device.read(&mut buffer)) => {
                 let packet = buffer[..read?].to_vec();
+                let Some(to) = destination(&packet).filter(|to| devices.contains_key(to)) else { continue };
                 let mut state = state.lock();
                 let Distance { round_trip, jitter, loss } = state.distance;
+                let round_trip = state.round_trips.get(&(from, to)).copied().unwrap_or(round_trip);
                 if rng.random_bool(loss) {
                     state.lost += 1;
                 } else {
                     state.delayed += 1;
-                    under_way.push_back((Instant::now() + round_trip / 2 + jitter.mul_f64(rng.random()), packet));
+                    let due = Instant::now() + round_trip / 2 + jitter.mul_f64(rng.random());
+                    let due = *last_due.entry(to).and_modify(|last| *last = due.max(*last)).or_insert(due);
+                    under_way.insert((due, state.delayed), (to, packet));
                 }
             }
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
         }
-        while let Some((_, packet)) = under_way.front().filter(|(due, _)| *due <= Instant::now()) {
-            if let Some(device) = destination(packet).and_then(|to| devices.get(&to)) {
-                device.get_ref().write_all(packet)?;
-            }
-            under_way.pop_front();
+        while let Some(next) = under_way.first_entry().filter(|next| next.key().0 <= Instant::now()) {
+            let (to, packet) = next.remove();
+            devices[&to].get_ref().write_all(&packet)?;
         }
     }
 }

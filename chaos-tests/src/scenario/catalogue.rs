@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
+use super::{
+    Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, surroundings, upgrade,
+};
 use crate::check::counts::{
     FINAL_UNREAD_COUNTS, MALFORMED, OWNER_CHANGES, REBUILT_OWNERS, REVOKED_AFTER_RESUMING, UNOWNED_MS_MAX,
 };
@@ -529,6 +531,30 @@ pub const SUITE: &[Scenario] = &[
         steps: regions::steps,
         at_least: &[("packets_delayed", 1_000), ("packets_dropped", 10), ("kills", 1), ("elections", 1)],
         at_most: &[],
+    },
+    Scenario {
+        name: "slow-syncs",
+        about: "every sync takes 20 ms, under a chat, a bulk load and readers of badges; no command fails",
+        needs: &[Need::Inject],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: |seed| through_restarts(background(seed)),
+        steps: surroundings::slow_syncs,
+        at_least: surroundings::SLOW_SYNCS_GATES,
+        at_most: surroundings::NO_FAILURES,
+    },
+    Scenario {
+        name: "far-links",
+        about: "three regions 30 to 80 ms apart, under a chat, a bulk load and readers of badges; no command fails",
+        needs: &[Need::Partitions, Need::Distance],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: |seed| through_restarts(background(seed)),
+        steps: surroundings::far_links,
+        at_least: surroundings::FAR_LINKS_GATES,
+        at_most: surroundings::NO_FAILURES,
     },
     Scenario {
         name: "upgrade",

@@ -12,6 +12,7 @@ mod overload;
 mod regions;
 pub mod run;
 mod slow_rebuild;
+mod surroundings;
 mod upgrade;
 
 use std::time::Duration;

@@ -9,6 +9,7 @@ mod features;
 mod guests;
 mod holder;
 mod messages;
+pub(crate) mod neighbours;
 mod plan;
 mod viewer;
 mod watcher;
