@@ -192,7 +192,8 @@ impl<'f> Collector<'f> {
         let last = (segment.numbers.end - 1).to_be_bytes();
         state.filter.set(dead.clone());
         let bounds = Some((&first[..], &last[..]));
-        db.scrubber.compact(db, family, bounds, BottommostLevelCompaction::ForceOptimized)?;
+        // `ForceOptimized` would skip the old tables that follow a new one.
+        db.scrubber.compact(db, family, bounds, BottommostLevelCompaction::Force)?;
         for number in &dead {
             if rocks::get(db, family, uncached(), number.to_be_bytes())?.is_some() {
                 return Err(scrub::failure(format!("{} still has value {number}", state.name)));

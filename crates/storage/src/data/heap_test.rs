@@ -303,6 +303,42 @@ fn scrub_ends_if_a_snapshot_replaces_the_rows_meanwhile() {
 }
 
 #[test]
+fn reclaiming_ends_if_a_snapshot_replaces_the_rows_meanwhile() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open(&dir.path().join("data"));
+    node.write_and_flush(&[upload(0, 0, 128 * KIB)]);
+    node.write_and_flush(&[Write::Delete(piece(0, 0))]);
+    let snapshot = node.store.export(&dir.path().join("files")).unwrap();
+    let install = || {
+        node.store.install(&snapshot).unwrap();
+        Ok(u64::MAX)
+    };
+    assert_eq!(node.store.reclaim(&NoGarbage, Urgency::DiskFull, install).unwrap(), Reclaimed::Done);
+    assert!(node.tables(HEAP).is_empty());
+}
+
+#[test]
+fn merge_removes_the_dead_values_of_old_tables_on_both_sides_of_a_new_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::open(dir.path());
+    let fill = |room| node.write_and_flush(&[0, 1, 2].map(|file| upload(room, file, 16 * KIB)));
+    fill(0);
+    let database = node.data.database();
+    database
+        .db
+        .set_options_cf(&database.family(HEAP).unwrap(), &[("disable_auto_compactions", "true")])
+        .unwrap();
+    (1..16).for_each(fill);
+    // Only the first and the last table reach the last level.
+    node.write(&[Write::Delete(piece(0, 0)), Write::Delete(piece(15, 0))]);
+    node.scrub();
+
+    node.write(&[Write::Delete(piece(15, 1))]);
+    assert_eq!(node.reclaim(Urgency::Routine, u64::MAX), Reclaimed::Done);
+    assert_eq!(node.stored(HEAP, |key, _| Some(key.to_vec())).len(), 45);
+}
+
+#[test]
 fn reclaiming_needs_only_the_space_of_one_tables_live_values() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::open(dir.path());

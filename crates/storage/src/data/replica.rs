@@ -141,7 +141,19 @@ impl ReplicaStore {
         urgency: Urgency,
         free_bytes: impl Fn() -> std::io::Result<u64>,
     ) -> Result<Reclaimed, Error> {
+        let generation = self.cell.settled_generation()?;
         let free_bytes = || free_bytes().map_err(Error::io("measuring the free space"));
+        let reclaimed = self.compact_garbage(garbage, urgency, free_bytes);
+        // A snapshot interrupts the compactions, and has no garbage.
+        if self.cell.settled_generation()? == generation { reclaimed } else { Ok(Reclaimed::Done) }
+    }
+
+    fn compact_garbage(
+        &self,
+        garbage: &impl Garbage,
+        urgency: Urgency,
+        free_bytes: impl Fn() -> Result<u64, Error> + Copy,
+    ) -> Result<Reclaimed, Error> {
         let families = self.families()?;
         let collector =
             Collector::begin(&self.database, &self.cell, &families).map_err(|error| self.noted(error))?;
