@@ -254,8 +254,7 @@ impl Group {
     /// # Errors
     /// The replica stopped.
     pub async fn last_position(&self) -> Result<Option<LogPosition>, GroupError> {
-        let last = self.raft.with_raft_state(|state| state.log_ids.last().map(position));
-        last.await.map_err(GroupError::of)
+        read_state(&self.raft, |state| state.log_ids.last().map(position)).await
     }
 
     /// Campaigns at once if the term is still `epoch`, without waiting for the lease of a leader that is known to be
@@ -264,7 +263,7 @@ impl Group {
     /// # Errors
     /// The replica stopped, or a higher term has begun.
     pub async fn take_over(&self, epoch: Epoch) -> Result<(), GroupError> {
-        let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(GroupError::of)?;
+        let vote = read_state(&self.raft, |state| *state.vote_ref()).await?;
         if vote.leader_id.term != epoch.0 {
             return Err(GroupError(format!("term {} has begun", vote.leader_id.term)));
         }
@@ -280,6 +279,16 @@ impl Group {
             Err(fatal) => Err(GroupError::of(fatal)),
         }
     }
+}
+
+/// Replaces openraft's `with_raft_state`, which logs an error whenever its caller has stopped waiting, as after a timeout.
+pub(crate) async fn read_state<T: Send + 'static>(
+    raft: &Raft<Types, MachineAdapter>,
+    read: impl FnOnce(&RaftState<Types>) -> T + Send + 'static,
+) -> Result<T, GroupError> {
+    let (send, answer) = oneshot::channel();
+    raft.external_request(move |state| drop(send.send(read(state)))).await.map_err(GroupError::of)?;
+    answer.await.map_err(|_| GroupError("the replica stopped".to_owned()))
 }
 
 fn members(stored: &StoredMembership) -> (Vec<Member>, Vec<Member>) {

@@ -25,6 +25,7 @@ use super::stream::Caller;
 use super::{
     Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
+use crate::group::read_state;
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
@@ -337,7 +338,7 @@ impl PeerServer {
                 may_vote(&local).await?;
                 let pre_vote = vote.pre_vote;
                 let own_vote =
-                    local.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|e| text(&e))?;
+                    read_state(&local.raft, |state| *state.vote_ref()).await.map_err(|e| text(&e))?;
                 let request = wire::request_vote_in(vote, own_vote).map_err(|e| text(&e))?;
                 let answer = match pre_vote {
                     true => local.raft.pre_vote(request).await,
@@ -371,7 +372,7 @@ async fn may_vote(local: &Local) -> Result<(), String> {
     if sabotage::is(Bug::ReplicaIdReused) {
         return Ok(());
     }
-    let has_log = local.raft.with_raft_state(|state| state.log_ids.last().is_some());
+    let has_log = read_state(&local.raft, |state| state.log_ids.last().is_some());
     match has_log.await.map_err(|error| error.to_string())? {
         true => Ok(()),
         false => Err(format!("the log of {} is empty, it does not vote", local.replica)),
