@@ -14,8 +14,8 @@ use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
 use roomkeeper_datadir::{DataDir, DataDirError, event_file, last_run};
 use roomkeeper_detector::{PingThread, Pings, ThreadContext};
 use roomkeeper_meta::{
-    FOUNDER, Identity, JoinNonce, MetaCommand, MetaReply, MetaState, Published, RelayKey, StoredIdentity,
-    Surviving,
+    FOUNDER_META, Identity, JoinNonce, MetaCommand, MetaReply, MetaState, Published, RelayKey,
+    StoredIdentity, Surviving,
 };
 use roomkeeper_net::{Connections, Listener, Port};
 use roomkeeper_planner::Loads;
@@ -450,7 +450,8 @@ impl Shared {
             return self.survive(surviving).await;
         }
         let Some(founding) = self.identity.founding else {
-            let lost = self.identity.node == FOUNDER
+            // A replacement of that replica begins empty, and its leader fills it.
+            let lost = group.replica() == FOUNDER_META
                 && !sabotage::is(Bug::ReplicaIdReused)
                 && group.last_position().await?.is_none();
             return if lost { Err(StartError::LogLost) } else { Ok(()) };
