@@ -170,6 +170,22 @@ tests:
           - {labels: '{alertname="RoomkeeperCannotLoseNode",cluster="two-nodes"}', value: 1}
           - {labels: '{alertname="RoomkeeperBackupMissing",cluster="unscheduled"}', value: 1}
 
+  - name: a failed verification pages at once, and an overdue one gets an hour to catch up
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_survival_gap{cluster="differing",instance="a",kind="replicas"}'
+        values: "0x63 1x6"
+      - series: 'roomkeeper_survival_gap{cluster="blocked",instance="b",kind="verification"}'
+        values: "1x70"
+      - series: 'roomkeeper_survival_gap{cluster="catching-up",instance="c",kind="verification"}'
+        values: "0x30 1x40"
+    promql_expr_test:
+      - expr: count by (alertname, cluster, severity) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="RoomkeeperVerificationFailed",cluster="differing",severity="page"}', value: 1}
+          - {labels: '{alertname="RoomkeeperVerificationOverdue",cluster="blocked",severity="ticket"}', value: 1}
+
   - name: a disk raises an alert before it is full, and pages only if it fills quickly
     interval: 1m
     input_series:

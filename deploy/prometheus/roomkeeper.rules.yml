@@ -145,6 +145,21 @@ groups:
           summary: "{{ $labels.instance }} found a damaged replica on its disk"
           description: It is being rebuilt from the other nodes. `roomkeeper events` has the reason. Check the disk, since it may happen again.
 
+      - alert: RoomkeeperVerificationFailed
+        expr: max by (cluster) (roomkeeper_survival_gap{kind="replicas"}) == 1
+        labels: {severity: page}
+        annotations:
+          summary: The replicas of a shard differ, or too many of them are damaged
+          description: "Nothing was deleted. `roomkeeper verify --last` names the shard and the nodes."
+
+      - alert: RoomkeeperVerificationOverdue
+        expr: max by (cluster) (roomkeeper_survival_gap{kind="verification"}) == 1
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: The verification of a shard's replicas is a week overdue
+          description: "Damage may go unnoticed. `roomkeeper verify --last` shows its progress, or why it waits."
+
       - alert: RoomkeeperOwnersKeepChanging
         expr: sum by (cluster) (increase(roomkeeper_unplanned_elections_total[5m])) > 0
         for: 15m

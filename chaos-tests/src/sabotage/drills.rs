@@ -100,6 +100,18 @@ pub const DRILLS: &[Scenario] = &[
         at_most: &[],
     },
     Scenario {
+        name: "calm",
+        about: "no fault, so no client ever reads from a follower",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: |seed| appends(seed).with_relaxed_clients(),
+        steps: |_, _| Vec::new(),
+        at_least: &[("faults", 0)],
+        at_most: &[],
+    },
+    Scenario {
         name: "lost-log",
         about: "a node without its logs is needed for the quorum",
         needs: &[],

@@ -20,6 +20,7 @@ impl Expected {
             Bug::AckBeforeWrite => Self { scenario: "blackouts", invariant: "I2" },
             Bug::AckBeforeFsync => Self { scenario: "dark", invariant: "I14" },
             Bug::HeapNotFlushed => Self { scenario: "flushes", invariant: "I40" },
+            Bug::FollowerLosesValue => Self { scenario: "calm", invariant: "I22" },
             Bug::VoteNotKept => Self { scenario: "blackouts", invariant: "I12" },
             Bug::DedupeInMemory => Self { scenario: "kills", invariant: "I5" },
             Bug::DedupeNotInSnapshot => Self { scenario: "long-absence", invariant: "I5" },

@@ -80,6 +80,8 @@ pub use node::map::{ClusterMap, NodeEntry};
 pub use node::records::RecordWatch;
 pub use node::relays::Relayed;
 pub use node::streams::{OpenStream, OpenStreams};
+pub use node::verification::Verification;
+pub use node::verification::record::{Damage, Findings, Verdict};
 pub use observer::{Audience, Observer};
 pub use peer::payload::{LargestRooms, Operation, RoomSize, ShardCopy};
 pub use recovery::liveness::NodeAddresses;

@@ -49,6 +49,7 @@ use crate::node::meter::measure_load;
 use crate::node::reclaim::reclaim_space;
 use crate::node::relay_key::agree_on_relay_key;
 use crate::node::replicas::open_shards;
+use crate::node::verification::owner::verify_replicas;
 use crate::node::{Node, Shared};
 use crate::observer::Observer;
 use crate::placement::balance::balance_shards;
@@ -243,6 +244,7 @@ async fn assemble(
         relays: Default::default(),
         backups: Default::default(),
         progress: Default::default(),
+        verification_pace: Default::default(),
         has_heard_leader: Default::default(),
         tuning,
         dir,
@@ -332,6 +334,7 @@ impl Shared {
         self.tasks.spawn_loop(follow_recovery(self.contacts.clone()));
         self.tasks.spawn_loop(watch_meta(self.clone()));
         self.tasks.spawn_loop(reclaim_space(self.clone()));
+        self.tasks.spawn_loop(verify_replicas(self.clone()));
         self.tasks.spawn_loop(watch_disk(self.clone()));
         self.tasks.spawn_loop(watch_space(SpaceWatch {
             me: self.identity.node,

@@ -12,12 +12,13 @@ use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError,
 use openraft::impls::ProgressResponder;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::raft::{ReadPolicy, TransferLeaderError, TransferLeaderRequest};
-use openraft::{Raft, ServerState};
+use openraft::{Raft, RaftState, ServerState};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId, ReplicaId, ShardId};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use crate::barrier::LastBarrier;
 use crate::machine::{MachineAdapter, Reply};
 use crate::raft_types::{LogId, Payload, StoredMembership, Types, Vote, committed_leader, position};
 
@@ -131,6 +132,7 @@ pub struct Group {
     store: ReplicaStore,
     applied_epoch: watch::Receiver<Epoch>,
     watched: watch::Receiver<Arc<Status>>,
+    pub(crate) last_barrier: Arc<LastBarrier>,
 }
 
 impl Group {
@@ -140,11 +142,12 @@ impl Group {
         raft: Raft<Types, MachineAdapter>,
         store: ReplicaStore,
         applied_epoch: watch::Receiver<Epoch>,
+        last_barrier: Arc<LastBarrier>,
     ) -> Self {
         let first = Arc::new(status(&raft, replica, *applied_epoch.borrow()));
         let (tell, watched) = watch::channel(first);
         tokio::spawn(follow_status(raft.clone(), replica, applied_epoch.clone(), tell));
-        Self { id, replica, raft, store, applied_epoch, watched }
+        Self { id, replica, raft, store, applied_epoch, watched, last_barrier }
     }
 
     /// Which group.

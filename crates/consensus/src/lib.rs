@@ -5,6 +5,7 @@
 //! other beside Raft goes through [`PeerHandler`], opaque to this crate.
 
 mod append;
+mod barrier;
 mod checkpoint;
 mod disk_threads;
 mod durable;

@@ -10,11 +10,14 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
+use roomkeeper_rows::keys::read_message_key;
 use roomkeeper_rows::{Rows, RowsError, Write};
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::{Error as StorageError, ReplicaStore, Throttle, from_memory};
-use roomkeeper_types::{Epoch, LogPosition};
+use roomkeeper_types::{Epoch, LogPosition, Offset};
 use tokio::sync::watch;
 
+use crate::barrier::{LastBarrier, is_barrier};
 use crate::disk_threads;
 use crate::format;
 use crate::log_store::LogStore;
@@ -35,7 +38,7 @@ const INLINE_BYTES_MAX: usize = 32 << 10;
 /// More rows than this are written on a disk thread, too.
 const INLINE_WRITES_MAX: usize = 2_048;
 
-/// One committed entry. `payload` is `None` for Raft's own entries (blank, membership).
+/// One committed entry. `payload` is `None` for Raft's own entries (blank, membership), and for barriers.
 #[derive(Debug, Clone)]
 pub struct Committed {
     /// Its place in the group's log.
@@ -122,6 +125,7 @@ pub(crate) struct MachineAdapter {
     flushed: Arc<Mutex<Option<SnapshotMeta>>>,
     /// Epoch of the last entry applied, for ownership.
     epoch: watch::Sender<Epoch>,
+    pub(crate) last_barrier: Arc<LastBarrier>,
 }
 
 impl MachineAdapter {
@@ -149,6 +153,7 @@ impl MachineAdapter {
             applied,
             flushed: Arc::new(Mutex::new(flushed)),
             epoch,
+            last_barrier: Arc::default(),
         })
     }
 
@@ -175,10 +180,12 @@ impl MachineAdapter {
         run.map_err(io::Error::other)
     }
 
+    /// Only the last entry may be a barrier.
     async fn apply_run(&mut self, run: Vec<EntryResponder<Types>>) -> io::Result<()> {
         let mut applied = self.applied.clone();
         let mut committed = Vec::with_capacity(run.len());
         let mut responders = Vec::with_capacity(run.len());
+        let mut barrier = None;
         for (entry, responder) in run {
             // A snapshot may hold more than its sender's Raft knew: its entries come again and are no news.
             if applied.last.is_some_and(|last| entry.log_id.index <= last.index) {
@@ -188,8 +195,10 @@ impl MachineAdapter {
                 continue;
             }
             applied.last = Some(entry.log_id);
+            barrier = is_barrier(&entry).then(|| position(&entry.log_id));
             let payload = match entry.payload {
                 EntryPayload::Blank => None,
+                EntryPayload::Normal(_) if barrier.is_some() => None,
                 EntryPayload::Normal(payload) => Some(payload.into_bytes()?),
                 EntryPayload::Membership(membership) => {
                     applied.membership = Arc::new(StoredMembership::new(Some(entry.log_id), membership));
@@ -204,14 +213,21 @@ impl MachineAdapter {
         }
         // An owner proposes its next batch when this one is applied, so the delay reaches the publishers.
         self.throttle.admit(&self.store, payload_bytes(&committed)).await?;
-        let Run { mut writes, replies, after } = self.run_machine(committed).await?;
+        let Run { mut writes, mut replies, after } = self.run_machine(committed).await?;
         assert_eq!(replies.len(), responders.len(), "a machine answers every entry");
+        if sabotage::is(Bug::FollowerLosesValue) && responders.iter().all(Option::is_none) {
+            writes.retain(|write| !is_first_message(write));
+        }
 
         let row = format::encode_applied(applied.last.as_ref(), &applied.membership)?;
         writes.push(Write::Put(Bytes::from_static(APPLIED_KEY), row));
         let writes = Arc::new(writes);
         self.write_retry.retry(|| write(&self.store, &writes)).await?;
         self.applied = applied;
+        if let Some((at, reply)) = barrier.zip(replies.last_mut()) {
+            self.last_barrier.set(at, self.store.view());
+            *reply = Reply::value(at);
+        }
         if let Some(after) = after {
             after();
         }
@@ -224,6 +240,10 @@ impl MachineAdapter {
         }
         Ok(())
     }
+}
+
+fn is_first_message(write: &Write) -> bool {
+    matches!(write, Write::Insert(key, _) if read_message_key(key).is_some_and(|(_, offset)| offset == Offset::FIRST))
 }
 
 fn payload_bytes(entries: &[Committed]) -> usize {
@@ -291,7 +311,8 @@ impl RaftStateMachine<Types> for MachineAdapter {
             let mut run: Vec<_> = chunk.into_iter().collect::<io::Result<_>>()?;
             while !run.is_empty() {
                 let complete = self.log.load_commands(&mut run).await?;
-                let rest = run.split_off(complete);
+                let barrier = run[..complete].iter().position(|(entry, _)| is_barrier(entry));
+                let rest = run.split_off(barrier.map_or(complete, |place| place + 1));
                 self.apply_run(run).await?;
                 run = rest;
             }

@@ -256,6 +256,7 @@ impl Consensus {
                 log_room: self.log_room.subscribe(),
             };
             let entries = log.entries();
+            let last_barrier = machine.last_barrier.clone();
             let raft = Raft::new(replica.0, Arc::new(config), network, log, machine).await;
             // Raft has replayed the committed entries, which may have read damaged rows.
             let damage = store.damage().borrow().clone();
@@ -277,7 +278,7 @@ impl Consensus {
                 snapshots: SnapshotReceiver::new(self.scratch.clone(), self.log_room.subscribe()),
             };
             self.registry.insert(group, local);
-            Ok(Group::new(group, replica, raft, store, applied_epoch))
+            Ok(Group::new(group, replica, raft, store, applied_epoch, last_barrier))
         })
     }
 

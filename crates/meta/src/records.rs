@@ -12,6 +12,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use roomkeeper_rows::{Rows, RowsError, Write};
+use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{MetaReply, Refusal};
@@ -48,10 +49,12 @@ pub enum RecordTable {
     Pause = 8,
     /// See [`file_place`](crate::file_place).
     FilePlace = 9,
+    /// The schedule and the last result of verifying replicas, by shard.
+    Verifications = 10,
 }
 
 impl RecordTable {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -62,6 +65,7 @@ impl RecordTable {
         Self::Files,
         Self::Pause,
         Self::FilePlace,
+        Self::Verifications,
     ];
 
     /// The first format that has the table.
@@ -70,6 +74,7 @@ impl RecordTable {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
             Self::Pause | Self::FilePlace => Format(6),
+            Self::Verifications => Format(7),
         }
     }
 
@@ -80,6 +85,7 @@ impl RecordTable {
             Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause => 1,
             Self::FilePlace => 2,
             Self::Limits => 1_000,
+            Self::Verifications => ShardCount::MAX as usize,
             Self::Erasures => 10_000,
         }
     }
@@ -97,6 +103,7 @@ impl fmt::Display for RecordTable {
             Self::Checks => "checks",
             Self::Files => "adoptions of files",
             Self::FilePlace => "places of files",
+            Self::Verifications => "verifications of replicas",
             Self::Pause => "pauses of outbound requests",
         })
     }

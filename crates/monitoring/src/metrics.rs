@@ -160,11 +160,17 @@ impl Show<'_> {
     fn survival(&mut self, survival: Option<&Survival>) -> fmt::Result {
         let help = "How many more nodes the cluster can lose, whichever they are";
         self.gauge("survival_nodes", help, survival.map_or(0, |it| it.nodes as u64))?;
-        let help = "1 if the cluster would not survive the loss of a `node` or a `zone`, unless that is deliberate, or if it has no \
-                    recent `backup`; 0 while it is down";
+        let help = "1 if the cluster would not survive the loss of a `node` or a `zone`, unless that is deliberate, if it has no \
+                    recent `backup`, if `replicas` differ or stay damaged, or if their `verification` is overdue; 0 while it is down";
         let mut family = self.0.encode_descriptor("survival_gap", help, None, MetricType::Gauge)?;
         let gaps = survival.map_or(&[][..], |it| &it.gaps[..]);
-        for (kind, label) in [(GapKind::Node, "node"), (GapKind::Zone, "zone"), (GapKind::Backup, "backup")] {
+        for (kind, label) in [
+            (GapKind::Node, "node"),
+            (GapKind::Zone, "zone"),
+            (GapKind::Backup, "backup"),
+            (GapKind::Replicas, "replicas"),
+            (GapKind::Verification, "verification"),
+        ] {
             let is_open = gaps.iter().any(|gap| gap.kind == kind && !gap.is_deliberate);
             family.encode_family(&[("kind", label)])?.encode_gauge(&u64::from(is_open))?;
         }

@@ -121,6 +121,10 @@ pub enum GapKind {
     Zone,
     /// The loss of data, because there is no recent backup.
     Backup,
+    /// The loss of intact replicas, because others differ from them or are damaged.
+    Replicas,
+    /// Unnoticed damage, because the verification of replicas is overdue.
+    Verification,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -142,7 +146,7 @@ impl Gap {
     /// Whether the cluster counts as degraded because of it.
     #[must_use]
     pub fn degrades(&self) -> bool {
-        matches!(self.kind, GapKind::Node | GapKind::Zone) && !self.is_deliberate
+        matches!(self.kind, GapKind::Node | GapKind::Zone | GapKind::Replicas) && !self.is_deliberate
     }
 }
 

@@ -36,6 +36,7 @@ mod token;
 mod token_keys;
 mod upgrade;
 mod user;
+mod verify;
 mod version;
 mod webhook;
 
@@ -76,6 +77,8 @@ enum Command {
     Status(status::StatusArgs),
     /// Find slow disks, slow links, frozen nodes and other trouble, and say what to do
     Doctor(doctor::DoctorArgs),
+    /// Have all replicas read their data now, and compare them
+    Verify(verify::VerifyArgs),
     /// Show ownership and replica events from all nodes
     Events(events::EventsArgs),
     /// List, add, drain and remove nodes
@@ -205,6 +208,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Dev(args) => dev::run(args).await.map(|()| FINE),
         Command::Status(args) => status::run(args).await,
         Command::Doctor(args) => doctor::run(args).await,
+        Command::Verify(args) => verify::run(args).await,
         Command::Events(args) => events::run(args).await,
         Command::Node(args) => node::run(args).await,
         Command::Upgrade(args) => upgrade::run(args).await,

@@ -51,6 +51,8 @@ bugs! {
     AckBeforeFsync = "ack_before_fsync",
     /// A replica flushes its rows without the heap that they refer to.
     HeapNotFlushed = "heap_not_flushed",
+    /// A follower does not store a room's first message, although the room's row counts and hashes it.
+    FollowerLosesValue = "follower_loses_value",
     /// Votes are kept in memory only.
     VoteNotKept = "vote_not_kept",
     /// Known message ids are forgotten with the owner that stored them.

@@ -42,7 +42,7 @@ export function health({ nodes, shards, meta_leader, survival }: ClusterMap, fai
 }
 
 function degrades({ kind, is_deliberate }: Gap): boolean {
-  return (kind === "node" || kind === "zone") && !is_deliberate;
+  return (kind === "node" || kind === "zone" || kind === "replicas") && !is_deliberate;
 }
 
 function describeGap({ text, remedy }: Gap): string {

@@ -23,6 +23,7 @@ pub(crate) mod streams;
 mod survival;
 mod upload_space;
 mod usage;
+pub(crate) mod verification;
 mod weight;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -56,6 +57,7 @@ use crate::node::records::Progress;
 use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::node::streams::OpenStreams;
+use crate::node::verification::replica::Pace;
 use crate::observer::Observer;
 use crate::peer::message::Fact;
 use crate::recovery::quarantine::Quarantine;
@@ -119,6 +121,7 @@ pub(crate) struct Shared {
     pub(crate) relays: Relays,
     pub(crate) backups: Backups,
     pub(crate) progress: Progress,
+    pub(crate) verification_pace: Pace,
     /// Set when meta's leader is first heard, before any shard opens.
     pub(crate) has_heard_leader: tokio::sync::watch::Sender<bool>,
 

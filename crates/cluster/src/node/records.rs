@@ -108,7 +108,7 @@ impl Node {
         RecordWatch { all: self.records(), tables, taken: None }
     }
 
-    /// Waits until the records, except erasures, include the changes from before this node's start. No shard opens earlier.
+    /// Waits until the records, except erasures and verifications, include the changes from before this node's start. No shard opens earlier.
     pub async fn wait_for_records(&self) {
         // `self` holds the sender, so the wait cannot fail.
         drop(self.shared.has_heard_leader.subscribe().wait_for(|has_heard| *has_heard).await);

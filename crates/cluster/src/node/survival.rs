@@ -89,6 +89,7 @@ impl Shared {
         let newest = self.backup_in(self.backup_record().as_ref());
         survival.backup_age_s = newest.map(|backup| backup.age(now).as_secs());
         survival.gaps.extend(backup_gap(newest, now));
+        survival.gaps.extend(self.verification_gaps());
         Some(survival)
     }
 

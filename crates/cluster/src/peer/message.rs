@@ -21,6 +21,7 @@ use crate::peer::payload::{
     UrlCheck, Version,
 };
 use crate::peer::records::LeaderRecords;
+use crate::peer::verification::{HashRequest, Hashed};
 
 const VERSION: u8 = 1;
 
@@ -116,6 +117,10 @@ pub(crate) enum Request {
     Campaign { group: GroupId, replica: ReplicaId, epoch: Epoch },
     /// Store this app's fence in those of these shards that you own.
     FenceApp { app: AppName, at: LogPosition, shards: BTreeSet<ShardId> },
+    /// Hash a range of this replica's rows. From format 7 on.
+    HashRows(HashRequest),
+    /// This replica is damaged, and a majority is intact: put it into quarantine. From format 7 on.
+    ReportDamage { shard: ShardId, replica: ReplicaId, reason: String },
 }
 
 /// A node that wants in.
@@ -199,6 +204,8 @@ pub(crate) enum Answer {
     Standings(Vec<(GroupId, Standing)>),
     /// To `FenceApp`: the shards that have committed it.
     Fenced(Vec<ShardId>),
+    /// To `HashRows`.
+    Hashed(Hashed),
 }
 
 impl Request {

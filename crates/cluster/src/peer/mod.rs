@@ -3,3 +3,4 @@
 pub(crate) mod message;
 pub(crate) mod payload;
 pub(crate) mod records;
+pub(crate) mod verification;

@@ -11,22 +11,27 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct LeaderRecords {
     /// How far the leader had applied meta's log.
     pub(crate) applied: Option<LogPosition>,
-    /// Without the erasures, which are many, and only describe background work.
+    /// Without those of background work.
     records: Records,
 }
 
 impl LeaderRecords {
     pub(crate) fn new(all: &Records, applied: Option<LogPosition>) -> Self {
-        let sent = all.iter().filter(|((table, _), _)| *table != RecordTable::Erasures);
+        let sent = all.iter().filter(|((table, _), _)| !is_background(*table));
         Self { applied, records: sent.map(|(id, record)| (id.clone(), record.clone())).collect() }
     }
 
     /// Brings older records up to date.
     pub(crate) fn update(self, mut older: Records) -> Records {
-        older.retain(|(table, _), _| *table == RecordTable::Erasures);
+        older.retain(|(table, _), _| is_background(*table));
         older.extend(self.records);
         older
     }
+}
+
+/// Such records are many, and no shard needs them in order to open.
+fn is_background(table: RecordTable) -> bool {
+    matches!(table, RecordTable::Erasures | RecordTable::Verifications)
 }
 
 /// Leaves out the records, because they hold secrets.

@@ -207,6 +207,13 @@ impl Shared {
             Request::LargestRooms { from, limit } => {
                 Ok(self.read_sizes(from, limit).await.map_or_else(Answer::Later, Answer::LargestRooms))
             }
+            Request::HashRows(request) => {
+                Ok(self.hash_rows(request).await.map_or_else(Answer::Later, Answer::Hashed))
+            }
+            Request::ReportDamage { shard, replica, reason } => Ok(self
+                .report_damage(shard, replica, reason)
+                .await
+                .map_or_else(Answer::Later, |()| Answer::Done)),
             Request::Progress(table) => {
                 Ok(self.progress.of(table).map_or_else(Answer::Later, Answer::Events))
             }

@@ -22,3 +22,4 @@ mod records;
 mod second_process;
 mod sweeping;
 mod three_nodes;
+mod verification;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
+mod barriers;
 mod catch_up;
 mod checkpoints;
 mod damage;

@@ -6,6 +6,7 @@ pub mod limits;
 mod own_rooms;
 mod revocations;
 mod sizes;
+mod verification;
 
 use std::collections::BTreeMap;
 
@@ -87,6 +88,7 @@ pub fn routes(node: Node, sandbox: Options) -> Routes {
         .route(ENABLE_PROOFS, enable_proofs)
         .route(ROTATE_PROOF_KEY, rotate_proof_key)
         .merge(sizes::routes())
+        .merge(verification::routes())
         .merge(apps::routes(sandbox))
         .merge(revocations::routes())
         .with_state(node)

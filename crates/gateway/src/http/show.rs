@@ -9,7 +9,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use roomkeeper_auth::{Action, Behalf, Identity};
-use roomkeeper_cluster::{ClusterMap, process_id};
+use roomkeeper_cluster::{ClusterMap, GapKind, process_id};
 use roomkeeper_identity::check;
 use roomkeeper_owner::SingleCommand;
 use roomkeeper_owner::errors;
@@ -79,7 +79,7 @@ pub(crate) async fn map_for_clients(
         }
         if let Some(survival) = &mut map.survival {
             survival.backup_age_s = None;
-            survival.gaps.retain(|gap| gap.kind != roomkeeper_cluster::GapKind::Backup);
+            survival.gaps.retain(|gap| matches!(gap.kind, GapKind::Node | GapKind::Zone));
         }
     } else {
         map.warnings.extend(ongoing_failures(&edge));

@@ -108,13 +108,15 @@ fn shard_with_too_few_voters_is_degraded_though_it_is_served() {
 }
 
 #[test]
-fn gap_degrades_the_cluster_unless_it_is_deliberate_or_of_backups() {
+fn gap_degrades_the_cluster_unless_it_is_deliberate_or_of_backups_or_an_overdue_verification() {
     let gap = |kind| SurvivalGap::new(kind, "", "");
     for (gap, status) in [
         (gap(GapKind::Zone), "degraded"),
         (gap(GapKind::Node), "degraded"),
         (gap(GapKind::Zone).deliberate(), "healthy"),
         (gap(GapKind::Backup), "healthy"),
+        (gap(GapKind::Replicas), "degraded"),
+        (gap(GapKind::Verification), "healthy"),
     ] {
         let mut views = [3, 2, 1].map(|id| view(id, map(ALL, Some(1), 4, EVEN)));
         views.iter_mut().for_each(|view| view.survival = Some(Survival::default()));

@@ -41,10 +41,12 @@ pub(crate) fn diagnose_gaps(survival: &Survival, earlier: &[Finding]) -> Vec<Fin
         let (topic, nodes) = match gap.kind {
             GapKind::Backup if earlier.iter().any(covers_backup) => continue,
             GapKind::Backup => (Topic::Backup, &[][..]),
+            GapKind::Replicas | GapKind::Verification => (Topic::Survival, &[][..]),
             _ => (Topic::Survival, &survival.critical_nodes[..]),
         };
         let finding = Finding::problem(topic, nodes, gap.text.clone(), &gap.remedy);
-        findings.push(if gap.degrades() && !is_degraded { finding } else { finding.into_note() });
+        let is_explained = is_degraded && gap.kind != GapKind::Replicas;
+        findings.push(if gap.degrades() && !is_explained { finding } else { finding.into_note() });
     }
     findings
 }

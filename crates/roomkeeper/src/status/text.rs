@@ -1,7 +1,7 @@
 //! Renders a [`Picture`] as tables, a summary and the next step.
 
-use roomkeeper_client::SurvivalGap;
 use roomkeeper_client::types::NodeId;
+use roomkeeper_client::{GapKind, SurvivalGap};
 
 use super::picture::{NodeState, Picture, Problem, ShardState};
 use super::survival::survival_lines;
@@ -221,8 +221,10 @@ pub(crate) fn summary(picture: &Picture) -> String {
     if picture.is_whole() && picture.nodes.iter().any(|node| !node.warnings.is_empty()) {
         text += "; see the warnings above";
     }
-    let mut gaps = picture.survival.iter().flat_map(|survival| &survival.gaps);
-    if picture.is_whole() && gaps.any(SurvivalGap::degrades) {
+    let gaps = picture.survival.as_ref().map_or(&[][..], |survival| &survival.gaps);
+    if gaps.iter().any(|gap| gap.kind == GapKind::Replicas) {
+        text += "; replicas have failed their verification";
+    } else if picture.is_whole() && gaps.iter().any(SurvivalGap::degrades) {
         text += "; one failure could stop it";
     }
     match first_step(picture) {

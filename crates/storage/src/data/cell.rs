@@ -154,7 +154,12 @@ impl Cell {
             (current.families(database), heap::may_refer(key).then(|| database.db.snapshot()))
         })?;
         let families = families?;
-        let stored = Stored { families: &families, snapshot: snapshot.as_ref(), fills_cache: true };
+        let stored = Stored {
+            families: &families,
+            snapshot: snapshot.as_ref(),
+            fills_cache: true,
+            shows_ledger: false,
+        };
         let Some((value, block)) = stored.get(key)? else {
             return Ok(None);
         };

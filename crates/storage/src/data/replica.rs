@@ -73,6 +73,11 @@ impl ReplicaStore {
         self.cell.damage()
     }
 
+    /// Reports [damage](Self::damage) that [`View::inspect`] has found. Blocks.
+    pub fn report_damage(&self, reason: &str) {
+        self.noted(Error::corrupt("a replica", reason));
+    }
+
     fn noted(&self, error: Error) -> Error {
         self.database.noted(&self.cell, error)
     }

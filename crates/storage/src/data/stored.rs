@@ -29,6 +29,8 @@ pub(super) struct Stored<'db> {
     /// `None`: the latest rows. Only the replica's writer may follow their references: for others, the value may be collected meanwhile.
     pub snapshot: Option<&'db Snapshot<'db>>,
     pub fills_cache: bool,
+    /// Whether scans visit the rows of the heap's ledger.
+    pub shows_ledger: bool,
 }
 
 impl Stored<'_> {
@@ -69,7 +71,7 @@ impl Stored<'_> {
             _ => Ok(ControlFlow::Continue(())),
         };
         let mut visit = |key: &[u8], value: &[u8]| {
-            if key.starts_with(heap::LEDGER) {
+            if !self.shows_ledger && key.starts_with(heap::LEDGER) {
                 return Ok(ControlFlow::Continue(()));
             }
             let may_be_in_range = to.is_none_or(|to| key < to) || block::is_key(key);

@@ -81,6 +81,15 @@ impl View {
         .map_err(|error| self.noted(error))
     }
 
+    /// Looks for damage: visits the rows from `from` (inclusive) on, with those of the heap's ledger, and does not fill the cache. Blocks.
+    ///
+    /// # Errors
+    /// Unlike other reads, it leaves [reporting](super::ReplicaStore::report_damage) the damage to its caller, so the replica goes on.
+    pub fn inspect(&self, from: &[u8], visit: Visitor<'_>) -> Result<(), Error> {
+        let stored = Stored { fills_cache: false, shows_ledger: true, ..self.stored()? };
+        self.merge(&stored, (from, None), Order::Forward, &mut |key, value| Ok(visit(key, value)))
+    }
+
     /// Visits the rows of a range: the cached ones, and the stored ones that have not changed.
     fn merge(
         &self,
@@ -131,7 +140,7 @@ impl View {
     pub(super) fn stored(&self) -> Result<Stored<'_>, Error> {
         let Moment { snapshot, families, .. } = self.pinned.borrow_dependent();
         let families = families.as_ref().map_err(Error::clone)?;
-        Ok(Stored { families, snapshot: Some(snapshot), fills_cache: self.fills_cache })
+        Ok(Stored { families, snapshot: Some(snapshot), fills_cache: self.fills_cache, shows_ledger: false })
     }
 
     fn noted(&self, error: Error) -> Error {

@@ -32,7 +32,7 @@ pub(super) fn batch<'f>(
     (ranges, changes): (&[Range<&[u8]>], &Changes),
     layout: Layout,
 ) -> Result<Batch<'f>, Error> {
-    let stored = Stored { families, snapshot: None, fills_cache: true };
+    let stored = Stored { families, snapshot: None, fills_cache: true, shows_ledger: false };
     let mut batch = Batch::new(families, changes.bytes())?;
     for range in ranges {
         batch.delete_range(range);

@@ -1,0 +1,44 @@
+//! The verification of replicas.
+
+use axum::Json;
+use axum::extract::{Query, State};
+use roomkeeper_admin::Method::{Get, Post};
+use roomkeeper_admin::{Refused, Route, Routes};
+use roomkeeper_auth::Role;
+use roomkeeper_cluster::{Node, Verification};
+use roomkeeper_types::ShardId;
+use serde::Deserialize;
+
+const SHOW: Route = Route::new(
+    Get,
+    "/v1/verification",
+    Role::Viewer,
+    "For each shard, the `pass` that [verifies its replicas](../operations.md#verify-the-replicas) next, and the result of the `last` one.",
+);
+const BEGIN: Route = Route::new(
+    Post,
+    "/v1/verification",
+    Role::Operator,
+    "Begins a new pass over one shard or all, and answers like `GET`. A pass has ended when `last.pass` reaches its number.",
+)
+.with_query(&["shard"]);
+
+pub(super) fn routes() -> Routes<Node> {
+    Routes::default().route(SHOW, show).route(BEGIN, begin)
+}
+
+async fn show(State(node): State<Node>) -> Json<Vec<Verification>> {
+    Json(node.verifications())
+}
+
+#[derive(Deserialize)]
+struct Only {
+    shard: Option<ShardId>,
+}
+
+async fn begin(
+    State(node): State<Node>,
+    Query(only): Query<Only>,
+) -> Result<Json<Vec<Verification>>, Refused> {
+    node.request_verification(only.shard).await.map(Json).map_err(Refused::from)
+}
