@@ -3,14 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use roomkeeper_bench::read_back::{copies, read_log};
 use roomkeeper_client::{Client, LocalCopy};
-use roomkeeper_types::{RoomName, Via};
-use tokio::time::Instant;
+use roomkeeper_types::{NodeId, RoomName, Via};
+use serde_json::{Value, from_value};
+use tokio::time::{Instant, timeout};
 
 use crate::check::{Verdict, judge};
-use crate::history::event::Seen;
+use crate::cluster::Cluster;
+use crate::history::event::{Seen, Verified};
 use crate::history::{Event, FILE, History, Recorder, RunInfo, node_log};
 use crate::report;
 
@@ -36,14 +38,17 @@ impl Run {
         &self.recorder
     }
 
-    /// Reads the rooms back, takes over what the nodes logged, and judges it all. The load has ended and all
+    /// Reads the rooms back, has the replicas compare their rows, takes over what the nodes logged, and judges it all. The load has ended and all
     /// nodes run; `logs` are theirs, in the harness's order.
     ///
     /// # Errors
     /// A room or a log cannot be read, or the history not be written: then there is no verdict. It can be
     /// judged later, as far as it goes, by [`replay`].
-    pub async fn judge(self, client: &Client, rooms: &[RoomName], logs: &[PathBuf]) -> Result<Verdict> {
-        let read = self.observe(client, rooms).await;
+    pub async fn judge(self, cluster: &Cluster, rooms: &[RoomName], logs: &[PathBuf]) -> Result<Verdict> {
+        let read = self.observe(cluster.client(), rooms).await;
+        if let Err(error) = verify(&self.recorder, cluster).await {
+            self.recorder.record(Event::Unverified { why: format!("{error:#}") });
+        }
         // Only now: reading every copy may make a node find damage.
         let mut logs = logs.iter().enumerate();
         let logged = logs.try_for_each(|(node, log)| node_log::take_over(&self.recorder, node, log));
@@ -107,6 +112,39 @@ async fn read_room(recorder: &Recorder, client: &Client, room: &RoomName, end: I
     let (room, shard, first) = (room.clone(), info.shard, info.first);
     recorder.record(Event::FinalRoom { room, shard, first, next, replicas });
     Ok(())
+}
+
+/// How long `roomkeeper verify` may take.
+const VERIFY_LIMIT: Duration = Duration::from_secs(600);
+/// It gives up on a shard whose replicas keep moving for half a minute.
+const VERIFY_ATTEMPTS: usize = 2;
+
+/// Runs `roomkeeper verify`, and notes each shard's result. A failure is the checker's to judge, so that it hides no other violation.
+async fn verify(recorder: &Recorder, cluster: &Cluster) -> Result<()> {
+    let mut blocked = Value::Null;
+    for _ in 0..VERIFY_ATTEMPTS {
+        let (_, said) = timeout(VERIFY_LIMIT, cluster.roomkeeper(&["verify", "--json"])).await??;
+        let shards: Vec<Value> = serde_json::from_str(&said).with_context(|| said.clone())?;
+        for shard in shards.iter().filter(|shard| !shard["last"].is_null()) {
+            let findings = &shard["last"]["findings"];
+            recorder.record(Event::FinalRows(Verified {
+                shard: from_value(shard["shard"].clone())?,
+                differing: nodes_in(&findings["differing"], "/node")?,
+                damaged: nodes_in(&findings["damaged"], "/member/node")?,
+            }));
+        }
+        match shards.into_iter().find(|shard| shard["last"].is_null()) {
+            Some(shard) => blocked = shard,
+            None => return Ok(()),
+        }
+    }
+    bail!("shard {} is blocked: {}", blocked["shard"], blocked["obstacle"])
+}
+
+fn nodes_in(list: &Value, pointer: &str) -> Result<Vec<NodeId>> {
+    let node =
+        |item: &Value| Ok(from_value(item.pointer(pointer).context("a finding names no node")?.clone())?);
+    list.as_array().context("a result lacks its findings")?.iter().map(node).collect()
 }
 
 /// Name of a report's file in a run's folder.

@@ -1,5 +1,5 @@
 //! I22, convergence: in the end every replica of a room has a copy of the whole log, and all copies are equal. The
-//! reader waited half a minute for it.
+//! reader waited half a minute for it. A copy only states the hash in its room's row, so the replicas also compare all their rows.
 
 use super::Findings;
 use crate::history::History;
@@ -25,17 +25,37 @@ pub(super) fn check(history: &History) -> Findings {
             }
         }
     }
+    findings.look(history.verified.len());
+    for verified in &history.verified {
+        for node in &verified.differing {
+            findings.wrong_of_run(None, || format!("the rows of {} differ on {node}", verified.shard));
+        }
+    }
+    if let Some(why) = &history.unverified {
+        findings.wrong_of_run(None, || format!("the replicas' rows were not compared: {why}"));
+    }
     findings
 }
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_types::{NodeId, ShardId};
+
     use super::super::sample::{Story, assert_fine, assert_found};
     use super::*;
+    use crate::history::event::Verified;
 
     #[test]
     fn equal_copies_are_fine() {
         assert_fine(&check(&Story::right().load()), 3);
+    }
+
+    #[test]
+    fn rows_that_differ_or_were_not_compared_are_found_despite_equal_hashes() {
+        let verified = vec![Verified { shard: ShardId(4), differing: vec![NodeId(2)], damaged: Vec::new() }];
+        assert_found(&check(&History { verified, ..Story::right().load() }), "the rows of s4 differ on n2");
+        let unverified = Some("no owner".to_owned());
+        assert_found(&check(&History { unverified, ..Story::right().load() }), "not compared: no owner");
     }
 
     #[test]

@@ -18,6 +18,12 @@ pub(super) fn check(history: &History) -> Findings {
     for said in history.said.iter().filter(|said| said.reason.contains(UNREADABLE)) {
         findings.wrong_of_run(Some(said.at), || format!("node {}: {}", said.node, said.reason));
     }
+    for verified in &history.verified {
+        for node in &verified.damaged {
+            findings
+                .wrong_of_run(None, || format!("the rows of {} are unreadable on {node}", verified.shard));
+        }
+    }
     findings
 }
 

@@ -20,6 +20,17 @@ use super::features::{
 /// Version of the format, in [`RunInfo::format`].
 pub const FORMAT: u32 = 1;
 
+/// The result of reading and comparing all rows of a shard's replicas.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verified {
+    /// The shard.
+    pub shard: ShardId,
+    /// The nodes whose rows differ from most others.
+    pub differing: Vec<NodeId>,
+    /// The nodes whose rows are unreadable.
+    pub damaged: Vec<NodeId>,
+}
+
 /// Microseconds on the harness's monotonic clock since the history began. One clock stamps everything, so
 /// that "before" means before, whatever the nodes' clocks say.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -433,6 +444,15 @@ pub enum Event {
         next: Offset,
         /// The rolling hash of the room's log.
         hash: String,
+    },
+    /// What `roomkeeper verify` says of a shard in the end.
+    #[serde(rename = "final.rows")]
+    FinalRows(Verified),
+    /// Why `roomkeeper verify` has no result for some shards.
+    #[serde(rename = "final.unverified")]
+    Unverified {
+        /// The reason.
+        why: String,
     },
     /// Where a consumer's cursor is in the end.
     #[serde(rename = "final.cursor")]

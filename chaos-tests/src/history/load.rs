@@ -203,6 +203,8 @@ impl Loader {
             Event::FinalCopy { room: name, node, next, hash } => {
                 room(history, &name).copies.push(Copy { node, next, hash });
             }
+            Event::FinalRows(verified) => history.verified.push(verified),
+            Event::Unverified { why } => history.unverified = Some(why),
             Event::FinalCursor { room: name, consumer, committed } => {
                 room(history, &name).cursors.insert(consumer, committed);
             }

@@ -35,6 +35,10 @@ pub struct History {
     pub guests: Vec<Guest>,
     /// The newest version of the apps that was deployed, if any was.
     pub deployed: Option<u64>,
+    /// The shards whose replicas were compared in the end.
+    pub verified: Vec<super::event::Verified>,
+    /// Why some were not.
+    pub unverified: Option<String>,
     /// When the last thing happened.
     pub end: At,
 }

@@ -172,7 +172,7 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
         }
     }
     let logs: Vec<PathBuf> = (0..field.cluster.size()).map(|k| field.cluster.log(k).to_owned()).collect();
-    let verdict = run.judge(field.cluster.client(), &plan.rooms, &logs).await?;
+    let verdict = run.judge(&field.cluster, &plan.rooms, &logs).await?;
     for (name, most) in scenario.at_most.iter().chain(&[(ENDED, 0)]) {
         let had = verdict.count(name);
         if had > *most {

@@ -58,7 +58,7 @@ impl Trial {
         let logs: Vec<PathBuf> =
             (0..self.cluster.size()).map(|k| self.cluster.data_dir(k).with_extension("log")).collect();
         let path = self.run.recorder().path().to_owned();
-        self.run.judge(self.cluster.client(), &self.plan.rooms, &logs).await.unwrap().require();
+        self.run.judge(&self.cluster, &self.plan.rooms, &logs).await.unwrap().require();
         let history = History::load(&path).unwrap();
         drop(self.scratch);
         history
