@@ -1132,10 +1132,17 @@ components:
                   code:
                     enum: [bad_request, unauthorized, forbidden, not_found, already_exists, conflict, invalid, trimmed,
                       recreated, too_late, gone, too_large, rate_limited, unavailable, timeout, internal]
+                  cause:
+                    type: string
+                    description: >
+                      Tells apart errors of one code: `token_revoked`, `no_grant`, `restricted`, `no_message`, `no_upload`, `no_file`,
+                      `storage_limit`, `disk_full`, `check_unavailable`, `file_storage_unavailable` or `not_owner`. Treat an unknown
+                      cause as none.
                   message: {type: string}
                   retry: {type: boolean}
                   first: {type: integer}
                   next: {type: integer}
+                  until: {type: integer, description: "With the cause `restricted`: its end, in milliseconds since 1970."}
                   retry_after_ms: {type: integer}
     Health:
       description: The node's state, and if it is not ready, the reason.

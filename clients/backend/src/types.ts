@@ -9,8 +9,12 @@ export type Meta = Record<string, Json>;
 
 export interface ErrorDetails {
   code: string;
+  /** Tells apart errors of one code, such as `no_grant`. */
+  cause?: string;
   message: string;
   retry?: boolean;
+  /** With the cause `restricted`: when the restriction ends, in milliseconds since 1970. */
+  until?: number;
   retry_after_ms?: number;
   items?: { index: number; id: string; reason: string }[];
   [field: string]: unknown;

@@ -83,8 +83,9 @@ def test_restriction(admin: Client, bob: Client) -> None:
     admin.create(room, members=["bob"])
     admin.restrict(room, "bob", datetime.now(UTC) + timedelta(hours=1))
     until = admin.grants(room)["grants"][0]["restricted_until"]
-    with pytest.raises(RefusedError, match=f"forbidden: restricted until {until}"):
+    with pytest.raises(RefusedError, match=f"forbidden: restricted until {until}") as refused:
         bob.publish(room, "Hello")
+    assert (refused.value.cause, refused.value.details["until"]) == ("restricted", until)
     admin.restrict(room, "bob", 0)
     bob.publish(room, "Hello")
 

@@ -12,7 +12,7 @@ import { TransportSelector } from "./transport/selector.js";
 import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
 import type { ClientOptions, ConnectionSnapshot, LogEntry } from "./types.js";
 import { PROBE_MS, SilenceLimit, Watchdog } from "./watchdog.js";
-import { NO_LIFE, ServerError } from "./wire.js";
+import { NO_LIFE, ServerError, tokenRefused } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
 /** What every `hello` says about this client. */
@@ -504,8 +504,8 @@ export class Connection {
 
   /** The node did not accept the token, or its lack. */
   #refused(link: Link, error: RoomkeeperError): void {
-    const why = error.code === "client_offline" ? new RoomkeeperError("unauthorized", error.message, false) : error;
-    if (why.message.includes("was revoked")) this.host.revoked();
+    const why = error.code === "client_offline" ? tokenRefused(error.message) : error;
+    if (why.cause === "token_revoked") this.host.revoked();
     if (link.token === undefined) return this.#stop("signed-out", why);
     if (typeof link.token !== "string") return this.#retry(link.token);
     const delay = REFUSED_MS[this.#tokensRefused++];

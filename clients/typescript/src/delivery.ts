@@ -4,7 +4,7 @@ import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import type { Extras } from "./extras.js";
 import { Uploads, waitForDisk } from "./files/uploads.js";
-import { isPart, NEEDS } from "./group.js";
+import { endedBy, isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
 import { isEqual } from "./outbox/disk.js";
@@ -508,10 +508,9 @@ export class Delivery {
   }
 
   async #end(groups: readonly Group[], state: "refused" | "uncertain", error: RoomkeeperError): Promise<void> {
-    const { code, message, retry, items } = error;
     this.connection.log({ level: "warn", message: `a message is ${state}`, room: groups[0]?.room, error });
     await this.queue.disk.change((outbox) => {
-      end(outbox, groups, { state, code, message, retry, items });
+      end(outbox, groups, endedBy(state, error));
       this.queue.amend(outbox, groups[0]!.room);
     });
   }

@@ -31,6 +31,29 @@ export type ErrorCode =
   /** The client was closed. */
   | "client_closed";
 
+/** The `cause` of a refusal (docs/protocol.md). Later servers may send others. */
+export type ErrorCause =
+  | "token_revoked"
+  | "no_grant"
+  | "restricted"
+  | "no_message"
+  | "no_upload"
+  | "no_file"
+  | "storage_limit"
+  | "disk_full"
+  | "check_unavailable"
+  | "file_storage_unavailable"
+  | "not_owner"
+  /** This client has refused a file for its size. */
+  | "client_file_too_large";
+
+/** A file of a message that exceeds the server's limit. */
+export interface LargeFile {
+  /** Position in the message's files, from 0. */
+  readonly index: number;
+  readonly maxBytes: number;
+}
+
 /** Why one message of several was refused. */
 export interface RefusedItem {
   /** Position in the group, from 0. */
@@ -44,7 +67,10 @@ export interface ErrorDetails {
   /** Time to wait before the next attempt. */
   readonly retryAfterMs?: number;
   readonly items?: readonly RefusedItem[];
+  /** An {@link ErrorCause} for a refusal, and otherwise the error that has led to this one. */
   readonly cause?: unknown;
+  readonly until?: number | undefined;
+  readonly file?: LargeFile | undefined;
 }
 
 /** The errors that this package rejects with or shows in a snapshot. */
@@ -57,6 +83,10 @@ export class RoomkeeperError extends Error {
   readonly items: readonly RefusedItem[];
   /** Why a check or an app refused the message, in its own words: the first reason in `items`. */
   readonly reason?: string | undefined;
+  /** With the cause `restricted`: when the restriction ends, in milliseconds since 1970. */
+  readonly until?: number | undefined;
+  /** With the cause `client_file_too_large`. */
+  readonly file?: LargeFile | undefined;
 
   constructor(code: ErrorCode, message: string, retry: boolean, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -65,6 +95,8 @@ export class RoomkeeperError extends Error {
     this.retryAfterMs = details.retryAfterMs;
     this.items = details.items ?? [];
     this.reason = this.items[0]?.reason;
+    this.until = details.until;
+    this.file = details.file;
   }
 
   /** For the token callback: nobody is signed in. The client stops asking until `connect` is called. */

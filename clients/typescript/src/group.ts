@@ -1,5 +1,5 @@
 /** The outbox's stored format. */
-import type { ErrorCode, RefusedItem } from "./errors.js";
+import type { ErrorCode, LargeFile, RefusedItem, RoomkeeperError } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
 import type { Feature, NewMessage } from "./wire.js";
 
@@ -84,6 +84,14 @@ export interface Ended {
   readonly message: string;
   readonly retry: boolean;
   readonly items?: readonly RefusedItem[];
+  readonly cause?: string | undefined;
+  readonly until?: number | undefined;
+  readonly file?: LargeFile | undefined;
+}
+
+/** The form in which an outbox stores an error. */
+export function endedBy(state: Ended["state"], { code, message, retry, items, cause, until, file }: RoomkeeperError): Ended {
+  return { state, code, message, retry, items, cause: typeof cause === "string" ? cause : undefined, until, file };
 }
 
 /** Whether a group needs a server with the feature `edits`. */

@@ -453,6 +453,6 @@ export class Queue {
   }
 }
 
-export function errorOf({ code, message, retry, items = [] }: Ended): RoomkeeperError {
-  return new RoomkeeperError(code, message, retry, { items });
+export function errorOf(ended: Ended): RoomkeeperError {
+  return new RoomkeeperError(ended.code, ended.message, ended.retry, ended);
 }

@@ -3,6 +3,7 @@ import type { Badges, Mentions, NotifyLevel, ShownMeta, Seen, UnreadThread } fro
 import type { ErrorCode, RefusedItem } from "./errors.js";
 import { RoomkeeperError } from "./errors.js";
 import type { MessageFile } from "./files/types.js";
+import { releasedCause } from "./released.js";
 import type { SearchOptions } from "./search/types.js";
 import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
 
@@ -269,8 +270,10 @@ export interface ViewRef {
 
 export interface WireError {
   code: string;
+  cause?: string;
   message: string;
   retry: boolean;
+  until?: number;
   retry_after_ms?: number;
   items?: RefusedItem[];
   first?: number;
@@ -314,9 +317,17 @@ export class ServerError extends RoomkeeperError {
     super(error.code as ErrorCode, error.message, error.retry, {
       ...(error.retry_after_ms === undefined ? {} : { retryAfterMs: error.retry_after_ms }),
       ...(error.items ? { items: error.items } : {}),
+      cause: error.cause ?? releasedCause(error.code, error.message),
+      until: error.until,
     });
     this.first = error.first;
   }
+}
+
+/** The error of a socket that the server has closed for its token. The reason ends with the cause, in brackets. */
+export function tokenRefused(reason: string): RoomkeeperError {
+  const [, message = reason, cause = releasedCause("unauthorized", reason)] = /^(.*) \[(\w+)\]$/.exec(reason) ?? [];
+  return new RoomkeeperError("unauthorized", message, false, { cause });
 }
 
 /** No room has this life. A command names it to find out whether its room exists, without creating that room. */
@@ -333,7 +344,7 @@ export function roomDeleted(): RoomkeeperError {
 
 /** Whether the user's grant, as opposed to the token, does not allow the command. */
 export function isNoGrant(error: unknown): boolean {
-  return error instanceof RoomkeeperError && error.code === "forbidden" && error.message.startsWith("no grant");
+  return error instanceof RoomkeeperError && error.cause === "no_grant";
 }
 
 /** Whether a command that failed with this error may have been executed nevertheless. */

@@ -100,7 +100,7 @@ it.each([
   const after = await connect(user, { storage });
   await expect.poll(() => contentOf(storage)).not.toContain("secret");
   await after.outbox.drained();
-  const refused = { state: "refused", error: { code: "forbidden", message: expect.stringMatching(/^no grant/) } };
+  const refused = { state: "refused", error: { code: "forbidden", cause: "no_grant", message: expect.stringMatching(/^no grant/) } };
   expect(after.outbox.getSnapshot().messages).toMatchObject(isSending ? [refused] : []);
 });
 

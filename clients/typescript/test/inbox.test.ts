@@ -358,7 +358,7 @@ describe("with a node that watches many summaries at once", () => {
     const client = await open();
     exceptions = {
       failed: [
-        { room: "a", error: { code: "forbidden", message: "no grant", retry: false } },
+        { room: "a", error: { code: "forbidden", cause: "no_grant", message: "in other words", retry: false } },
         { room: "b", error: { code: "rate_limited", message: "later", retry: true } },
       ],
     };

@@ -390,6 +390,7 @@ describe("failures", () => {
     client.room("a").send("note", { files: [note()] });
     await settled(client.outbox.drained());
     expect([pending(client)[0]!.error?.code, server.files.calls]).toEqual(["too_large", []]);
+    expect(pending(client)[0]!.error).toMatchObject({ cause: "client_file_too_large", file: { index: 0, maxBytes: 5 } });
     expect(() => client.room("a").send("note", { files: [note()] })).toThrow("files[0] has 6 bytes; a file has at most 5");
   });
 

@@ -23,14 +23,13 @@ const SENTENCES: Partial<Record<ErrorCode, Extract<keyof Texts, `error${string}`
 export function explain(error: unknown, chat: Pick<ChatState, "texts" | "formats">, files: readonly { name: string }[] = []): string {
   const { texts, formats } = chat;
   if (!(error instanceof RoomkeeperError)) return (error instanceof Error && error.message) || texts.errorOther;
-  const { code, reason, message } = error;
+  const { code, cause, reason, until, file } = error;
   if (code === "invalid" && reason) return reason;
-  const [, index, limit] = /^files\[(\d+)\] .* at most (\d+)$/.exec(message) ?? [];
-  const large = code === "too_large" && files[Number(index)];
-  if (large) return texts.fileTooLarge(large.name, formats.size(Number(limit)));
-  if (code === "too_large" && message.startsWith("stored bytes of ")) return texts.errorNoSpace;
-  const until = /^restricted until (\d+)/.exec(message)?.[1];
-  return until ? texts.restricted(formats.exactly(Number(until))) : texts[SENTENCES[code] ?? "errorOther"];
+  const large = file && files[file.index];
+  if (large) return texts.fileTooLarge(large.name, formats.size(file.maxBytes));
+  if (cause === "storage_limit") return texts.errorNoSpace;
+  if (cause === "restricted" && until !== undefined) return texts.restricted(formats.exactly(until));
+  return texts[SENTENCES[code] ?? "errorOther"];
 }
 
 /** Runs actions that can fail, and keeps the last one's error. */

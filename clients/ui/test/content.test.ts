@@ -62,12 +62,14 @@ test("suggestions ignore accents, and follow an input method's at sign", () => {
 });
 
 test.each([
-  ["invalid", "message 0: …", [{ reason: "No links" }], /^No links$/],
-  ["forbidden", "restricted until 1798866620244: …", [], /^You cannot write here until .*\d:\d\d/],
-  ["forbidden", `restricted until ${Number.MAX_SAFE_INTEGER}: …`, [], /^You cannot write here until/],
-  ["client_storage_full", "the outbox holds at most 9 bytes of files", [], /cancel some/],
-  ["too_large", "stored bytes of the prefix dm:: at most 9; …", [], /^The space for messages/],
-  ["bad_request", "q: expected …", [], /^Something went wrong/],
-])("the error %s (%s) becomes a sentence", (code, message, items, sentence) => {
-  expect(explain(new RoomkeeperError(code, message, false, { items }), { texts: ENGLISH, formats: formatsFor("en") })).toMatch(sentence);
+  ["invalid", { items: [{ reason: "No links" }] }, /^No links$/],
+  ["forbidden", { cause: "restricted", until: 1798866620244 }, /^You cannot write here until .*\d:\d\d/],
+  ["forbidden", { cause: "restricted", until: Number.MAX_SAFE_INTEGER }, /^You cannot write here until/],
+  ["client_storage_full", {}, /cancel some/],
+  ["too_large", { cause: "storage_limit" }, /^The space for messages/],
+  ["too_large", { cause: "client_file_too_large", file: { index: 1, maxBytes: 5 } }, /b\.txt/],
+  ["bad_request", { cause: "of_a_later_server" }, /^Something went wrong/],
+])("the error %s (%j) becomes a sentence", (code, details, sentence) => {
+  const chat = { texts: ENGLISH, formats: formatsFor("en") };
+  expect(explain(new RoomkeeperError(code, "…", false, details), chat, [{ name: "a.txt" }, { name: "b.txt" }])).toMatch(sentence);
 });

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
 use roomkeeper_client::Error;
-use roomkeeper_client::protocol::ErrorCode;
+use roomkeeper_client::protocol::{Cause, ErrorCode};
 
 use super::print;
 
@@ -67,8 +67,7 @@ fn explain(error: &anyhow::Error) -> String {
     }
     if let Some(until) = error.downcast_ref().and_then(Error::restricted_until) {
         let millis = until.millis();
-        let readable = format!("restricted until {}", print::time(millis));
-        text = text.replace(&format!("restricted until {millis}"), &readable);
+        text = text.replace(&millis.to_string(), &print::time(millis));
     }
     if let Some(next) = error.downcast_ref().and_then(next_step) {
         // Writing to a string cannot fail.
@@ -99,28 +98,32 @@ fn next_step(error: &Error) -> Option<&'static str> {
         Error::Refused { .. } | Error::Unreadable { .. } => Some(
             "Is this a Roomkeeper node's client port (7700 by default)? Behind a proxy, the URL may need a path.",
         ),
-        _ if error.is_missing_grant() || error.restricted_until().is_some() => None,
-        Error::Server(error) => match error.code {
-            ErrorCode::Unauthorized => Some(
-                "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \
-                 where the cluster has a provider, `roomkeeper token inspect` tells whether it is still valid.",
-            ),
-            ErrorCode::Forbidden => Some("`roomkeeper token inspect` shows what your token allows."),
-            ErrorCode::NotFound if error.message.starts_with("from.id") => {
-                Some("`roomkeeper room read ROOM --json` shows the ids of messages.")
-            }
-            ErrorCode::NotFound if error.message.starts_with("no file ") => {
-                Some("`roomkeeper room read ROOM` shows the ids of files.")
-            }
-            ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
-            ErrorCode::Unavailable if error.message.starts_with("the storage of files ") => {
-                Some("The nodes cannot reach the bucket of `files.place`. Their logs have the reason.")
-            }
-            ErrorCode::Unavailable | ErrorCode::Timeout => {
-                Some("`roomkeeper status` shows which nodes and shards are unavailable.")
-            }
-            _ => None,
-        },
+        _ => next_step_after_refusal(error),
+    }
+}
+
+fn next_step_after_refusal(error: &Error) -> Option<&'static str> {
+    match error.server_cause() {
+        Some(Cause::NoGrant | Cause::Restricted) => return None,
+        Some(Cause::NoMessage) => {
+            return Some("`roomkeeper room read ROOM --json` shows the ids of messages.");
+        }
+        Some(Cause::NoFile) => return Some("`roomkeeper room read ROOM` shows the ids of files."),
+        Some(Cause::FileStorageUnavailable) => {
+            return Some("The nodes cannot reach the bucket of `files.place`. Their logs have the reason.");
+        }
+        _ => {}
+    }
+    match error.code()? {
+        ErrorCode::Unauthorized => Some(
+            "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \
+             where the cluster has a provider, `roomkeeper token inspect` tells whether it is still valid.",
+        ),
+        ErrorCode::Forbidden => Some("`roomkeeper token inspect` shows what your token allows."),
+        ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
+        ErrorCode::Unavailable | ErrorCode::Timeout => {
+            Some("`roomkeeper status` shows which nodes and shards are unavailable.")
+        }
         _ => None,
     }
 }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{CloseCode, ErrorCode};
+use roomkeeper_protocol::{Cause, CloseCode, ErrorCode};
 use roomkeeper_tls::explain;
 use roomkeeper_types::{Offset, Timestamp};
+
+use crate::protocol;
 
 /// Longest wait that a server or proxy can ask for with `Retry-After`.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
@@ -98,8 +100,8 @@ pub enum Error {
         got: Offset,
     },
     /// The server's definite answer.
-    #[error("{}: {}", .0.code.name(), .0.message)]
-    Server(roomkeeper_protocol::Error),
+    #[error("{0}")]
+    Server(protocol::Error),
     /// An answer that this client cannot read.
     #[error("{url} sent what this client cannot read: {reason}")]
     Unreadable {
@@ -211,15 +213,32 @@ impl Error {
         }
     }
 
+    /// The cause that the server has given for its refusal. `None` also for a cause that this version does not know.
+    #[must_use]
+    pub fn server_cause(&self) -> Option<Cause> {
+        self.refusal()?.cause
+    }
+
+    /// The code, cause and time that the server has given in a reply, a close or a refused handshake.
+    fn refusal(&self) -> Option<roomkeeper_protocol::Error> {
+        let (code, text) = match self {
+            Self::Server(error) => (error.code, &error.message),
+            Self::Closed { code, reason } if *code == CloseCode::Forbidden.number() => {
+                (ErrorCode::Forbidden, reason)
+            }
+            Self::Closed { code, reason } if *code == CloseCode::Unauthorized.number() => {
+                (ErrorCode::Unauthorized, reason)
+            }
+            Self::Refused { status: 401, message, .. } => (ErrorCode::Unauthorized, message),
+            _ => return None,
+        };
+        Some(roomkeeper_protocol::Error::from_tagged(code, text))
+    }
+
     /// Whether the room refused because the user has no grant for the action. Drop cached messages if it refused a join.
     #[must_use]
     pub fn is_missing_grant(&self) -> bool {
-        let reason = match self {
-            Self::Server(error) if error.code == ErrorCode::Forbidden => &error.message,
-            Self::Closed { code, reason } if *code == CloseCode::Forbidden.number() => reason,
-            _ => return false,
-        };
-        reason.starts_with("no grant")
+        self.server_cause() == Some(Cause::NoGrant)
     }
 
     /// Why a check or an app has refused the first of the refused messages, in words for its sender.
@@ -232,21 +251,12 @@ impl Error {
     /// If the room refused because the user is [restricted](crate::Client::restrict): until when.
     #[must_use]
     pub fn restricted_until(&self) -> Option<Timestamp> {
-        let Self::Server(error) = self else { return None };
-        let rest =
-            error.message.strip_prefix("restricted until ").filter(|_| error.code == ErrorCode::Forbidden)?;
-        rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(Timestamp)
+        self.refusal()?.until
     }
 
     /// Whether the token was revoked, which is also the first step of erasing a user.
     pub(crate) fn is_revoked_token(&self) -> bool {
-        let reason = match self {
-            Self::Server(error) if error.code == ErrorCode::Unauthorized => &error.message,
-            Self::Closed { code, reason } if *code == CloseCode::Unauthorized.number() => reason,
-            Self::Refused { status: 401, message, .. } => message,
-            _ => return false,
-        };
-        reason.contains("was revoked")
+        self.server_cause() == Some(Cause::TokenRevoked)
     }
 
     /// How long the server has asked the client to wait; never zero.
@@ -295,10 +305,54 @@ fn root(error: &dyn std::error::Error) -> String {
 
 impl From<roomkeeper_protocol::Error> for Error {
     fn from(error: roomkeeper_protocol::Error) -> Self {
+        protocol::Error::from(error).into()
+    }
+}
+
+impl From<protocol::Error> for Error {
+    fn from(error: protocol::Error) -> Self {
         match error.code {
             ErrorCode::Recreated => Self::Recreated,
             ErrorCode::Trimmed => Self::Trimmed { first: error.first.map(Offset) },
             _ => Self::Server(error),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_does_not_depend_on_the_message() {
+        let caused_by = |cause| roomkeeper_protocol::Error::caused_by(cause, "reworded");
+        assert!(Error::from(caused_by(Cause::NoGrant)).is_missing_grant());
+        let until = Some(Timestamp(1_800));
+        let restricted = Error::from(roomkeeper_protocol::Error { until, ..caused_by(Cause::Restricted) });
+        assert_eq!(restricted.restricted_until(), until);
+        assert_eq!(restricted.to_string(), "forbidden: reworded");
+    }
+
+    #[test]
+    fn close_of_this_release_or_of_32edbe5_says_that_the_token_was_revoked() {
+        let closed = |reason: &str| Error::Closed { code: 4500, reason: reason.to_owned() };
+        assert!(closed("reworded [token_revoked]").is_revoked_token());
+        assert!(closed("the token was revoked: get a new one").is_revoked_token());
+        assert!(!closed("the token is missing or no longer valid").is_revoked_token());
+    }
+
+    #[test]
+    fn released_programs_write_errors_as_literals() {
+        let error = protocol::code::Error {
+            code: ErrorCode::Forbidden,
+            message: "no grant".to_owned(),
+            retry: false,
+            first: None,
+            next: None,
+            retry_after_ms: None,
+            items: Vec::new(),
+            size_limit: None,
+        };
+        assert!(Error::Server(error).is_missing_grant());
     }
 }

@@ -355,9 +355,11 @@ mod tests {
                         waiter
                             .answer(Ok(Reply::Watch(roomkeeper_protocol::WatchOk { value: "null".into() })));
                     } else {
-                        waiter.answer(Err(
-                            roomkeeper_protocol::Error::new(ErrorCode::Forbidden, "no grant").into()
-                        ));
+                        waiter.answer(Err(roomkeeper_protocol::Error::caused_by(
+                            roomkeeper_protocol::Cause::NoGrant,
+                            "no grant",
+                        )
+                        .into()));
                     }
                 }
             });

@@ -13,7 +13,7 @@ use roomkeeper_auth::{
     is_session_token,
 };
 use roomkeeper_cluster::{Clock, JobRegistry, SessionSecret};
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{NodeId, Timestamp, Token, UserId};
 use tokio::sync::watch;
@@ -317,8 +317,11 @@ impl Access {
         }
         match why {
             Unverified::KeysAway => keys_away(),
-            // The signature is valid, so this is a mistake of the issuer, or the client needs to know.
-            Unverified::Claims | Unverified::Milliseconds | Unverified::Revoked => {
+            Unverified::Revoked => {
+                Error::caused_by(Cause::TokenRevoked, format!("the token is not valid: {why}"))
+            }
+            // The signature is valid, so this is a mistake of the issuer.
+            Unverified::Claims | Unverified::Milliseconds => {
                 let why = verifier.describe(token, why);
                 Error::new(ErrorCode::Unauthorized, format!("the token is not valid: {why}"))
             }

@@ -1,6 +1,6 @@
 //! The protocol's errors for refused commands.
 
-use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
+use roomkeeper_protocol::{Cause, Error, ErrorCode, RefusedItem};
 use roomkeeper_room::{Refusal, RowsError, TargetError, UploadError};
 use roomkeeper_types::{Action, AppName, FileId, LifeId, NodeId, Offset, RoomName};
 
@@ -39,12 +39,14 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
             Error::new(ErrorCode::Conflict, text)
         }
         Refusal::NotSender
-        | Refusal::NoGrant(_)
         | Refusal::NeedsManage
         | Refusal::MentionOfAll
-        | Refusal::Restricted { .. }
         | Refusal::Erased
         | Refusal::ProtectedManager(_) => Error::new(ErrorCode::Forbidden, text),
+        Refusal::NoGrant(_) => Error::caused_by(Cause::NoGrant, text),
+        Refusal::Restricted { until } => {
+            Error { until: Some(*until), ..Error::caused_by(Cause::Restricted, text) }
+        }
         Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
             TargetError::Unknown | TargetError::NoStream => Error::new(ErrorCode::NotFound, text),
@@ -83,7 +85,7 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
 /// The error for an upload that cannot be created, continued, dropped or attached.
 pub fn upload(error: UploadError) -> Error {
     let code = match error {
-        UploadError::Unknown(_) => ErrorCode::NotFound,
+        UploadError::Unknown(_) => return Error::caused_by(Cause::NoUpload, error.to_string()),
         UploadError::IdInUse(_)
         | UploadError::Attached(_)
         | UploadError::Incomplete { .. }
@@ -103,7 +105,7 @@ pub fn upload(error: UploadError) -> Error {
 
 /// The file is unknown, unattached, removed or hidden. The client must not learn which.
 pub fn no_file(id: FileId) -> Error {
-    Error::new(ErrorCode::NotFound, format!("there is no file {id} that you may read"))
+    Error::caused_by(Cause::NoFile, format!("there is no file {id} that you may read"))
 }
 
 /// S3 has lost an object of a file, so no retry helps.
@@ -118,7 +120,12 @@ pub(crate) fn no_file_store() -> Error {
 
 /// The error for a command without an outcome. Always unknown to the client, which sends it again with the same ids.
 pub fn unsubmitted(error: &SubmitError) -> Error {
-    Error::new(ErrorCode::Unavailable, error.to_string())
+    let text = error.to_string();
+    match error {
+        SubmitError::NotProposed => Error::caused_by(Cause::NotOwner, text),
+        SubmitError::DiskFull => Error::caused_by(Cause::DiskFull, text),
+        SubmitError::Unknown(_) => Error::new(ErrorCode::Unavailable, text),
+    }
 }
 
 /// A former owner may have carried out the command, so its result is unknown.
@@ -131,13 +138,6 @@ pub(crate) fn disk_full() -> Error {
     unsubmitted(&SubmitError::DiskFull)
 }
 
-/// Whether the room's owner refused a write for lack of space. Only the text says so: the code stays `unavailable`, on which every
-/// released client keeps the message and retries in order.
-#[must_use]
-pub fn is_disk_full(error: &Error) -> bool {
-    error.code == ErrorCode::Unavailable && error.message.starts_with(&disk_full().message)
-}
-
 /// Why an owner keeps its room, but takes no publishes for now. Sending them to it again at once would not help.
 #[derive(Debug, Clone, Copy)]
 pub enum Outage {
@@ -148,20 +148,20 @@ pub enum Outage {
 }
 
 impl Outage {
-    /// The outage that an error reports. As for [`is_disk_full`], only the text says so.
+    /// The outage that an error reports.
     pub fn of(error: &Error) -> Option<Self> {
-        let is_reported = |outage: &Self| error.message.starts_with(&outage.error().message);
-        [Self::Disk, Self::Check]
-            .into_iter()
-            .find(is_reported)
-            .filter(|_| error.code == ErrorCode::Unavailable)
+        match error.cause? {
+            Cause::DiskFull => Some(Self::Disk),
+            Cause::CheckUnavailable => Some(Self::Check),
+            _ => None,
+        }
     }
 
-    /// Relaying nodes recognise these texts, so they must not change.
+    /// The code is `unavailable`, on which every client keeps the message and retries in order.
     pub fn error(self) -> Error {
         match self {
             Self::Disk => disk_full(),
-            Self::Check => Error::new(ErrorCode::Unavailable, "the room's check is unavailable"),
+            Self::Check => Error::caused_by(Cause::CheckUnavailable, "the room's check is unavailable"),
         }
     }
 }
@@ -238,31 +238,33 @@ pub(crate) fn owner_unreachable() -> Error {
 
 /// Another node took this one for the owner.
 pub fn not_owner(node: NodeId) -> Error {
-    Error::new(ErrorCode::Unavailable, format!("node {} does not own the room", node.0))
+    Error::caused_by(Cause::NotOwner, format!("node {} does not own the room", node.0))
 }
 
 /// An earlier publish to the room has an unknown outcome.
 pub fn fenced() -> Error {
-    fenced_by("an earlier publish to this room has no known outcome".to_owned())
+    fenced_by(Error::new(ErrorCode::Unavailable, "an earlier publish to this room has no known outcome"))
 }
 
 /// How the error of a fenced pipeline ends.
 pub(crate) const REJOIN_ADVICE: &str =
     ": join the room again, then publish again with the same ids, in order";
 
-/// The client's pipeline to the room is fenced, for this reason.
-pub fn fenced_by(mut cause: String) -> Error {
+/// The client's pipeline to the room is fenced because of this error.
+pub fn fenced_by(Error { mut message, cause, .. }: Error) -> Error {
     // The owner behind a relay has added it already.
-    if !cause.ends_with(REJOIN_ADVICE) {
-        cause.push_str(REJOIN_ADVICE);
+    if !message.ends_with(REJOIN_ADVICE) {
+        message.push_str(REJOIN_ADVICE);
     }
-    Error::new(ErrorCode::Unavailable, cause)
+    // A former owner may have stored the publish.
+    let cause = cause.filter(|cause| *cause != Cause::NotOwner);
+    Error { cause, ..Error::new(ErrorCode::Unavailable, message) }
 }
 
 #[cfg(test)]
 mod tests {
     use roomkeeper_room::{QuotaError, RefusedIds};
-    use roomkeeper_types::{AppLimitError, AppVersion, MessageId, RefusalCause, ShardId};
+    use roomkeeper_types::{AppLimitError, AppVersion, MessageId, RefusalCause, ShardId, Timestamp};
 
     use super::*;
 
@@ -323,6 +325,42 @@ mod tests {
             let error = unsubmitted(&error);
             assert_eq!(error.code, ErrorCode::Unavailable);
             assert!(error.code.is_unknown() && error.retry);
+        }
+    }
+
+    /// Clients and nodes of 32edbe5 and earlier know these errors only by their messages.
+    #[test]
+    fn errors_with_a_cause_keep_the_messages_that_releases_match() {
+        let restricted = refused(&Refusal::Restricted { until: Timestamp(1_800) });
+        assert_eq!(restricted.until, Some(Timestamp(1_800)));
+        let file: FileId = "0189f7d2-7f3a-7c21-9d4e-5b6a7c8d9e0f".parse().unwrap();
+        let table = [
+            (no_grant(Action::Publish), Cause::NoGrant, "no grant"),
+            (restricted, Cause::Restricted, "restricted until 1800 "),
+            (upload(UploadError::Unknown(file)), Cause::NoUpload, "no upload "),
+            (no_file(file), Cause::NoFile, "there is no file "),
+            (unsubmitted(&SubmitError::NotProposed), Cause::NotOwner, "not proposed"),
+            (not_owner(NodeId(2)), Cause::NotOwner, "node 2 does not own the room"),
+            (
+                fenced_by(Outage::Disk.error()),
+                Cause::DiskFull,
+                "the disk is full on the room's owner, or it is out of file descriptors",
+            ),
+            (fenced_by(Outage::Check.error()), Cause::CheckUnavailable, "the room's check is unavailable"),
+        ];
+        for (error, cause, beginning) in table {
+            assert_eq!(error.cause, Some(cause));
+            assert!(error.message.starts_with(beginning), "{error}");
+            // As a node of 32edbe5 passes it on.
+            assert_eq!(Error::from_tagged(error.code, &error.message), error);
+        }
+    }
+
+    #[test]
+    fn fenced_publish_never_counts_as_not_run() {
+        for error in [unsubmitted(&SubmitError::NotProposed), not_owner(NodeId(2))].map(fenced_by) {
+            assert_eq!(error.cause, None);
+            assert_eq!(Error::from_tagged(error.code, &error.message).cause, None);
         }
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Serialize;
@@ -167,7 +167,7 @@ impl Import {
         let last = Step::CatchUp { life, replace: self.replace, removals: catch_up };
         // The sender decides how long its upload takes.
         if self.rooms.access.is_revoked(&self.identity) {
-            return Err(Error::new(ErrorCode::Unauthorized, "the token was revoked during the import"));
+            return Err(Error::caused_by(Cause::TokenRevoked, "the token was revoked during the import"));
         }
         let finished = self.step(last, &[]).await;
         match &finished {

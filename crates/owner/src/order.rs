@@ -34,7 +34,7 @@ struct Pending<T> {
     /// How many owners it was handed to.
     handed: u32,
     /// Why its owner left the outcome open, for the client if no other owner takes over.
-    cause: Option<String>,
+    cause: Option<Box<Error>>,
 }
 
 /// A window at one moment.
@@ -63,7 +63,7 @@ impl WindowStatus {
 
     /// The error for publishes behind the one that failed.
     pub fn fence_error(self) -> Error {
-        self.outage.map_or_else(errors::fenced, |outage| errors::fenced_by(outage.error().message))
+        self.outage.map_or_else(errors::fenced, |outage| errors::fenced_by(outage.error()))
     }
 }
 
@@ -175,7 +175,7 @@ impl<T> Order<T> {
             _ => false,
         };
         if let Some(error) = error.filter(is_open) {
-            pending.cause = Some(error.message.clone());
+            pending.cause = Some(Box::new(error.clone()));
             self.is_broken = true;
             self.outage = Outage::of(error);
             self.round += 1;
@@ -194,8 +194,9 @@ impl<T> Order<T> {
         self.fenced.get_or_insert(now);
         self.sequence = Sequence::default();
         let status = self.status();
-        let fail =
-            |it: Pending<T>| (it.publish, it.cause.map_or_else(|| status.fence_error(), errors::fenced_by));
+        let fail = |it: Pending<T>| {
+            (it.publish, it.cause.map_or_else(|| status.fence_error(), |cause| errors::fenced_by(*cause)))
+        };
         pending.into_values().map(fail).collect()
     }
 

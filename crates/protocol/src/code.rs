@@ -1,8 +1,9 @@
 //! Error and close codes. Codes are never reused for another meaning.
 
-use serde::{Deserialize, Serialize};
+use roomkeeper_types::{MessageId, Timestamp};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use roomkeeper_types::MessageId;
+use crate::cause::{self, Cause};
 
 /// Why a command was not carried out. The wire form is the snake_case name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -136,9 +137,13 @@ pub enum SizeLimit {
 /// The body of an error reply and of every HTTP error answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{}: {message}", .code.name())]
+#[serde(remote = "Self")]
 pub struct Error {
     /// What went wrong, for programs.
     pub code: ErrorCode,
+    /// Tells apart errors of one code.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "cause::known")]
+    pub cause: Option<Cause>,
     /// What went wrong and what to do about it, for people.
     #[serde(default)]
     pub message: String,
@@ -151,6 +156,9 @@ pub struct Error {
     /// With `conflict` of an `expect`: the room's next offset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
+    /// With [`Cause::Restricted`]: when the restriction ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
     /// With `rate_limited` by a rate: it may be asked for again after this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u32>,
@@ -162,20 +170,32 @@ pub struct Error {
     pub size_limit: Option<SizeLimit>,
 }
 
+impl Serialize for Error {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Error {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(deserializer).map(Self::with_released_cause)
+    }
+}
+
 impl Error {
     /// An error whose `retry` follows from its code.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        let retry = code.is_retryable();
-        let (first, next, retry_after_ms, size_limit) = (None, None, None, None);
         Self {
             code,
+            cause: None,
             message: message.into(),
-            retry,
-            first,
-            next,
-            retry_after_ms,
+            retry: code.is_retryable(),
+            first: None,
+            next: None,
+            until: None,
+            retry_after_ms: None,
             items: Vec::new(),
-            size_limit,
+            size_limit: None,
         }
     }
 

@@ -5,17 +5,20 @@
 //! `docs/protocol.md`, the schema `proto/roomkeeper/client/v1/client.proto`.
 
 pub mod admin;
+mod cause;
 pub mod code;
 pub mod codec;
 mod command;
 mod data;
 pub mod message;
 mod properties;
+mod released;
 pub mod rest;
 mod validate;
 mod validate_conversations;
 mod validate_files;
 
+pub use cause::Cause;
 pub use code::{CloseCode, Error, ErrorCode, RefusedItem, SizeLimit};
 pub use codec::{Codec, DecodeError, Frame};
 pub use command::CommandKind;

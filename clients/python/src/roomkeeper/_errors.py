@@ -11,13 +11,18 @@ class RoomkeeperError(Exception):
 class RefusedError(RoomkeeperError):
     """A definite no: no attempt of this call changed anything.
 
-    `details` is the protocol's error object, with fields such as `first`, `next` or `items`.
+    `details` is the protocol's error object, with fields such as `first`, `next`, `until` or `items`.
     """
 
     def __init__(self, details: Mapping[str, Any]) -> None:
         super().__init__(details)
         self.details = details
         self.code: str = details["code"]
+
+    @property
+    def cause(self) -> str | None:
+        """Tells apart errors of one code, such as `no_grant`."""
+        return self.details.get("cause")
 
     @property
     def reason(self) -> str | None:

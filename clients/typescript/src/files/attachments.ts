@@ -3,7 +3,7 @@ import type { Connection } from "../connection.js";
 import type { Delivery } from "../delivery.js";
 import { RoomkeeperError } from "../errors.js";
 import type { Extras } from "../extras.js";
-import { BYTES, filesOf, type Group } from "../group.js";
+import { BYTES, endedBy, filesOf, type Group } from "../group.js";
 import type { Draft, Queue } from "../queue.js";
 import type { Tabs } from "../tabs.js";
 import { uuid } from "../uuid.js";
@@ -98,11 +98,10 @@ export class Attachments {
       }));
     } catch (error) {
       if (!(error instanceof RoomkeeperError)) throw error;
-      const { code, message, retry } = error;
-      if (retry) {
+      if (error.retry) {
         queue.mark([group], false, error);
         await waitForDisk();
-      } else await this.#save(id, (current) => ({ ...current, ended: { state: "refused", code, message, retry } }));
+      } else await this.#save(id, (current) => ({ ...current, ended: endedBy("refused", error) }));
     }
   }
 

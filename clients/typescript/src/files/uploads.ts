@@ -97,7 +97,7 @@ export class Uploads {
   /** Handles the refusal of a publish. Returns the error to show; `undefined` if the group is to be uploaded again. */
   rejected({ id }: Group, error: RoomkeeperError): RoomkeeperError | undefined {
     const job = this.#job(id);
-    const isMissing = error.code === "not_found" && error.message.startsWith("no upload ");
+    const isMissing = error.cause === "no_upload";
     // A restored room may have only the start of an upload.
     if (!isMissing && error.code !== "conflict") return error;
     if (job.lost || job.repeats++ >= REPEATS_MAX) return job.lost ?? error;
@@ -177,5 +177,7 @@ export function waitForDisk(): Promise<void> {
 export function checkSizes(files: readonly MessageFile[], { limits }: Connection): void {
   const max = limits.max_file_bytes ?? Number.POSITIVE_INFINITY;
   const at = files.findIndex(({ size }) => size > max);
-  if (at >= 0) throw new RoomkeeperError("too_large", `files[${at}] has ${files[at]!.size} bytes; a file has at most ${max}`, false);
+  if (at < 0) return;
+  const message = `files[${at}] has ${files[at]!.size} bytes; a file has at most ${max}`;
+  throw new RoomkeeperError("too_large", message, false, { cause: "client_file_too_large", file: { index: at, maxBytes: max } });
 }

@@ -506,7 +506,8 @@ impl Client {
                         self.rooms.metrics().limited(Limit::TokenTime);
                     }
                     return match self.rooms.access().is_revoked(who.identity()) {
-                        true => "the token was revoked: get a new one",
+                        // A close has no field for the cause.
+                        true => "the token was revoked: get a new one [token_revoked]",
                         false => "the token is missing or no longer valid",
                     };
                 }

@@ -11,7 +11,7 @@ mod upload;
 
 use roomkeeper_objects::FileStore;
 use roomkeeper_owner::{Rooms, errors};
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 
 pub use download::{Credential, Download};
 pub use upload::Upload;
@@ -31,6 +31,8 @@ fn storage_failed(error: &roomkeeper_objects::Error) -> Error {
     tracing::warn!(%error, "the storage of files failed");
     match error.is_lost() {
         true => errors::file_lost(),
-        false => Error::new(ErrorCode::Unavailable, "the storage of files is unavailable; try again"),
+        false => {
+            Error::caused_by(Cause::FileStorageUnavailable, "the storage of files is unavailable; try again")
+        }
     }
 }

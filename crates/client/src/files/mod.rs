@@ -10,7 +10,7 @@ mod upload;
 use std::time::Duration;
 
 use reqwest::{Response, Url};
-use roomkeeper_protocol::{Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
+use roomkeeper_protocol::{Cause, Command, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
 use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -106,8 +106,7 @@ fn attachments_of(files: &[NewFile]) -> Vec<Attachment> {
 }
 
 fn is_lost_upload(error: &Error) -> bool {
-    let Error::Server(error) = error else { return false };
-    error.code == ErrorCode::NotFound && error.message.starts_with("no upload ")
+    error.server_cause() == Some(Cause::NoUpload)
 }
 
 fn silence_max(client: &Client) -> Duration {

@@ -282,7 +282,7 @@ impl Refusal {
     /// `None`: the result is open, or another attempt may succeed.
     fn of(error: &Error) -> Option<Self> {
         let error = match error {
-            Error::Server(error) if !(error.retry || error.code.is_retryable()) => error.clone(),
+            Error::Server(error) if !(error.retry || error.code.is_retryable()) => error.clone().into(),
             // The target of an edit or redaction.
             Error::Trimmed { first } => roomkeeper_protocol::Error {
                 first: first.map(Offset::get),
@@ -290,7 +290,7 @@ impl Refusal {
             },
             Error::Recreated => roomkeeper_protocol::Error::new(ErrorCode::Recreated, error.to_string()),
             Error::Closed { code, reason } if *code == CloseCode::Forbidden.number() => {
-                roomkeeper_protocol::Error::new(ErrorCode::Forbidden, reason.clone())
+                roomkeeper_protocol::Error::from_tagged(ErrorCode::Forbidden, reason)
             }
             _ => return None,
         };

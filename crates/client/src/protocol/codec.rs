@@ -1,11 +1,27 @@
 //! Encodes and decodes frames in both subprotocols.
 
 use roomkeeper_protocol as current;
-pub use roomkeeper_protocol::{DecodeError, Frame};
+pub use roomkeeper_protocol::Frame;
 use roomkeeper_types::RoomName;
 
 use super::message::all;
 use super::{CommandId, CommandKind, Error, Item, Limits, Push, Reply, Request, ServerFrame};
+
+/// A frame that is no request, or no answer to one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("frame {id}: {error}")]
+pub struct DecodeError {
+    /// The command's number; 0 where the frame was not readable so far.
+    pub id: CommandId,
+    /// What to reply, under that number.
+    pub error: Error,
+}
+
+impl From<current::DecodeError> for DecodeError {
+    fn from(current::DecodeError { id, error }: current::DecodeError) -> Self {
+        Self { id, error: error.into() }
+    }
+}
 
 /// How a socket's frames are written; fixed by the subprotocol agreed at its handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -51,7 +67,7 @@ impl Codec {
     /// The one reply to a command.
     #[must_use]
     pub fn encode_reply(self, id: CommandId, reply: &Result<Reply, Error>) -> Frame {
-        self.current().encode_reply(id, &reply.clone().map(Into::into))
+        self.current().encode_reply(id, &reply.clone().map(Into::into).map_err(Into::into))
     }
 
     /// A push.
@@ -92,7 +108,7 @@ impl Codec {
         let frame = self.current().decode_server(frame, |id| sent(id).map(CommandKind::current))?;
         Ok(frame.and_then(|frame| match frame {
             current::ServerFrame::Push(push) => push.try_into().ok().map(ServerFrame::Push),
-            current::ServerFrame::Reply(id, Err(error)) => Some(ServerFrame::Reply(id, Err(error))),
+            current::ServerFrame::Reply(id, Err(error)) => Some(ServerFrame::Reply(id, Err(error.into()))),
             current::ServerFrame::Reply(id, Ok(reply)) => {
                 reply.try_into().ok().map(|reply| ServerFrame::Reply(id, Ok(reply)))
             }

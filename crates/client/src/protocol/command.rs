@@ -247,5 +247,5 @@ impl<'de> Deserialize<'de> for Command {
 /// # Errors
 /// `bad_request` that names the field and says what is expected; `too_large` for what `limits` refuses.
 pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
-    current::validate(&command.clone().into(), limits)
+    Ok(current::validate(&command.clone().into(), limits)?)
 }

@@ -4,11 +4,12 @@
 use std::convert;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
     CommandId, CommitOk, Credit, Data, From, Heartbeat, History, HoldOk, HoldRef, Isolation, Limits, Member,
     OwnerHint, Placement, Presence, PresenceOk, PresencePush, PublishOk, RoomRef, Seen, Signal, SignalPush,
-    ViewPush, Watch, WatchOk,
+    Watch, WatchOk,
 };
 use roomkeeper_types::{
     AppName, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp,
@@ -35,6 +36,8 @@ macro_rules! serde_through_current {
         }
     };
 }
+
+pub(super) use serde_through_current;
 
 /// Defines released structs, with conversions to and from the current ones. `field: Type => f` converts a field with `f`. After `+`
 /// come the fields that only the current struct has. `where f` passes a current value through `f` before they are dropped.
@@ -71,6 +74,10 @@ fn one<A: Into<B>, B>(value: A) -> B {
     value.into()
 }
 
+fn optional<A: Into<B>, B>(value: Option<A>) -> Option<B> {
+    value.map(Into::into)
+}
+
 /// Converts each element.
 pub(crate) fn all<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
     values.into_iter().map(Into::into).collect()
@@ -102,6 +109,20 @@ released! {
         /// Its content.
         data: Data,
     } + attributes where withhold_other_kinds;
+
+    /// A view that the client watches has changed.
+    struct ViewPush {
+        /// Its room.
+        room: RoomName,
+        /// Its name.
+        view: String,
+        /// As in the [`Watch`].
+        args: Option<Bytes>,
+        /// The text of a JSON value.
+        value: Option<Bytes>,
+        /// Why it has no value now; `None` where it has one.
+        error: Option<Error> => optional,
+    };
 
     /// The first command of a connection.
     #[derive(Default)]
@@ -377,7 +398,7 @@ impl convert::From<Push> for current::Push {
             Push::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
             Push::RolledBack { room, ids } => Self::RolledBack { room, ids },
             Push::Deleted { room, life } => Self::Deleted { room, life },
-            Push::View(view) => Self::View(view),
+            Push::View(view) => Self::View(view.into()),
             Push::Moved(hint) => Self::Moved(hint),
             Push::Redirect(hint) => Self::Redirect(hint),
         }
@@ -397,7 +418,7 @@ impl TryFrom<current::Push> for Push {
             Current::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
             Current::RolledBack { room, ids } => Self::RolledBack { room, ids },
             Current::Deleted { room, life } => Self::Deleted { room, life },
-            Current::View(view) => Self::View(view),
+            Current::View(view) => Self::View(view.into()),
             Current::Moved(hint) => Self::Moved(hint),
             Current::Redirect(hint) => Self::Redirect(hint),
             Current::Resumed { .. } => return Err(too_new("resumed")),

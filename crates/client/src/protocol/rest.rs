@@ -2,20 +2,20 @@
 
 use bytes::Bytes;
 use roomkeeper_protocol as current;
-pub use roomkeeper_protocol::{
-    decode_error_json, decode_hold_json, decode_options_json, decode_signal_json, encode_error_json,
-    encode_redirect_json,
-};
+pub use roomkeeper_protocol::encode_redirect_json;
+use roomkeeper_types::OptionsChange;
 
 use super::command::check_access;
-use super::{Command, CommandKind, Commit, Create, Error, Limits, Publish, Reply, RoomSummary};
+use super::{
+    Command, CommandKind, Commit, Create, Error, HoldRef, Limits, Publish, Reply, RoomSummary, Signal,
+};
 
 /// Reads and checks the body of a publish.
 ///
 /// # Errors
 /// `bad_request` or `too_large`, as for the command.
 pub fn decode_publish_json(body: &Bytes, limits: &Limits) -> Result<Publish, Error> {
-    current::decode_publish_json(body, limits).map(Into::into)
+    Ok(current::decode_publish_json(body, limits)?.into())
 }
 
 /// Reads and checks the body of a commit.
@@ -23,7 +23,7 @@ pub fn decode_publish_json(body: &Bytes, limits: &Limits) -> Result<Publish, Err
 /// # Errors
 /// `bad_request`, as for the command.
 pub fn decode_commit_json(body: &Bytes) -> Result<Commit, Error> {
-    current::decode_commit_json(body).map(Into::into)
+    Ok(current::decode_commit_json(body)?.into())
 }
 
 /// Reads and checks the body of a create; an empty body asks for the defaults.
@@ -34,6 +34,44 @@ pub fn decode_create_json(body: &Bytes) -> Result<Create, Error> {
     let create = current::decode_create_json(body)?;
     check_access(&create)?;
     Ok(create.into())
+}
+
+/// Reads and checks the body of a confirm or a rollback.
+///
+/// # Errors
+/// `bad_request` or `too_large`, as for the command.
+pub fn decode_hold_json(body: &Bytes, limits: &Limits) -> Result<HoldRef, Error> {
+    Ok(current::decode_hold_json(body, limits)?)
+}
+
+/// Reads and checks the body of a change of a room's options.
+///
+/// # Errors
+/// `bad_request`.
+pub fn decode_options_json(body: &Bytes) -> Result<OptionsChange, Error> {
+    Ok(current::decode_options_json(body)?)
+}
+
+/// Reads and checks the body of a signal.
+///
+/// # Errors
+/// `bad_request` or `too_large`, as for the command.
+pub fn decode_signal_json(body: &Bytes, limits: &Limits) -> Result<Signal, Error> {
+    Ok(current::decode_signal_json(body, limits)?)
+}
+
+/// The body of an HTTP error answer.
+#[must_use]
+pub fn encode_error_json(error: &Error) -> Bytes {
+    current::encode_error_json(&error.clone().into())
+}
+
+/// Reads what [`encode_error_json`] wrote.
+///
+/// # Errors
+/// `bad_request` that says what is wrong with the body.
+pub fn decode_error_json(body: &Bytes) -> Result<Error, Error> {
+    Ok(current::decode_error_json(body)?.into())
 }
 
 /// The body of a request: the command's object. The path names the room.

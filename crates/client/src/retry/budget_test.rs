@@ -12,7 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn refusal(retry_after_ms: Option<u32>) -> Error {
     let error = roomkeeper_protocol::Error::new(ErrorCode::Unavailable, "not now");
-    Error::Server(roomkeeper_protocol::Error { retry_after_ms, ..error })
+    roomkeeper_protocol::Error { retry_after_ms, ..error }.into()
 }
 
 fn loss() -> Error {

@@ -248,7 +248,7 @@ impl<W> Session<W> {
             return Ok(());
         }
         let text = format!("the command takes {bytes} bytes, of at most {}", limits.max_frame);
-        Err(Error::Server(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text)))
+        Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into())
     }
 
     /// The command that was sent under that number has failed.

@@ -118,7 +118,7 @@ impl RoomEvents {
             },
             Delivery::Reply(_, reply, _) => self.follower.on_reply(*reply),
             Delivery::Close(CloseCode::Unauthorized, reason) => {
-                Step::Failed(Error::new(ErrorCode::Unauthorized, reason))
+                Step::Failed(Error::from_tagged(ErrorCode::Unauthorized, &reason))
             }
             Delivery::Close(_, reason) => Step::Failed(Error::new(ErrorCode::Unavailable, reason)),
         };

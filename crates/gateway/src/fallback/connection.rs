@@ -64,7 +64,7 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
             Ok(Reply::Hello(_)) => {}
             Ok(other) => unreachable!("hello is answered by {:?}", other.kind()),
             Err(error) => {
-                let close = Delivery::Close(close_code(error.code), error.message.clone().into());
+                let close = Delivery::Close(close_code(error.code), error.tagged_message().into());
                 output.add(&mut first, greeting);
                 output.add(&mut first, close);
                 return Ok(sse::whole(first));

@@ -85,7 +85,7 @@ async fn serve_halves(
                 Purpose::Serve => connection.serve(reader::requests(&mut stream, &conn, codec)).await,
                 Purpose::Redirect(hint) => connection.redirect(hint),
                 Purpose::Refusal(error, code) => {
-                    let reason = error.message.clone();
+                    let reason = error.tagged_message();
                     connection.refuse(Refusal { error, code, reason: reason.into() })
                 }
             }

@@ -265,6 +265,7 @@ async fn restriction_is_shown_to_its_user_and_to_managers() {
     let error = socket(&second, "bob").await.call("publish", message("team", json!({}))).await.unwrap_err();
     assert_eq!(error["code"], "forbidden");
     assert!(error["message"].as_str().unwrap().starts_with(&format!("restricted until {FAR}")), "{error}");
+    assert_eq!((&error["cause"], &error["until"]), (&json!("restricted"), &json!(FAR)));
     for (user, expected) in [("ann", json!(FAR)), ("bob", json!(FAR)), ("kim", Value::Null)] {
         let grants = rest(&second, user).get("/v1/rooms/team/grants").await.body["grants"].take();
         assert_eq!(pick(&grants[1], &["user", "restricted_until"]), json!(["bob", expected]), "{user}");

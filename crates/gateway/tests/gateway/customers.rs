@@ -108,6 +108,9 @@ async fn fill(client: &mut Client, room: &str) -> u64 {
     for stored in 0..100 {
         if let Err(error) = client.call("publish", publish(room)).await {
             assert_eq!((&error["code"], &error["retry"]), (&json!("too_large"), &json!(false)), "{error}");
+            assert_eq!(error["cause"], "storage_limit");
+            // The released chat knows it by these words.
+            assert!(error["message"].as_str().unwrap().starts_with("stored bytes of "), "{error}");
             return stored;
         }
     }

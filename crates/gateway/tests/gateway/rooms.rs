@@ -298,3 +298,17 @@ async fn room_of_a_user_is_out_of_reach_for_others_by_every_way() {
         assert_eq!(shown["next"], 2, "{shown}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn page_from_an_unknown_message_has_another_cause_than_a_missing_room() {
+    let (_cluster, node) = crate::common::one_node().await;
+    let mut client = node.client("/v1/ws").await;
+    let page = json!({ "room": "a", "from": { "id": uuid() } });
+    let error = client.call("page", page.clone()).await.unwrap_err();
+    assert_eq!((error["code"].as_str(), error.get("cause")), (Some("not_found"), None));
+    client.publish(Some("a"), json!(1)).await;
+    let error = client.call("page", page).await.unwrap_err();
+    assert_eq!(error["cause"], "no_message");
+    // Released command lines know it by this word.
+    assert!(error["message"].as_str().unwrap().starts_with("from.id"), "{error}");
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use roomkeeper_fair::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -353,7 +353,7 @@ impl Denial {
                 Reason::Rate { .. } | Reason::NearlyFull { .. } => String::new(),
             };
             let advice = "delete a room, trim or redact messages, or ask the operator for a higher limit";
-            return Error::new(ErrorCode::TooLarge, format!("{what}; {used}{advice}"));
+            return Error::caused_by(Cause::StorageLimit, format!("{what}; {used}{advice}"));
         };
         // Rounded up, or the retry would come too early.
         let ms = until.saturating_duration_since(now).as_millis() + 1;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Direction, Error, ErrorCode, Page, PageOk, Start};
+use roomkeeper_protocol::{Cause, Direction, Error, ErrorCode, Page, PageOk, Start};
 use roomkeeper_room::Command;
 use roomkeeper_room::read::{self, PageError, PageQuery, PageReader};
 use roomkeeper_types::Action;
@@ -46,8 +46,8 @@ impl LocalRoom {
                     return Ok(PageOk { items, previous, next, head, life });
                 }
                 Err(PageError::UnknownId) => {
-                    return Err(Error::new(
-                        ErrorCode::NotFound,
+                    return Err(Error::caused_by(
+                        Cause::NoMessage,
                         "from.id: the room has no message with this id that you may read",
                     ));
                 }

@@ -53,7 +53,7 @@ fn full_shard_counts_but_a_large_file_a_revoked_token_and_a_short_timeout_do_not
 
 #[test]
 fn reason_has_no_advice_id_or_text_of_a_user() {
-    let fenced = errors::fenced_by(Outage::Check.error().message).message;
+    let fenced = errors::fenced_by(Outage::Check.error()).message;
     for (message, reason) in [
         (fenced.as_str(), "the room's check is unavailable"),
         ("n2 is busy; try again in 7 ms", "n2 is busy"),

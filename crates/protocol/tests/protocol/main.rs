@@ -4,6 +4,7 @@
 
 mod bad_publishes;
 mod bad_requests;
+mod causes;
 mod common;
 mod conversations;
 mod edits;

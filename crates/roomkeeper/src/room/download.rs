@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use indicatif::HumanBytes;
-use roomkeeper_client::protocol::ErrorCode;
+use roomkeeper_client::protocol::{Cause, ErrorCode};
 use roomkeeper_client::types::{FileId, RoomName, clean_file_name};
 use roomkeeper_client::{Client, Download, Error};
 use serde_json::json;
@@ -74,10 +74,9 @@ pub(super) async fn download(client: &Client, args: DownloadArgs, json: bool) ->
 /// The server does not say whether the room or the file is missing.
 fn name_missing(error: Error, room: &RoomName, file: FileId) -> Error {
     match error {
-        Error::Server(mut refusal) if refusal.code == ErrorCode::NotFound => {
-            refusal.message =
-                format!("no file {file} in {room}: its message may be removed, or hidden from you");
-            Error::Server(refusal)
+        Error::Server(refusal) if refusal.code == ErrorCode::NotFound => {
+            let text = format!("no file {file} in {room}: its message may be removed, or hidden from you");
+            roomkeeper_protocol::Error::caused_by(Cause::NoFile, text).into()
         }
         error => error,
     }

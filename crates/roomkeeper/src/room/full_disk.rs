@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use roomkeeper_client::protocol::Cause;
 use roomkeeper_client::{Connection, ConnectionState, Error, Room};
 use roomkeeper_cluster::SubmitError;
-use roomkeeper_owner::errors::is_disk_full;
 use tokio::time::sleep;
 
 /// How long a full owner may take to hand the room to a node with space.
@@ -33,7 +33,7 @@ async fn next_refusal(room: &Room) -> Option<()> {
     let losses = connection.borrow().losses;
     let is_refused = |now: &Connection| {
         now.losses > losses
-            && matches!(&now.state, ConnectionState::Waiting(Error::Server(error)) if is_disk_full(error))
+            && matches!(&now.state, ConnectionState::Waiting(error) if error.server_cause() == Some(Cause::DiskFull))
     };
     connection.wait_for(is_refused).await.ok().map(drop)
 }

@@ -198,7 +198,7 @@ fn reason(error: &Error) -> String {
         Error::Unreachable { reason, .. } => reason.to_string(),
         Error::Refused { message, status, .. } if message.is_empty() => format!("HTTP {status}"),
         Error::Refused { message, .. } => message.clone(),
-        Error::Server(error) => error.message.clone(),
+        Error::Server(error) => roomkeeper_protocol::Error::from(error.clone()).message,
         other => other.to_string(),
     }
 }

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use futures::StreamExt;
 use http::Method;
 use roomkeeper_auth::{SigningKey, Subject};
 use roomkeeper_owner::GatewayConfig;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
+use tokio_tungstenite::tungstenite::Message;
 
 use super::life::connected;
 use super::{KEY, nodes, nodes_with, now, open, rest, scope};
@@ -42,12 +44,26 @@ async fn revoked_token_closes_sockets_of_every_kind_and_is_refused_everywhere() 
             for path in ["/v1/cluster", "/v1/rooms/chat/messages?route=proxy", "/v1/rooms"] {
                 let refused = rest(node, Some(&ann)).get(path).await;
                 assert_eq!((refused.status.as_u16(), refused.code()), (401, "unauthorized"), "{path}");
-                assert!(refused.body["error"]["message"].as_str().unwrap().contains("revoked"), "{path}");
+                assert_eq!(refused.body["error"]["cause"], "token_revoked", "{path}");
+                // Released SDKs know it by these words.
+                assert!(
+                    refused.body["error"]["message"].as_str().unwrap().contains("it was revoked"),
+                    "{path}"
+                );
             }
             let mut socket = node.client("/v1/ws").await;
             assert_eq!(socket.code("hello", json!({ "token": ann })).await, "unauthorized");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_names_the_cause_behind_the_words_that_released_sdks_match() {
+    let (cluster, owner, _) = nodes().await;
+    let mut client = open(&owner, "/v1/ws", &token("ann", "a1", now())).await;
+    cluster.revoke(Subject::User("ann".into()), None);
+    let Some(Ok(Message::Close(Some(close)))) = client.socket.next().await else { panic!("it is closed") };
+    assert_eq!(close.reason, "the token was revoked: get a new one [token_revoked]");
 }
 
 #[tokio::test(start_paused = true)]

@@ -70,9 +70,9 @@ fn column(objects: &[Value], field: &str) -> Value {
     objects.iter().map(|object| object[field].clone()).collect()
 }
 
-/// SDKs recognise a missing grant by the start of the message.
+/// Released SDKs recognise a missing grant by the start of the message.
 #[track_caller]
 pub(crate) fn assert_no_grant(error: &Value, case: impl std::fmt::Debug) {
     let is_named = error["message"].as_str().is_some_and(|message| message.starts_with("no grant"));
-    assert!(error["code"] == "forbidden" && is_named, "{case:?}: {error}");
+    assert!(error["code"] == "forbidden" && error["cause"] == "no_grant" && is_named, "{case:?}: {error}");
 }

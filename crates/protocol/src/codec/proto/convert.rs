@@ -37,7 +37,7 @@ pub(super) fn read<T: Convert>(field: &str, form: T::Form) -> Result<T, Wrong> {
 pub(super) struct Wrong {
     /// The field's path, as far as it is known.
     place: String,
-    error: Error,
+    error: Box<Error>,
 }
 
 impl Wrong {
@@ -54,16 +54,16 @@ impl Wrong {
 
 impl From<Error> for Wrong {
     fn from(error: Error) -> Self {
-        Self { place: String::new(), error }
+        Self { place: String::new(), error: Box::new(error) }
     }
 }
 
 impl From<Wrong> for Error {
     fn from(Wrong { place, error }: Wrong) -> Self {
         if place.is_empty() {
-            return error;
+            return *error;
         }
-        Self { message: format!("{place}: {}", error.message), ..error }
+        Self { message: format!("{place}: {}", error.message), ..*error }
     }
 }
 

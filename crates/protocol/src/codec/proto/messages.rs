@@ -6,11 +6,11 @@ use super::convert::{Convert, Wrong, read};
 use super::pb;
 use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
-    Badge, Commit, CommitOk, CreateOk, Credit, Describe, Error, ErrorCode, From, GrantOk, Grants, GrantsOk,
-    Heartbeat, Hello, HelloLimits, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk,
-    Limits, Links, Member, Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk, PresencePush,
-    Publish, PublishOk, ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef, RoomSummary,
-    Rooms, RoomsOk, Search, SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
+    Badge, Cause, Commit, CommitOk, CreateOk, Credit, Describe, Error, ErrorCode, From, GrantOk, Grants,
+    GrantsOk, Heartbeat, Hello, HelloLimits, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join,
+    JoinOk, Limits, Links, Member, Notify, OwnerHint, Page, PageOk, Placement, Presence, PresenceOk,
+    PresencePush, Publish, PublishOk, ReactionTotal, RefusedItem, Restrict, Revoke, RoomOptions, RoomRef,
+    RoomSummary, Rooms, RoomsOk, Search, SearchOk, Seen, Signal, ViewPush, Watch, WatchOk,
 };
 
 /// Types whose message has the same fields.
@@ -402,6 +402,8 @@ impl Convert for Error {
     fn write(&self) -> pb::Error {
         pb::Error {
             code: write_code(self.code).into(),
+            cause: self.cause.map(|cause| cause.name().to_owned()),
+            until: self.until.write(),
             message: self.message.clone(),
             retry: self.retry,
             first: self.first,
@@ -413,8 +415,10 @@ impl Convert for Error {
 
     fn read(form: pb::Error) -> Result<Self, Wrong> {
         let code = ErrorCode::ALL.into_iter().find(|known| write_code(*known) as i32 == form.code);
-        Ok(Self {
+        let error = Self {
             code: understood(code, form.retry),
+            cause: form.cause.as_deref().and_then(Cause::from_name),
+            until: read("until", form.until)?,
             message: form.message,
             retry: form.retry,
             first: form.first,
@@ -422,7 +426,8 @@ impl Convert for Error {
             retry_after_ms: form.retry_after_ms,
             items: read("items", form.items)?,
             size_limit: None,
-        })
+        };
+        Ok(error.with_released_cause())
     }
 }
 
