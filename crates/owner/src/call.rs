@@ -19,7 +19,7 @@ use crate::rooms::Rooms;
 use crate::router::route_after;
 
 /// How long an owner that has a successor may still take to answer. It may be paused, or dead.
-const FORMER_OWNER_GRACE: Duration = Duration::from_millis(400);
+pub const FORMER_OWNER_GRACE: Duration = Duration::from_millis(400);
 /// An owner that has not answered after this time is probed for signs of life.
 const PROBE_AFTER: Duration = Duration::from_secs(1);
 
@@ -187,7 +187,7 @@ impl Rooms {
                         if !deadline.allows_retry() || !room.has_moved(&failure.error, is_repeatable).await {
                             return Err(CallError::Failed(failure));
                         }
-                        attempt.may_be_done |= !room.is_elsewhere();
+                        attempt.may_be_done |= is_repeatable && !room.is_elsewhere();
                         continue;
                     }
                     elsewhere if is_relayed => return Err(CallError::Misdirected(elsewhere)),

@@ -231,6 +231,16 @@ pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")
 }
 
+/// This node has lost the room before the command changed anything.
+pub(crate) fn ownership_lost() -> Error {
+    Error { cause: Some(Cause::NotOwner), ..no_owner() }
+}
+
+/// Whether a node has refused this attempt of a command without running it, so that any command may go to the next owner.
+pub fn was_not_run(error: &Error) -> bool {
+    error.cause == Some(Cause::NotOwner)
+}
+
 /// The room has an owner, and the request could not be sent to it.
 pub(crate) fn owner_unreachable() -> Error {
     Error::new(ErrorCode::Unavailable, "the room's owner cannot be reached; try again")

@@ -21,7 +21,7 @@ use crate::local::{LocalRoom, Proposal};
 use crate::metrics::Limit;
 use crate::subscription::{Opened, Recipient, Subscription};
 
-/// How long a search may hold up the commands behind it. After that it no longer follows its room to the next owner.
+/// How long a search may hold up the commands behind it. After that it continues in its own task.
 const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
 
 /// One sender's ordered access to a room that this node owns.
@@ -148,7 +148,7 @@ impl RoomHandle {
         Box::pin(async move {
             match handle.room.execute((&identity, address), command, deadline).await {
                 // This node may have been paused since it read.
-                Ok(_) if is_read && !handle.is_current() => Err(errors::no_owner()),
+                Ok(_) if is_read && !handle.is_current() => Err(errors::ownership_lost()),
                 reply => reply.map_err(|failure| failure.error),
             }
         })

@@ -53,7 +53,7 @@ mod visibility;
 pub mod watches;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
-pub use call::{Attempt, Call, CallError, Deadline};
+pub use call::{Attempt, Call, CallError, Deadline, FORMER_OWNER_GRACE};
 pub use channel::{SummaryLines, SummaryWatch};
 pub use checks::{Check, CheckAnswer, Checks};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RetentionRule, RoomDefaults};

@@ -8,6 +8,7 @@
 
 mod deliveries;
 mod lines;
+mod outstanding;
 mod responder;
 
 use std::borrow::Cow;
@@ -44,6 +45,7 @@ use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
 use crate::node::ClientNode;
 
 pub use deliveries::{Deliveries, Delivery};
+pub(crate) use outstanding::{Outstanding, Returned, Sent};
 pub(crate) use responder::Responder;
 pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};
 

@@ -12,6 +12,7 @@ use roomkeeper_types::RoomName;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
+use super::outstanding::Retry;
 use super::{Claim, Client, Outgoing};
 use crate::limits::CheckedUnits;
 
@@ -30,6 +31,8 @@ pub(crate) struct Responder {
     pub(crate) slot: Option<Slot>,
     /// What a publish to a checked room holds until its reply.
     pub(crate) checked: Option<Box<CheckedUnits>>,
+    /// Set while the command would go to the next owner if the present one did not run it.
+    pub(crate) retry: Option<Box<Retry>>,
     answered: bool,
     /// Credit that a commit grants if it succeeds, and the room.
     credit: Option<(RoomName, Grant)>,
@@ -59,6 +62,7 @@ impl Responder {
             claim,
             slot: None,
             checked: None,
+            retry: None,
             answered: false,
             credit: None,
             internal: None,
@@ -152,9 +156,12 @@ impl Responder {
         }
     }
 
-    /// Queues the reply.
+    /// Queues the reply, or returns the command to its pipeline if a former owner has not run it.
     pub(crate) fn answer(mut self, result: Result<Reply, Error>) {
-        self.send(result);
+        match self.retry.take_if(|_| result.as_ref().is_err_and(errors::was_not_run)) {
+            Some(retry) => retry.give_back(self),
+            None => self.send(result),
+        }
     }
 
     fn send(&mut self, result: Result<Reply, Error>) {

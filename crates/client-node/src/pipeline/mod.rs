@@ -28,12 +28,14 @@ mod upstream;
 mod views;
 mod window;
 
+use std::collections::VecDeque;
 use std::future::pending;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::OptionFuture;
 use roomkeeper_owner::errors::{self, Outage};
 use roomkeeper_owner::limits::Pause;
 use roomkeeper_owner::metrics::ServedBy;
@@ -42,7 +44,7 @@ use roomkeeper_protocol::{CloseCode, Command, OwnerHint, Push};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
-use crate::client::{Client, Outgoing, Responder};
+use crate::client::{Client, Outgoing, Outstanding, Responder, Returned};
 use admit::Urgent;
 use exemption::Exemption;
 use joins::{Joined, Served};
@@ -68,7 +70,7 @@ pub(crate) enum Flow {
 
 /// What can happen to a pipeline between two commands.
 pub(crate) enum PipelineEvent {
-    /// The upstream is lost, or a publish ended unknown.
+    /// The upstream is lost or has returned a command, or a publish ended unknown.
     Over,
     /// A publish may be overdue.
     Deadline,
@@ -92,6 +94,10 @@ pub(crate) struct Pipeline {
     resuming: Option<Box<Resuming>>,
     machine: Machine,
     window: Arc<Window>,
+    /// The other commands that the upstream has got. Made for the first one.
+    outstanding: Option<Arc<Outstanding>>,
+    /// The commands that former owners have not run. They go to the next one before any new command.
+    returned: VecDeque<Returned>,
     /// The client's relays to other owners.
     relays: Arc<RelayPool>,
     pause: Pause,
@@ -120,6 +126,8 @@ impl Pipeline {
             joined: None,
             resuming: None,
             window: Arc::default(),
+            outstanding: None,
+            returned: VecDeque::new(),
             relays,
             pause: Pause::default(),
             exemption: Arc::default(),
@@ -177,9 +185,15 @@ impl Pipeline {
         self.window.status().is_clear() && !self.receives_from_upstream()
     }
 
-    /// Whether another node has yet to answer a command, which a later join must not overtake.
+    /// Whether the owner has yet to answer a command, which a later join must not overtake, and which may have to follow the room.
     fn awaits_reply(&self) -> bool {
         self.upstream.as_ref().is_some_and(|upstream| upstream.status().owes_reply)
+            || self.outstanding.as_ref().is_some_and(|outstanding| !outstanding.is_empty())
+    }
+
+    /// Whether the upstream has answered that it no longer owns the room.
+    fn has_returned(&self) -> bool {
+        self.outstanding.as_ref().is_some_and(|outstanding| outstanding.has_returned())
     }
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
@@ -202,7 +216,7 @@ impl Pipeline {
     }
 
     async fn handle_any(&mut self, command: Command, responder: Responder) -> Flow {
-        if self.is_over() && Box::pin(self.lose()).await == Flow::End {
+        if self.is_over() && Box::pin(self.follow_room()).await == Flow::End {
             // Before the client is closed.
             let error = self.window.status().outage.map_or_else(errors::no_owner, Outage::error);
             responder.answer(Err(error));
@@ -221,7 +235,13 @@ impl Pipeline {
         if let Some(submission) = submission {
             self.submit(submission).await;
         }
-        if self.is_over() { self.let_go().await } else { Flow::On }
+        if self.is_over() {
+            return self.let_go().await;
+        }
+        if !self.returned.is_empty() && Box::pin(self.resend_returned()).await == Flow::End {
+            return self.close();
+        }
+        Flow::On
     }
 
     /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says
@@ -272,7 +292,7 @@ impl Pipeline {
     /// Whether the upstream must be given up: it is lost, or a publish was refused or has an unknown outcome.
     fn is_over(&self) -> bool {
         let Some(upstream) = &self.upstream else { return false };
-        !upstream.is_current() || self.machine.has_failed(self.window.status())
+        !upstream.is_current() || self.machine.has_failed(self.window.status()) || self.has_returned()
     }
 
     /// Waits for the next event. Cancel-safe.
@@ -284,6 +304,7 @@ impl Pipeline {
             match &mut self.upstream {
                 Some(upstream) => tokio::select! {
                     () = upstream.lost() => {}
+                    Some(()) = OptionFuture::from(self.outstanding.as_deref().map(Outstanding::any_returned)) => {}
                     () = self.window.failure(|window| self.machine.has_failed(window)) => {}
                 },
                 // Nothing is in flight.
@@ -337,7 +358,7 @@ impl Pipeline {
 
     /// Gives the upstream up, and closes a bound client that has nothing left to do.
     async fn let_go(&mut self) -> Flow {
-        match Box::pin(self.lose()).await {
+        match Box::pin(self.follow_room()).await {
             Flow::On => Flow::On,
             Flow::End => self.close(),
         }

@@ -1,8 +1,8 @@
 //! How a pipeline finds its room's owner, and goes on when the room moves.
 //!
-//! Publishes in flight go to the next owner from here, in their order: a planned move costs no publish its outcome. A multiplexed client's
-//! views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a little
-//! longer for commands that it sent before it heard of the move.
+//! Publishes in flight go to the next owner from here, in their order, and so do the commands that the former owner has not run. A
+//! multiplexed client's views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a
+//! little longer for commands that it sent before it heard of the move.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use futures::future::Either;
 use roomkeeper_owner::host::{Owner, Tenure};
 use roomkeeper_owner::metrics::ServedBy;
 use roomkeeper_owner::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT, route_after};
-use roomkeeper_owner::{Call, Deadline, Failure, RoomHandle, errors};
+use roomkeeper_owner::{Call, Deadline, FORMER_OWNER_GRACE, Failure, RoomHandle, errors};
 use roomkeeper_protocol::{Command, Create, Error, Placement, Push};
 use roomkeeper_relay::RelayError;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -20,7 +20,7 @@ use super::machine::{Machine, OwnerState, Step, Wait};
 use super::requests::ask;
 use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Status, Upstream};
 use super::{Flow, Pipeline};
-use crate::client::Responder;
+use crate::client::{Responder, Sent};
 
 impl Pipeline {
     /// Connects to the room's owner, unless the pipeline has an upstream.
@@ -125,10 +125,55 @@ const STOPPING: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(50);
 
 impl Pipeline {
+    /// Gives the upstream up, and brings the commands that it has not run to the next owner.
+    pub(super) async fn follow_room(&mut self) -> Flow {
+        match self.lose().await {
+            Flow::On => self.resend_returned().await,
+            Flow::End => Flow::End,
+        }
+    }
+
+    pub(super) async fn resend_returned(&mut self) -> Flow {
+        while let Some((Sent { command, owner, deadline }, responder)) = self.returned.pop_front() {
+            // A new token may have ended the room's views meanwhile.
+            let is_forbidden = matches!(command, Command::Watch(_)) && !self.client.may_receive(&self.room);
+            if self.client.is_revoked() {
+                responder.answer(Err(errors::revoked_meanwhile()));
+            } else if is_forbidden || !deadline.allows_retry() {
+                responder.answer(Err(errors::no_owner()));
+            } else {
+                self.send_to_owner(command, responder, Some(owner), deadline).await;
+            }
+            if self.is_over() && self.lose().await == Flow::End {
+                return Flow::End;
+            }
+        }
+        Flow::On
+    }
+
+    /// As [`Pipeline::drop_upstream`], and collects the commands that the upstream returns.
+    pub(super) async fn lose(&mut self) -> Flow {
+        if self.has_returned() {
+            self.tell(Notice::Superseded);
+        }
+        let Some(outstanding) = self.outstanding.take() else { return self.drop_upstream().await };
+        let grace_ends = Instant::now() + FORMER_OWNER_GRACE;
+        // A watch can return only while its view lasts. Publishes need not wait for other replies.
+        if self.upstream.as_ref().is_some_and(|upstream| upstream.status().owes_view) {
+            drop(timeout_at(grace_ends, outstanding.settled()).await);
+        }
+        let flow = self.drop_upstream().await;
+        drop(timeout_at(grace_ends, outstanding.settled()).await);
+        for returned in outstanding.take_returned().rev() {
+            self.returned.push_front(returned);
+        }
+        flow
+    }
+
     /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the views or tells the client where to
     /// go on, and hands publishes in flight to the next owner, or answers them. [`Flow::End`]: the client must be
     /// closed.
-    pub(crate) async fn lose(&mut self) -> Flow {
+    async fn drop_upstream(&mut self) -> Flow {
         let Some(mut upstream) = self.upstream.take() else { return Flow::On };
         if upstream.owner() != ServedBy::Here && self.machine.leaving().is_none() && self.is_unused() {
             // The next command finds the next owner.

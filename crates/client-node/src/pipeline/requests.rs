@@ -1,19 +1,21 @@
-//! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, or is queued in order
-//! at the relay. A slow search continues in its own task.
+//! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, but reads, signals and
+//! commits are only queued in order at a relay. A slow search continues in its own task.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use roomkeeper_identity::is_of_another;
+use roomkeeper_owner::host::Tenure;
 use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::{Command, Effect, Error, Links, Reply, RoomRef};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::Pipeline;
 use super::machine::JoinRoute;
 use super::upstream::{Unanswered, Upstream};
-use crate::client::{Client, Responder};
+use crate::client::{Client, Responder, Sent};
 
 impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
@@ -66,31 +68,41 @@ impl Pipeline {
         if let Err(exceeded) = self.charge_sender(command.properties().messages) {
             return responder.answer(Err(exceeded.into()));
         }
-        let mut stale = None;
-        loop {
-            if self.machine.leaving().is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
-                // The client was told where to go.
-                return responder.answer(Err(errors::no_owner()));
-            }
-            if let Err(error) = self.ensure_upstream(stale, deadline).await {
-                return responder.answer(Err(error));
-            }
-            let unanswered = match command.clone() {
-                Command::Join(join) => self.join(&join, responder, deadline).await,
-                Command::Watch(watch) => {
-                    self.forget(&ViewId::new(&self.room, &watch));
-                    self.begin_view(watch, responder).await
-                }
-                other => self.execute(other, responder, deadline).await,
-            };
-            let Some(unanswered) = unanswered else { return };
-            if !deadline.allows_retry() {
-                return unanswered.answer(Err(errors::no_owner()));
-            }
-            responder = unanswered;
-            stale = self.upstream.as_ref().map(|upstream| upstream.status().tenure);
-            Box::pin(self.lose()).await;
+        self.send_to_owner(command, responder, None, deadline).await;
+    }
+
+    /// Sends an admitted command to the room's owner, preferably a newer one than `stale`. If that owner has lost the room, the command
+    /// joins the returned ones.
+    pub(super) async fn send_to_owner(
+        &mut self,
+        command: Command,
+        mut responder: Responder,
+        stale: Option<Tenure>,
+        deadline: Deadline,
+    ) {
+        if self.machine.leaving().is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
+            // The client was told where to go.
+            return responder.answer(Err(errors::no_owner()));
         }
+        if let Err(error) = self.ensure_upstream(stale, deadline).await {
+            return responder.answer(Err(error));
+        }
+        let owner = self.upstream.as_ref().expect("the command has found its upstream").status().tenure;
+        let sent = Sent { command: command.clone(), owner, deadline };
+        let unanswered = match command.clone() {
+            Command::Join(join) => self.join(&join, responder, deadline).await,
+            Command::Watch(watch) => {
+                self.forget(&ViewId::new(&self.room, &watch));
+                self.outstanding.get_or_insert_default().add(sent, &mut responder);
+                self.begin_view(watch, responder).await
+            }
+            _ => self.execute(sent, responder).await,
+        };
+        let Some(mut responder) = unanswered else { return };
+        responder.retry = None;
+        // Before the loss, which puts any earlier commands in front of it.
+        self.returned.push_front((Sent { command, owner, deadline }, responder));
+        Box::pin(self.lose()).await;
     }
 
     /// Makes links in a task. They take their own way to the owner, so the pipeline needs no upstream for them.
@@ -114,10 +126,23 @@ impl Pipeline {
         reply.await.unwrap_or_else(|_| Err(errors::no_owner()))
     }
 
-    async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
-        match &mut self.upstream {
-            Some(upstream) => upstream.execute(command, responder, deadline).await,
-            None => Some(responder),
+    async fn execute(&mut self, sent: Sent, mut responder: Responder) -> Unanswered {
+        let command = sent.command.clone();
+        let deadline = sent.deadline;
+        let is_barrier = is_barrier(&command);
+        let answered = self.outstanding.get_or_insert_default().add(sent, &mut responder);
+        let upstream = self.upstream.as_mut().expect("the command has found its upstream");
+        let unanswered = upstream.execute(command, responder, deadline).await;
+        if is_barrier && unanswered.is_none() {
+            drop(timeout_at(deadline.reply, self.await_answer(answered)).await);
+        }
+        unanswered
+    }
+
+    /// Also returns when the upstream is over. Publishes in flight meet their deadlines meanwhile.
+    async fn await_answer(&mut self, answered: CancellationToken) {
+        while !answered.is_cancelled() && !self.is_over() {
+            self.submit(Box::pin(answered.clone().cancelled_owned())).await;
         }
     }
 
@@ -131,6 +156,15 @@ impl Pipeline {
             // Any answer shows that they are done.
             drop(self.reply(reply).await);
         }
+    }
+}
+
+/// Whether later commands wait for this one's reply. If it had to go to the next owner, they would otherwise overtake it.
+fn is_barrier(command: &Command) -> bool {
+    match command {
+        Command::Signal(_) => false,
+        Command::Commit(commit) => commit.reset,
+        _ => command.properties().effect != Effect::Read,
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::common::{Client, Cluster, Log, Served, three_nodes, two_nodes, uuid};
+use crate::common::{Client, Cluster, Log, Served, Way, three_nodes, two_nodes, uuid};
 
 fn one(data: impl Into<Value>) -> Value {
     json!({ "messages": [{ "id": uuid(), "data": data.into() }] })
@@ -198,4 +198,143 @@ async fn history_in_flight_is_read_from_the_new_owner() {
     cluster.set_owner(shard, Some(second.id()));
     let history = socket.ok("history", json!({ "room": "a", "from": "beginning" })).await;
     assert_eq!(history["next"], 2);
+}
+
+/// The commands that no owner may repeat, in an order that works only if it is kept.
+fn unrepeatable_commands() -> [(&'static str, Value); 8] {
+    [
+        ("create", json!({ "room": "a", "members": [{ "user": "bob" }] })),
+        ("grant", json!({ "room": "a", "user": "eve" })),
+        ("restrict", json!({ "room": "a", "user": "eve", "until": 1_900_000_000_000_u64 })),
+        ("describe", json!({ "room": "a", "meta": { "title": "A" } })),
+        ("notify", json!({ "room": "a", "level": "none" })),
+        ("commit", json!({ "room": "a", "consumer": "c", "offset": 0, "reset": true })),
+        ("revoke", json!({ "room": "a", "user": "eve" })),
+        ("delete", json!({ "room": "a" })),
+    ]
+}
+
+/// Moves the room `a` while its log keeps back the next command.
+async fn move_during<T>(cluster: &Cluster, to: &Served, command: impl Future<Output = T>) -> T {
+    let shard = cluster.shard_of("a");
+    cluster.set_log(shard, Log::Stalls);
+    let before = cluster.submissions(shard);
+    let moving = async {
+        cluster.submitted(shard, before + 1).await;
+        cluster.hand_over(shard, to.id());
+        cluster.set_log(shard, Log::Works);
+    };
+    tokio::join!(command, moving).0
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_that_was_not_proposed_goes_to_the_new_owner_by_every_socket() {
+    Way::each(async |way| {
+        let (cluster, [first, second, third]) = three_nodes().await;
+        let lazy = ("commit", json!({ "room": "a", "consumer": "c", "offset": 1, "lazy": true }));
+        let mut commands = unrepeatable_commands().to_vec();
+        commands.insert(1, lazy);
+        for (name, fields) in commands {
+            cluster.set_owner(cluster.shard_of("a"), Some(first.id()));
+            let mut socket = way.open(&first, &second, "a", "ann").await;
+            let reply = move_during(&cluster, &third, socket.call(name, fields)).await;
+            assert!(reply.is_ok(), "{way:?}, {name}: {reply:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_behind_one_that_was_not_proposed_keep_their_order() {
+    Way::each(async |way| {
+        let (cluster, [first, second, third]) = three_nodes().await;
+        let mut socket = way.open(&first, &second, "a", "ann").await;
+        socket.ok("create", json!({ "room": "a", "members": [] })).await;
+        let sending = async {
+            socket.send("publish", in_room("a", 1)).await;
+            socket.send("grant", json!({ "room": "a", "user": "eve" })).await;
+            socket.send("publish", in_room("a", 2)).await;
+            socket.send("revoke", json!({ "room": "a", "user": "eve" })).await;
+        };
+        move_during(&cluster, &third, sending).await;
+        let mut offsets = Vec::new();
+        for _ in 0..4 {
+            let reply = socket.reply().await;
+            let offset = reply["ok"]["offset"].as_u64().or(reply["ok"]["offsets"][0].as_u64());
+            offsets.push((reply["id"].as_u64(), offset.unwrap_or_else(|| panic!("{way:?}: {reply}"))));
+        }
+        offsets.sort_unstable();
+        assert!(offsets.is_sorted_by_key(|(_, offset)| *offset), "{way:?}: {offsets:?}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_does_not_overtake_a_lazy_commit_on_the_way_to_the_new_owner() {
+    Way::each(async |way| {
+        let (cluster, [first, second, third]) = three_nodes().await;
+        let mut socket = way.open(&first, &second, "a", "ann").await;
+        socket.publish(Some("a"), json!(1)).await;
+        socket.publish(Some("a"), json!(2)).await;
+        let shard = cluster.shard_of("a");
+        let before = cluster.submissions(shard);
+        cluster.set_log(shard, Log::Stalls);
+        socket.send("commit", json!({ "room": "a", "consumer": "c", "offset": 2, "lazy": true })).await;
+        socket.send("commit", json!({ "room": "a", "consumer": "c", "offset": 1, "reset": true })).await;
+        cluster.submitted(shard, before + 2).await;
+        cluster.hand_over(shard, third.id());
+        cluster.set_log(shard, Log::Works);
+        for _ in 0..2 {
+            let reply = socket.reply().await;
+            assert!(reply["ok"].is_object(), "{way:?}: {reply}");
+        }
+        assert_eq!(third.rest().get("/v1/rooms/a/cursors/c?user=ann").await.body["committed"], 1, "{way:?}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_that_reach_a_former_owner_over_a_relay_go_to_the_new_one() {
+    let (cluster, [first, second, third]) = three_nodes().await;
+    let shard = cluster.shard_of("a");
+    let commands = [
+        ("page", json!({ "room": "a" })),
+        ("signal", json!({ "room": "a", "data": 1 })),
+        ("commit", json!({ "room": "a", "consumer": "c", "offset": 1 })),
+        ("delete", json!({ "room": "a" })),
+    ];
+    first.client("/v1/ws").await.publish(Some("a"), json!(1)).await;
+    cluster.hand_over(shard, third.id());
+    for (name, fields) in commands {
+        second.node.believe(shard, first.id());
+        let reply = second.client("/v1/ws").await.call(name, fields).await;
+        assert!(reply.is_ok(), "{name}: {reply:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_over_http_that_was_not_proposed_goes_to_the_new_owner() {
+    let (cluster, [first, second, third]) = three_nodes().await;
+    first.client("/v1/ws").await.ok("create", json!({ "room": "a", "members": [] })).await;
+    for (node, user) in [(&first, "bob"), (&second, "eve")] {
+        cluster.set_owner(cluster.shard_of("a"), Some(first.id()));
+        let rest = node.rest();
+        let granting = rest.post("/v1/rooms/a/grant?route=proxy", json!({ "user": user }));
+        let answer = move_during(&cluster, &third, granting).await;
+        assert_eq!(answer.status, 200, "{answer:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_with_an_unknown_outcome_is_not_repeated() {
+    Way::each(async |way| {
+        let (cluster, [first, second, third]) = three_nodes().await;
+        let shard = cluster.shard_of("a");
+        let mut socket = way.open(&first, &second, "a", "ann").await;
+        socket.ok("create", json!({ "room": "a", "members": [] })).await;
+        cluster.set_log(shard, Log::LosesOwner(third.id()));
+        let error = socket.call("grant", json!({ "room": "a", "user": "eve" })).await.unwrap_err();
+        assert_eq!((&error["code"], &error["cause"]), (&json!("unavailable"), &Value::Null), "{way:?}");
+    })
+    .await;
 }

@@ -9,7 +9,7 @@ use roomkeeper_types::{LifeId, OptionsChange};
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::audit;
+use crate::{audit, errors};
 
 impl LocalRoom {
     /// Deletes the room and all its messages.
@@ -75,7 +75,9 @@ impl LocalRoom {
         let room = self.clone();
         let trimming = async move {
             while first < trim.before {
-                first = match room.submit(Command::Trim(trim.clone())).await? {
+                let outcome = room.submit(Command::Trim(trim.clone())).await;
+                // An earlier step may have trimmed messages, which the audit log must record.
+                first = match outcome.map_err(|error| Error { cause: None, ..error })? {
                     Outcome::Trimmed { first } => first,
                     other => return Err(unexpected(&other)),
                 };
@@ -96,9 +98,10 @@ impl LocalRoom {
         // In a task, so that a client cannot avoid the record by disconnecting.
         let running = self.rooms.spawn_for_client(async move {
             let result = operation.await;
-            let status = match result.as_ref().map_err(|error| error.code) {
+            let status = match &result {
                 Ok(_) => 200,
-                Err(ErrorCode::Unavailable | ErrorCode::Timeout) if !room.is_elsewhere() => 503,
+                Err(error) if errors::was_not_run(error) => return result,
+                Err(Error { code: ErrorCode::Unavailable | ErrorCode::Timeout, .. }) => 503,
                 Err(_) => return result,
             };
             room.rooms.audit.record_deletion(audit::Act { status, ..act });

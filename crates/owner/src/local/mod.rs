@@ -167,7 +167,7 @@ impl LocalRoom {
     /// either did nothing or the command may be repeated.
     pub(crate) async fn has_moved(&self, error: &Error, is_repeatable: bool) -> bool {
         self.is_elsewhere()
-            || (is_repeatable
+            || ((is_repeatable || errors::was_not_run(error))
                 && error.code == ErrorCode::Unavailable
                 // The log may learn of the loss before this node does.
                 && (!self.owned.is_current() || timeout(OWNERSHIP_ENDS, self.owned.lost()).await.is_ok()))
@@ -177,7 +177,7 @@ impl LocalRoom {
     fn went_to(&self, shard: ShardId) -> Error {
         self.rooms.router.learn_forward(&self.name, shard);
         self.learned.is_elsewhere.store(true, Ordering::Release);
-        errors::no_owner()
+        errors::ownership_lost()
     }
 }
 
@@ -226,7 +226,8 @@ impl LocalRoom {
         let user = self.bill.as_deref().and_then(Bill::user).cloned();
         tokio::select! {
             rows = self.rooms.read_rows_as(user, read) => rows,
-            () = self.owned.lost() => Err(errors::no_owner()),
+            // A command that must not be repeated reads only before it writes.
+            () = self.owned.lost() => Err(errors::ownership_lost()),
         }
     }
 }

@@ -47,7 +47,7 @@ impl Admitted {
         try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
         let slot = rooms.searches.queue.take_slot().await?;
         if !shards.iter().all(|owned| owned.is_current()) {
-            return Err(errors::no_owner());
+            return Err(errors::ownership_lost());
         }
         let shards = shards.iter().map(|owned| (owned.clone(), bill.meter(owned.view()))).collect();
         Ok(Self { shards, _slot: slot, _turn: turn })
@@ -127,7 +127,7 @@ impl LocalRoom {
         let scan = move || admitted.scan_room(&rooms, &reader, &plan, life);
         tokio::select! {
             found = self.rooms.read_rows_for(identity.user(), scan) => found.map(SearchPage::into_reply),
-            () = self.owned.lost() => Err(errors::no_owner()),
+            () = self.owned.lost() => Err(errors::ownership_lost()),
         }
     }
 }

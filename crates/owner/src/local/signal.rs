@@ -20,7 +20,7 @@ impl LocalRoom {
         // Without a quorum, as signals are delivered at most once anyway.
         let life = self.permitted_in(&self.owned.view(), identity, Act::Write, signal.room.life).await?;
         if !self.owned.is_current() {
-            return Err(errors::no_owner());
+            return Err(errors::ownership_lost());
         }
         let budget = Rate::new(self.rooms.config().rates.signal_deliveries_per_room);
         if budget.is_some_and(|budget| !self.rooms.hub.admit_signal(life, budget)) {

@@ -227,7 +227,10 @@ impl Upstream for LinkedUpstream {
                 let reply = reply.and_then(|reply| responder.charge_value(reply));
                 if reply.is_ok() {
                     responder.supersede(&view);
-                } else if client.watches.fail(&view, attempt) && is_watched {
+                } else if !client.watches.fail(&view, attempt) {
+                    // The view has ended meanwhile, so no other owner may begin it.
+                    responder.retry = None;
+                } else if is_watched {
                     let ViewId { view, args, .. } = ViewId::clone(&view);
                     if let Some(relay) = relay.upgrade() {
                         relay.channel.tell(Command::Unwatch(Watch { room, view, args }));
