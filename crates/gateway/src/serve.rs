@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +51,8 @@ const HTTP_BUFFER: usize = 64 << 10;
 
 /// How long a node that has stopped serving waits for its connections to end, unless `drain_timeout` is shorter.
 const CLOSING_MAX: Duration = Duration::from_secs(10);
+/// How long a stopping node waits for a new connection's handshake, and then for its first request.
+const FIRST_REQUEST_GRACE: Duration = Duration::from_secs(1);
 
 /// The client edge of a node.
 pub struct Gateway {
@@ -273,6 +276,13 @@ async fn accept_until(
     let mut listener = Listener::new(listener, port, edge.rooms.connections().clone(), Some(write_stall));
     // Without a sender it has nothing.
     let mut relays = relays.unwrap_or_else(|| mpsc::channel(1).1);
+    let serve = |connection: Connection, address: SocketAddr| {
+        let peer = Peer::new(address, &connection, edge.rooms.connections(), edge.rooms.limiter());
+        let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
+        let serving = serve_connection(edge.clone(), connection, peer, router.clone());
+        // An async block would have room for the future twice.
+        edge.rooms.spawn_for_client(serving.map(|()| drop(open)));
+    };
     loop {
         let (connection, address) = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -284,13 +294,12 @@ async fn accept_until(
                     continue;
                 }
             },
-            () = shutdown.cancelled() => return,
+            () = shutdown.cancelled() => break,
         };
-        let peer = Peer::new(address, &connection, edge.rooms.connections(), edge.rooms.limiter());
-        let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
-        let serving = serve_connection(edge.clone(), connection, peer, router.clone());
-        // An async block would have room for the future twice.
-        edge.rooms.spawn_for_client(serving.map(|()| drop(open)));
+        serve(connection, address);
+    }
+    for (connection, address) in listener.close(FIRST_REQUEST_GRACE).await {
+        serve(connection, address);
     }
 }
 
@@ -336,9 +345,17 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
         .serve_connection(TokioIo::new(connection), service)
         .with_upgrades();
     tokio::pin!(connection);
+    let stopped = async {
+        edge.rooms.stop().cancelled().await;
+        // A client that has just connected is about to send a request, whose result it could not know after a reset.
+        if timer.awaits_first_response() {
+            // Boxed, because an idle connection's task is as large as its largest future.
+            Box::pin(tokio::time::sleep(FIRST_REQUEST_GRACE)).await;
+        }
+    };
     let ended = tokio::select! {
         ended = &mut connection => ended,
-        () = edge.rooms.stop().cancelled() => {
+        () = stopped => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }

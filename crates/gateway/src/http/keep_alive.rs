@@ -23,6 +23,7 @@ struct State {
     head_timeout: Duration,
     keep_alive: Duration,
     is_first: AtomicBool,
+    has_responded: AtomicBool,
     is_idle: AtomicBool,
 }
 
@@ -33,8 +34,14 @@ impl HeadTimer {
             head_timeout,
             keep_alive,
             is_first: true.into(),
+            has_responded: false.into(),
             is_idle: false.into(),
         }))
+    }
+
+    /// Whether the connection has not begun to wait for a second request.
+    pub(crate) fn awaits_first_response(&self) -> bool {
+        !self.0.has_responded.load(Ordering::Relaxed)
     }
 
     /// Whether no byte has arrived since the last response.
@@ -47,6 +54,7 @@ impl Timer for HeadTimer {
     fn sleep(&self, _: Duration) -> Pin<Box<dyn Sleep>> {
         let state = self.0.clone();
         let is_idle = !state.is_first.swap(false, Ordering::Relaxed);
+        state.has_responded.store(is_idle, Ordering::Relaxed);
         state.is_idle.store(is_idle, Ordering::Relaxed);
         let deadline = Box::pin(sleep(if is_idle { state.keep_alive } else { state.head_timeout }));
         Box::pin(HeadDeadline { read_before: state.traffic.read(), state, deadline })

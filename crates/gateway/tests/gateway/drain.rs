@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
 
 use crate::common::{Client, two_nodes, uuid};
 
@@ -90,4 +92,26 @@ async fn commands_that_wait_when_their_socket_is_closed_are_served() {
     assert!(read["ok"].is_object() || read["error"]["code"] == "not_found", "{read}");
     let offsets: Vec<_> = replies.iter().map(|reply| &reply["ok"]["offsets"][0]).collect();
     assert_eq!((offsets, ended.0), (vec![&json!(1), &json!(2), &json!(3)], Some(4301)), "{replies:?}");
+}
+
+/// A draining node closes each connection after its response, so a busy client is always connecting.
+#[tokio::test(start_paused = true)]
+async fn client_that_has_connected_when_the_node_stops_gets_its_response() {
+    let (_cluster, first, _second) = two_nodes().await;
+    let address = first.url.strip_prefix("http://").unwrap().to_owned();
+    first.drain.begin();
+    let accepted = TcpStream::connect(&address).await.unwrap();
+    sleep(Duration::from_millis(100)).await;
+    // The node does not run between this and its stop, so the connection is still in the kernel's queue.
+    let queued = std::net::TcpStream::connect(&address).unwrap();
+    queued.set_nonblocking(true).unwrap();
+    let ask = async |mut tcp: TcpStream| {
+        sleep(Duration::from_millis(100)).await;
+        tcp.write_all(b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").await.unwrap();
+        let mut response = String::new();
+        tcp.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    };
+    tokio::join!(first.stop(), ask(accepted), ask(TcpStream::from_std(queued).unwrap()));
+    assert!(TcpStream::connect(&address).await.is_err());
 }

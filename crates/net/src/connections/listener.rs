@@ -9,7 +9,7 @@ use std::time::Duration;
 use roomkeeper_timing::{Backoff, Jitter};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Connection, Connections, Port};
 
@@ -17,6 +17,8 @@ use super::{Connection, Connections, Port};
 const PEER_PROOF: Duration = Duration::from_secs(5);
 /// A client has to complete its TLS handshake by then, and until then its connection is pending.
 const HANDSHAKE: Duration = Duration::from_secs(10);
+/// Most connections that a closing listener still takes from the kernel's queue.
+const LAST_CONNECTIONS_MAX: usize = 1024;
 /// Pause after a failed accept. It doubles with each failure, up to the second value.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -65,24 +67,13 @@ impl Listener {
     /// The next connection that can be served. May be cancelled.
     pub async fn accept(&mut self) -> (Connection, SocketAddr) {
         let Self { acceptor, handshakes } = self;
-        let (port, connections) = (acceptor.port, acceptor.connections.clone());
-        let Some(certificate) = connections.encryption().certificate_at(port) else {
+        if acceptor.connections.encryption().certificate_at(acceptor.port).is_none() {
             return acceptor.accept().await;
-        };
+        }
         loop {
             tokio::select! {
                 (connection, from) = acceptor.accept() => {
-                    let (connections, certificate) = (connections.clone(), certificate.clone());
-                    handshakes.spawn(async move {
-                        let welcome = connections.encryption().welcome(&certificate, connection, port, from.ip());
-                        let welcomed = tokio::time::timeout(HANDSHAKE, welcome).await;
-                        let welcomed = welcomed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-                        if let Err(error) = &welcomed {
-                            connections.handshake_failed();
-                            tracing::debug!(port = port.name(), %from, %error, "a handshake failed");
-                        }
-                        Ok((welcomed?, from))
-                    });
+                    handshakes.spawn(handshake(acceptor.connections.clone(), acceptor.port, connection, from));
                 }
                 Some(welcomed) = handshakes.join_next() => {
                     if let Ok(Ok(welcomed)) = welcomed {
@@ -92,6 +83,65 @@ impl Listener {
             }
         }
     }
+
+    /// Stops listening, and returns the connections that have begun and are ready within this time. Dropping the listener would reset
+    /// them, and their clients could not tell whether a request has run.
+    pub async fn close(self, within: Duration) -> Vec<(Connection, SocketAddr)> {
+        let Self { acceptor, mut handshakes } = self;
+        let Acceptor { listener, port, connections, write_stall, .. } = acceptor;
+        for (tcp, from) in queued_at(listener, port) {
+            let slot = connections.admit(port, from.ip(), tcp.as_raw_fd());
+            handshakes.spawn(handshake(
+                connections.clone(),
+                port,
+                Connection::new(tcp, slot, write_stall),
+                from,
+            ));
+        }
+        let deadline = Instant::now() + within;
+        let mut ready = Vec::new();
+        while let Ok(Some(welcomed)) = timeout_at(deadline, handshakes.join_next()).await {
+            if let Ok(Ok(welcomed)) = welcomed {
+                ready.push(welcomed);
+            }
+        }
+        ready
+    }
+}
+
+/// Closes a listener, and returns the connections that the kernel has accepted for it. Any that fail are reset.
+fn queued_at(listener: TcpListener, port: Port) -> Vec<(TcpStream, SocketAddr)> {
+    // Tokio's listener accepts only after the runtime has noticed a connection.
+    let Ok(listener) = listener.into_std() else { return Vec::new() };
+    let queued: Vec<_> = std::iter::from_fn(|| listener.accept().ok()).take(LAST_CONNECTIONS_MAX).collect();
+    drop(listener);
+    let adopt = |(tcp, from): (std::net::TcpStream, SocketAddr)| -> io::Result<_> {
+        tcp.set_nonblocking(true)?;
+        let tcp = TcpStream::from_std(tcp)?;
+        prepare(&tcp, port)?;
+        Ok((tcp, from))
+    };
+    queued.into_iter().flat_map(adopt).collect()
+}
+
+/// Encrypts a connection if its port has a certificate.
+async fn handshake(
+    connections: Connections,
+    port: Port,
+    connection: Connection,
+    from: SocketAddr,
+) -> io::Result<(Connection, SocketAddr)> {
+    let Some(certificate) = connections.encryption().certificate_at(port) else {
+        return Ok((connection, from));
+    };
+    let welcome = connections.encryption().welcome(certificate, connection, port, from.ip());
+    let welcomed = tokio::time::timeout(HANDSHAKE, welcome).await;
+    let welcomed = welcomed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+    if let Err(error) = &welcomed {
+        connections.handshake_failed();
+        tracing::debug!(port = port.name(), %from, %error, "a handshake failed");
+    }
+    Ok((welcomed?, from))
 }
 
 impl Acceptor {
@@ -104,7 +154,7 @@ impl Acceptor {
                 accepted = self.listener.accept() => accepted,
                 never = close_late_peers(&self.connections, self.port) => match never {},
             };
-            let accepted = accepted.and_then(|(tcp, from)| self.prepare(&tcp).map(|()| (tcp, from)));
+            let accepted = accepted.and_then(|(tcp, from)| prepare(&tcp, self.port).map(|()| (tcp, from)));
             match accepted {
                 Ok((tcp, from)) => {
                     self.backoff.reset();
@@ -119,12 +169,12 @@ impl Acceptor {
             }
         }
     }
+}
 
-    fn prepare(&self, tcp: &TcpStream) -> io::Result<()> {
-        tcp.set_nodelay(true)?;
-        // Nodes are read by nodes.
-        if self.port == Port::Peer { Ok(()) } else { limit_unsent(tcp) }
-    }
+fn prepare(tcp: &TcpStream, port: Port) -> io::Result<()> {
+    tcp.set_nodelay(true)?;
+    // Nodes are read by nodes.
+    if port == Port::Peer { Ok(()) } else { limit_unsent(tcp) }
 }
 
 fn limit_unsent(tcp: &TcpStream) -> io::Result<()> {
