@@ -29,7 +29,7 @@ use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
 use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_owner::metrics::{Asked, Limit};
 use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_owner::units::{READ_UNITS, UNIT_BYTES, UNITS_MAX};
+use roomkeeper_owner::units::{UNIT_BYTES, UNITS_MAX};
 use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
@@ -158,9 +158,9 @@ impl Default for ReadShare {
 }
 
 impl ReadShare {
-    pub(crate) async fn reserve_value(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) async fn reserve_value(&self, units: u32) -> Option<OwnedSemaphorePermit> {
         // It is never closed.
-        self.values.clone().acquire_many_owned(READ_UNITS).await.ok()
+        self.values.clone().acquire_many_owned(units).await.ok()
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::outstanding::Retry;
 use super::{Claim, Client, Outgoing};
-use crate::limits::CheckedUnits;
+use crate::limits::{CheckedUnits, SharedSlots};
 
 /// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
 pub(crate) struct Responder {
@@ -28,7 +28,9 @@ pub(crate) struct Responder {
     client: Arc<Client>,
     claim: Claim,
     /// Held until the reply, also while another node makes it.
-    pub(crate) slot: Option<Slot>,
+    pub(crate) slot: Option<Arc<Slot>>,
+    /// Set for a watch of a `summaries`.
+    pub(crate) shared_slots: Option<Arc<SharedSlots>>,
     /// What a publish to a checked room holds until its reply.
     pub(crate) checked: Option<Box<CheckedUnits>>,
     /// Set while the command would go to the next owner if the present one did not run it.
@@ -61,6 +63,7 @@ impl Responder {
             client,
             claim,
             slot: None,
+            shared_slots: None,
             checked: None,
             retry: None,
             answered: false,

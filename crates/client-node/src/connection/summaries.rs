@@ -1,6 +1,7 @@
 //! Runs a `summaries` as one `watch` for each of its rooms, and makes pushes and one reply of their outcomes.
 //!
-//! Each watch is authorised, counted and admitted as if the client had sent it.
+//! Each watch is authorised and counted as if the client had sent it. Those of one shard are admitted together, so they reach its owner
+//! together, and share a confirmation there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 use crate::client::{Client, Responder};
+use crate::limits::SharedSlots;
 use crate::pipeline::Multiplexer;
 
 /// How long the reply waits for the slowest room. Only the reply tells the client that the other rooms are unchanged.
@@ -51,15 +53,17 @@ pub(super) fn watch(
     let reply = Mutex::new(Some(SummariesOk { failed: Vec::new(), pending }));
     let batch = Arc::new(Batch { client: client.clone(), reply });
     let running = TaskTracker::new();
+    let slots = Arc::<SharedSlots>::default();
     for (room, tag) in rooms {
         let watch = Summaries::watch(room.clone(), tag);
         let view = ViewId::new(&room, &watch);
         let batch = batch.clone();
         let token = running.token();
-        let part = responder.part(CommandKind::Watch, move |outcome| {
+        let mut part = responder.part(CommandKind::Watch, move |outcome| {
             batch.settle(&view, outcome);
             drop(token);
         });
+        part.shared_slots = Some(slots.clone());
         let command = Command::Watch(watch);
         match allow(client, &command) {
             Ok(()) => pipelines.send(room, command, part),

@@ -3,11 +3,12 @@
 //! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
 //! a join, or a bound client, whose connection is not read meanwhile.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures::future::OptionFuture;
 use roomkeeper_owner::limits::{Priority, Slot};
+use roomkeeper_owner::units::{READ_UNITS, summary_units};
 use roomkeeper_owner::{Deadline, errors};
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
 use roomkeeper_types::RoomName;
@@ -66,23 +67,33 @@ impl Pipeline {
             false => client.rooms.read_queue(&self.room, *deadline).await,
         };
         let reply = command.properties().reply;
+        let is_summary = matches!(command, Command::Watch(watch) if watch.view == SUMMARY_VIEW);
         let priority = match command {
             _ if client.is_bound || reply == ReplySize::Page => Priority::High,
-            Command::Watch(watch) if watch.view == SUMMARY_VIEW => Priority::Low,
+            _ if is_summary => Priority::Low,
             _ => Priority::Normal,
         };
+        let shared_slots = match responder.shared_slots.take() {
+            Some(slots) => Some((slots, client.rooms.router().find(&self.room).await.shard)),
+            None => None,
+        };
+        let value_units = if is_summary { summary_units(client.limits().max_message) } else { READ_UNITS };
         let entering = async {
             let (value, _queued) = match reply {
                 ReplySize::Short => (None, client.reads.joins.acquire().await.ok()),
-                ReplySize::Varying => (client.reads.reserve_value().await, None),
+                // The value becomes a push, which the budget for unread replies bounds.
+                ReplySize::Varying if shared_slots.is_some() => (None, None),
+                ReplySize::Varying => (client.reads.reserve_value(value_units).await, None),
                 // The connection's own units bound these.
                 ReplySize::Page => (None, None),
             };
-            (
-                value,
-                OptionFuture::from(queue.as_ref().map(|queue| queue.enter(priority, Some(client.user()))))
-                    .await,
-            )
+            let Some(queue) = &queue else { return (value, None) };
+            let entering = queue.enter(priority, Some(client.user()));
+            let slot = match &shared_slots {
+                Some((slots, shard)) => slots.enter(*shard, entering).await,
+                None => Arc::new(entering.await),
+            };
+            (value, Some(slot))
         };
         let holds_up = async {
             if !client.is_bound {

@@ -62,6 +62,7 @@ mod rest;
 mod resumption;
 mod room_socket;
 mod rooms;
+mod round_trips;
 mod routes;
 mod search;
 mod search_filters;

@@ -5,11 +5,12 @@
 //! not enough does the node ask for a user's position. The owner keeps nothing for a line.
 //!
 //! - `wire`: the requests and reports on the stream.
-//! - `reporter` serves the streams, `reported` decides which room is due, and `compute` reads its rows.
+//! - `reporter` serves the streams, `intake` takes their requests, `reported` decides which room is due, and `compute` reads its rows.
 //! - `conversation`: what a room with `meta` or receipts adds for all its users. Other rooms pay nothing for it.
 
 mod compute;
 mod conversation;
+mod intake;
 mod reported;
 mod reporter;
 pub mod schedule;

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{self, BoxStream, SelectAll};
+use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use roomkeeper_cluster::Reads;
 use roomkeeper_fair::{Mutex, RwLock};
@@ -17,6 +16,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::compute::FollowerId;
+use super::intake::Intake;
 use super::reported::{ReportedRooms, Step};
 use super::wire::{Report, Request};
 use crate::fanout::Hub;
@@ -27,8 +27,6 @@ use crate::limits::WorkAccounts;
 const REPORTS_MAX: usize = 1_024;
 /// A follower whose queue stays full for so long loses its stream, because the other followers wait meanwhile.
 const FULL_MAX: Duration = Duration::from_secs(1);
-/// Most requests that are taken between two rounds of jobs.
-const REQUESTS_MAX: usize = 1_024;
 /// Pause between two checks while the ownership is in doubt.
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -85,6 +83,7 @@ impl Reporters {
             return running.clone();
         }
         let (sender, arrivals) = mpsc::unbounded_channel();
+        let confirmed = owned.clone();
         let reporter =
             Arc::new(Reporter { owned, rooms: Mutex::default(), changed: Notify::new(), arrivals: sender });
         shards.insert(shard, reporter.clone());
@@ -92,9 +91,8 @@ impl Reporters {
             reporters: self.clone(),
             reporter: reporter.clone(),
             followers: BTreeMap::new(),
-            requests: SelectAll::new(),
+            intake: Intake::new(move || confirm(confirmed.clone()).boxed()),
             arrived: 0,
-            has_first_ask: false,
             steps: JoinSet::new(),
         };
         tokio::spawn(task.run(arrivals));
@@ -132,11 +130,8 @@ struct Task {
     reporters: Arc<Reporters>,
     reporter: Arc<Reporter>,
     followers: BTreeMap<FollowerId, Outbox>,
-    /// `None` ends a follower's requests.
-    requests: SelectAll<BoxStream<'static, (FollowerId, Option<Request>)>>,
+    intake: Intake,
     arrived: u64,
-    /// Whether a line has asked for its first value since the ownership was last confirmed.
-    has_first_ask: bool,
     /// Tasks, so that none keeps a turn at the disk while a follower is slow.
     steps: JoinSet<StepResult>,
 }
@@ -169,17 +164,14 @@ impl Task {
             let due = reporter.rooms.lock().due();
             tokio::select! {
                 Some(arrival) = arrivals.recv() => self.welcome(arrival),
-                Some((follower, request)) = self.requests.next() => self.accept(follower, request),
+                requests = self.intake.next() => {
+                    for (follower, request) in requests {
+                        self.accept(follower, request);
+                    }
+                }
                 Some(ended) = self.steps.join_next() => self.report(ended).await?,
                 () = reporter.changed.notified() => {}
                 () = due.wait() => {}
-            }
-            for _ in 0..REQUESTS_MAX {
-                let Some(Some((follower, request))) = self.requests.next().now_or_never() else { break };
-                self.accept(follower, request);
-            }
-            if std::mem::take(&mut self.has_first_ask) {
-                confirm(&reporter.owned).await;
             }
             while let Some(ended) = self.steps.try_join_next() {
                 self.report(ended).await?;
@@ -194,17 +186,13 @@ impl Task {
         let follower = FollowerId(self.arrived);
         self.arrived += 1;
         self.followers.insert(follower, Outbox { reports, full_since: None });
-        let requests = requests.map(Some).chain(stream::once(ready(None)));
-        self.requests.push(requests.map(move |request| (follower, request)).boxed());
+        self.intake.add(follower, requests);
     }
 
     fn accept(&mut self, follower: FollowerId, request: Option<Request>) {
         match request {
             _ if !self.followers.contains_key(&follower) => {}
-            Some(request) => {
-                self.has_first_ask |= request.asks.iter().any(|ask| ask.first.is_some());
-                self.reporter.rooms.lock().accept(follower, request);
-            }
+            Some(request) => self.reporter.rooms.lock().accept(follower, request),
             None => self.dismiss(follower),
         }
     }
@@ -249,7 +237,7 @@ impl Task {
 
 /// Waits until the rows hold everything acked before the call. A failure ends no stream, because all lines would ask again: either the
 /// ownership recovers, or it ends.
-async fn confirm(owned: &Owned) {
+async fn confirm(owned: Owned) {
     while let Err(error) = owned.read().await {
         tracing::debug!(shard = %owned.shard(), %error, "the ownership is in doubt");
         sleep(RETRY).await;

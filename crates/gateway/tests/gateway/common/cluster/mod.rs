@@ -6,6 +6,7 @@ mod node;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
@@ -56,6 +57,8 @@ struct Shared {
     /// The shard with the least to do.
     idle: Mutex<Option<ShardId>>,
     is_streamless: AtomicBool,
+    /// How long an owner waits for its quorum.
+    quorum_trip: Mutex<Option<Duration>>,
     quotas: Mutex<Quotas>,
     apps: watch::Sender<Arc<Apps>>,
     removed_apps: watch::Sender<Arc<RemovedApps>>,
@@ -131,6 +134,7 @@ impl Cluster {
             changed: watch::Sender::new(0),
             idle: Mutex::default(),
             is_streamless: AtomicBool::new(false),
+            quorum_trip: Mutex::default(),
             quotas: Mutex::default(),
             apps: watch::Sender::default(),
             removed_apps: watch::Sender::default(),
@@ -218,6 +222,18 @@ impl Cluster {
     /// Gives all shards to one node.
     pub(crate) fn set_owner_of_all(&self, owner: NodeId) {
         self.count().iter().for_each(|shard| self.set_owner(shard, Some(owner)));
+    }
+
+    /// Each commit and each confirmation of an ownership takes this long from now on.
+    pub(crate) fn set_quorum_trip(&self, trip: Duration) {
+        *self.0.quorum_trip.lock() = Some(trip);
+    }
+
+    async fn ask_quorum(&self) {
+        let trip = *self.0.quorum_trip.lock();
+        if let Some(trip) = trip {
+            tokio::time::sleep(trip).await;
+        }
     }
 
     pub(crate) fn set_log(&self, shard: ShardId, log: Log) {
@@ -490,6 +506,7 @@ async fn run_shard(
         if log.wait_for(|log| *log != Log::Stalls).await.is_err() {
             return;
         }
+        cluster.ask_quorum().await;
         let mode = *log.borrow();
         if cluster.owner(shard).1 != epoch {
             done.complete(Err(SubmitError::NotProposed));

@@ -350,6 +350,7 @@ impl Ownership for FakeOwnership {
 
     fn read(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
         Box::pin(async {
+            self.cluster.ask_quorum().await;
             if !self.is_current() {
                 return Err(SubmitError::NotProposed);
             }
