@@ -226,7 +226,7 @@ mod tests {
         assert_eq!(others.len(), 11);
         drop((eve, bob, nobody, others));
         let charged = replies.charged.lock();
-        assert!(charged.all == 0 && charged.users.is_empty(), "{charged:?}");
+        assert!(charged.all == 0 && charged.users.is_empty(), "{:?}", *charged);
     }
 
     #[test]
