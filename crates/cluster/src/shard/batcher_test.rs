@@ -624,8 +624,14 @@ async fn step_stays_small_on_a_fast_disk_although_most_commits_are_late() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn step_stays_small_if_commits_are_slow_because_of_their_commands() {
+async fn step_stays_small_while_applying_is_slow_but_not_after_one_late_run() {
     let bench = flooded_bench().await;
-    bench.path.contention.lock().note_run(Duration::from_millis(6), Instant::now() - REST_MAX);
-    assert_eq!(flooded_entries(&bench, 40, |_| Duration::from_millis(40)).await, [2; 40]);
+    let entries = async |count, apply_ms| {
+        bench.path.contention.lock().note_run(Duration::from_millis(apply_ms), Instant::now() - REST_MAX);
+        flooded_entries(&bench, count, |_| Duration::from_millis(40)).await
+    };
+    assert_eq!(entries(40, 6).await, [2; 40]);
+    assert_eq!(entries(8, 1).await, [2; 8]);
+    assert_eq!(entries(1, 30).await, [2]);
+    assert_eq!(entries(3, 1).await, [2, 20, 20]);
 }

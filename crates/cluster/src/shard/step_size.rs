@@ -11,7 +11,7 @@ use roomkeeper_fair::STEP_UNITS;
 const APPLY_PART: u32 = 4;
 /// The least that [`STEP_UNITS`] take to apply. So a commit of less than 8 ms enlarges no step.
 const APPLY_MIN: Duration = Duration::from_millis(1);
-/// The smallest of this many samples counts.
+/// This many samples decide. Their quickest commit counts, and their median time of applying, so a brief delay changes no step.
 const SAMPLES: usize = 16;
 /// After this many commits without a sample, one step has the smallest size, and so yields one.
 const PROBE_EVERY: u32 = 16;
@@ -29,8 +29,11 @@ pub(super) struct Commit {
 /// What the recent commits of one shard allow.
 #[derive(Default)]
 pub(super) struct StepSize {
-    /// Multiples of [`STEP_UNITS`], newest first.
-    samples: [u32; SAMPLES],
+    /// The samples, newest first. They begin at zero.
+    took: [Duration; SAMPLES],
+    applying: [Duration; SAMPLES],
+    /// The step that they allow, as a multiple of [`STEP_UNITS`].
+    multiple: u32,
     commits_since_sample: u32,
 }
 
@@ -40,8 +43,7 @@ impl StepSize {
         if self.commits_since_sample == PROBE_EVERY {
             return STEP_UNITS;
         }
-        let multiple = self.samples.into_iter().min().unwrap_or_default();
-        STEP_UNITS.saturating_mul(multiple.max(1))
+        STEP_UNITS.saturating_mul(self.multiple.max(1))
     }
 
     /// Only an entry that the smallest step allows is a sample, or large steps would justify themselves.
@@ -51,7 +53,14 @@ impl StepSize {
             return;
         }
         self.commits_since_sample = 0;
-        self.samples.rotate_right(1);
-        self.samples[0] = commit.took.div_duration_f64(commit.applying.max(APPLY_MIN) * APPLY_PART) as u32;
+        self.took.rotate_right(1);
+        self.took[0] = commit.took;
+        self.applying.rotate_right(1);
+        self.applying[0] = commit.applying;
+
+        let quickest = self.took.into_iter().min().unwrap_or_default();
+        let mut applying = self.applying;
+        let (_, median, _) = applying.select_nth_unstable(SAMPLES / 2);
+        self.multiple = quickest.div_duration_f64(APPLY_MIN.max(*median) * APPLY_PART) as u32;
     }
 }
