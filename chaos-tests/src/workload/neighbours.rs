@@ -35,7 +35,7 @@ const BULK_MESSAGE_BYTES: usize = 1_024;
 /// The product's default, which relaxed timers raise.
 const TIMEOUT_MS: u64 = 10_000;
 
-const CHAT_PAUSE: Duration = Duration::from_millis(300);
+const CHAT_PAUSE: Duration = Duration::from_millis(100);
 const READERS: usize = 12;
 const CHANNELS: usize = 4;
 /// A channel's unread messages take several steps to read.
