@@ -1,6 +1,6 @@
 /**
  * Starts, awaits and stops nodes for the tests and benchmarks in TypeScript. Callers choose the flags and settings.
- * It imports only Node.js's modules, because comparison/users compiles it through a symbolic link.
+ * It imports only Node.js's modules, because comparison/users compiles it into its own `dist`.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";

@@ -16,7 +16,7 @@ use crate::servers::{Servers, bound_command};
 use crate::systems::{Kind, System};
 use crate::table::{format_number, format_summary, markdown};
 
-const SCRIPT: &str = "tools/comparison/users/dist/main.js";
+const SCRIPT: &str = "tools/comparison/users/dist/comparison/users/src/main.js";
 
 /// A line of the program's output.
 #[derive(Debug, Deserialize)]

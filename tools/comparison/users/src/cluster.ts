@@ -4,12 +4,13 @@ import { createPrivateKey, type KeyObject, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { freePorts } from "./launcher.js";
+import { freePorts } from "../../../launcher.js";
 import { Node } from "./node.js";
 import type { Options } from "./options.js";
 import { range, sum, waitFor } from "./util.js";
 
-export const REPOSITORY = join(import.meta.dirname, "../../../..");
+/** Relative to the compiled file, in `dist/comparison/users/src`. */
+export const REPOSITORY = join(import.meta.dirname, "../../../../../../..");
 export const MEMBER = ["publish", "subscribe", "history", "presence"];
 /** Users call the global `fetch`, which is replaced by one that counts. */
 export const uncountedFetch = fetch;

@@ -7,9 +7,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { END_WITH_PARENT } from "../../../launcher.js";
 import { found } from "./cluster.js";
 import { HEAP_FLAGS } from "./driver.js";
-import { END_WITH_PARENT } from "./launcher.js";
 import { HELP, parseOptions } from "./options.js";
 import { fail } from "./report.js";
 

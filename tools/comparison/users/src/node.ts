@@ -1,7 +1,7 @@
 /** One node's process, and what Linux reports about it. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { NodeProcess } from "./launcher.js";
+import { NodeProcess } from "../../../launcher.js";
 import { POLLING, sum } from "./util.js";
 
 const MS_PER_TICK = 10;

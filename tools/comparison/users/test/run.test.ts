@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 test("ten users go through every phase", { timeout: 600_000 }, async () => {
   const sizes = "--users 10 --users-max 10 --rooms 20 --nodes 3 --seconds 2 --per-minute 30".split(" ");
   const patience = ["failover.suspect_after=60s", "failover.quorum_age_max=60s", "disk.stall_max=60s"].flatMap((it) => ["--set", it]);
-  const main = join(import.meta.dirname, "../dist/main.js");
+  const main = join(import.meta.dirname, "../dist/comparison/users/src/main.js");
   const args = [
     main,
     "--binary",
