@@ -1,8 +1,10 @@
 # The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests.
 # Some programs that unpack a ZIP drop the files' modes.
-$(shell [ -x tools/setup.sh ] || grep -rlZ --exclude-dir=node_modules '^.!/' .ci tools docs examples chaos-tests | xargs -0 chmod +x)
+$(shell [ -x tools/setup.sh ] || grep -rlZ --exclude-dir=node_modules '^.!/' .ci tools docs examples chaos-tests deploy | xargs -0 chmod +x)
 # Begins with the Node.js and Python that tools/setup.sh provides where the machine's are too old.
 export PATH := $(shell bash -c '. tools/programs.sh && echo "$$PATH"')
+# With CDPATH, a script's `cd` would print, or go to another folder. NODE_ENV would change what the tests build.
+unexport CDPATH NODE_ENV
 CARGO := tools/cargo.sh
 TARGET := target/build
 # Tests are selected from the whole workspace: a smaller selection has other features, and cargo would compile every
@@ -41,7 +43,7 @@ CRATE :=
 TEST :=
 NAME :=
 
-.PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
+.PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit is-repository prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
 	quick-programs rust-quick failover scenarios browser manual chaos-ci \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
@@ -62,7 +64,7 @@ one: $(if $(filter e2e alerts,$(TEST)),server)
 	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all --test $(or $(TEST),$(error name a test program, such as TEST=room)) $(NAME)
 
 # One file of TypeScript tests: make ts TEST=rooms.test NAME="part of a title"
-ts: server
+ts: is-repository server
 	@$(WITH_SERVER) TEST_SEED=$(SEED) tools/ts-test.sh "$$TEST" "$$NAME"
 
 # One chaos scenario: make scenario NAME=kills SEED=2
@@ -125,18 +127,18 @@ test:
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rust-quick,failover,chaos-short,scenarios
 
 # What every commit has to pass: `make test`, and then the linters, the type checks and the other tests.
-verify: test
+verify: is-repository test
 	@tools/setup.sh browser
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) verify prepare programs web -- \
 		rust,doctests,clippy,lint+sdk-client+sdk-model,sdk-console,python,licences+sdk-others,sdk-examples
 
 # What CI runs after `make verify`. The chaos scenarios have the production's timers, so they run alone.
-ci:
+ci: is-repository
 	@tools/setup.sh browser
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) ci quick-programs web -- manual chaos-ci
 
 # Every test, with new seeds, also after a failure. The phases that `make verify` lacks come first, because they are the likeliest to fail.
-test-all:
+test-all: is-repository
 	@tools/setup.sh sdk
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
 		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
@@ -144,6 +146,10 @@ test-all:
 # Both commands of the README in a new Debian root, as an ordinary user with old tools. Needs root.
 first-visit:
 	tools/first-visit.sh
+
+# The contributors' commands ask git for the project's files and its releases.
+is-repository:
+	@git rev-parse --git-dir >/dev/null 2>&1 || { echo "This command needs git and a clone. In an unpacked ZIP, only make demo, make test and make build work." >&2; exit 2; }
 
 # The phases of `make test`. Each says what it has shown.
 quick-programs:
@@ -180,7 +186,7 @@ clippy:
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 
 # Needs the binary, from which docs/reference is generated.
-lint: format programs
+lint: is-repository format programs
 	tools/lint.sh
 	tools/reference.py --check
 	tools/figures.py --check

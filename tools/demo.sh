@@ -20,4 +20,5 @@ if ! wait "$chat_build"; then
 fi
 
 echo "[3/3] Starting the cluster …"
+echo "For the command \`roomkeeper\` in another terminal: export PATH=$(printf %q "$PWD")/target/debug:\$PATH"
 exec "${chat[@]}" target/debug/roomkeeper dev "$@"

@@ -14,7 +14,7 @@ has mmdebstrap || tools/apt-install.sh mmdebstrap
 root=$(mktemp -d /var/tmp/roomkeeper-first-visit.XXXXXX)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
-mmdebstrap --quiet --variant=apt --include=make,sudo,unzip,ca-certificates "${DEBIAN_SUITE:-bookworm}" "$root"
+mmdebstrap --quiet --variant=apt --include=make,passwd,sudo,unzip,ca-certificates "${DEBIAN_SUITE:-bookworm}" "$root"
 cp /etc/hosts "$root/etc"
 # A proxy may have a certificate from this machine's own authority.
 cp -r /usr/local/share/ca-certificates "$root/usr/local/share"

@@ -13,11 +13,6 @@ case "$*" in
     ;;
 esac
 
-git rev-parse --git-dir >/dev/null 2>&1 || {
-    echo "lint.sh: git lists the files to check, but this folder is no repository; run \`git init\` in it" >&2
-    exit 2
-}
-
 declare -A exempt
 while IFS= read -r file; do
     exempt[$file]=1

@@ -14,7 +14,8 @@ lock npm
 
 lock=$(sha256sum package-lock.json)
 if [ "$(cat node_modules/.installed 2>/dev/null)" != "$lock" ]; then
-    npm ci --no-audit --no-fund >&2
+    # NODE_ENV=production would leave the compilers and test runners out.
+    npm ci --include=dev --no-audit --no-fund >&2
     echo "$lock" >node_modules/.installed
 fi
 exec 9>&-

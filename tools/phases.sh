@@ -38,6 +38,8 @@ export SEED
 is_building=true
 # Targets that make need not check again.
 made=()
+# Each target gets its own make, which cannot share the jobs of `make -j`.
+MAKEFLAGS=$(sed -E 's/ (-j[0-9]*|--jobserver-[^ ]*)//g' <<<"${MAKEFLAGS:-}")
 
 report() {
     local status=$?
@@ -56,9 +58,12 @@ report() {
     for target in "${targets[@]}"; do
         [ ! -e "$logs/$target.passed" ] || sed -n 's/^Held: /  held     /p; s/^Skipped: /  SKIPPED  /p' "$logs/$target.log"
     done
-    [ "$status" = 0 ] || echo "FAILED. The logs are in $logs. \`make $tier ONLY=failed\` repeats the phases that have not passed, with SEED=$SEED."
+    local verdict=FAILED
+    [ "$status" != 130 ] || verdict=Interrupted
+    [ "$status" = 0 ] || echo "$verdict. The logs are in $logs. \`make $tier ONLY=failed\` repeats the phases that have not passed, with SEED=$SEED."
 }
 trap report EXIT
+trap 'exit 130' INT
 
 has_passed() {
     ! $is_building && [ -e "$logs/$1.passed" ]

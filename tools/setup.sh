@@ -133,7 +133,7 @@ install_packages() {
     local as_root=()
     [ "$(id -u)" = 0 ] || as_root=(sudo)
     has apt-get && has "${as_root[0]:-env}" || return 1
-    echo "Installing with ${as_root[*]:+sudo }apt-get: $*" >&2
+    echo "Installing with ${as_root[*]:+sudo }apt-get, which may take a few minutes: $*" >&2
     "${as_root[@]}" bash tools/apt-install.sh "$@" >&2 9>&-
 }
 

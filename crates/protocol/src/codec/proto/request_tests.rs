@@ -1,4 +1,4 @@
-//! Bad input by protobuf: each gets the same named error as by JSON (`tests/bad_requests.rs`).
+//! Bad input by protobuf: each gets the same named error as by JSON (`tests/protocol/bad_requests.rs`).
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,4 +1,4 @@
-//! What a client of this version makes of a server of a later one, as by JSON (`tests/tolerance.rs`).
+//! What a client of this version makes of a server of a later one, as by JSON (`tests/protocol/tolerance.rs`).
 
 use bytes::Bytes;
 use prost::Message;
