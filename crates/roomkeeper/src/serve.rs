@@ -334,10 +334,11 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         let founds = founding::decide(&config, &mut node_config).await?;
         Ok::<_, ServeError>((cluster_runtime.start_node(node_config, peer, hub.clone()).await?, founds))
     };
-    let (node, founds) = tokio::select! {
-        node = start => node.map_err(|error| error.blame_owner(&config.data_dir))?,
-        () = asked.stop.cancelled() => return Ok(()),
+    let Some(started) = asked.stop.run_until_cancelled(start).await else {
+        cluster_runtime.end_cancelled_start().await;
+        return Ok(());
     };
+    let (node, founds) = started.map_err(|error| error.blame_owner(&config.data_dir))?;
     founding::finish(&node, &config.data_dir, founds).await;
     node.describe(description);
     drop(starting);

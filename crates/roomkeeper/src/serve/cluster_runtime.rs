@@ -5,11 +5,16 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use roomkeeper_cluster::{Node, NodeConfig, Observer, StartError};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
+
+/// How long a cancelled start waits for a database that is being opened.
+const OPENING_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the tasks of a [`Node`] until it is dropped.
 pub(super) struct ClusterRuntime(Option<Runtime>);
@@ -30,12 +35,18 @@ impl ClusterRuntime {
         peers: TcpListener,
         observer: Arc<dyn Observer>,
     ) -> Result<Node, StartError> {
-        let starting = self.0.as_ref().expect("only `drop` takes the runtime").spawn(async move {
+        let starting = self.0.as_ref().expect("the runtime is taken only at its end").spawn(async move {
             // A socket is polled by the runtime that registered it.
             let peers = peers.into_std().and_then(TcpListener::from_std).map_err(StartError::PeerPort)?;
             Node::start(config, peers, observer).await
         });
         AbortOnDropHandle::new(starting).await.expect("a panic ends the process")
+    }
+
+    /// Waits for the blocking work of a cancelled start. RocksDB aborts a process that exits while its first database is being opened.
+    pub(super) async fn end_cancelled_start(mut self) {
+        let runtime = self.0.take().expect("the runtime is taken only at its end");
+        spawn_blocking(|| runtime.shutdown_timeout(OPENING_MAX)).await.expect("a panic ends the process");
     }
 }
 
