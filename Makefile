@@ -141,7 +141,7 @@ ci: is-repository
 test-all: is-repository
 	@tools/setup.sh sdk
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
-		clippy+lint python-all,centrifuge,doctests+model chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
+		clippy+lint python-all,centrifuge,doctests+model chaos-short chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
 
 # Both commands of the README in a new Debian root, as an ordinary user with old tools. Needs root.
 first-visit:

@@ -16,7 +16,7 @@ if [ ! -x "$binary" ]; then
     flock 9
 fi
 if [ ! -x "$binary" ]; then
-    echo "Building release ${commit:0:7} once, for the tests of upgrades (5 to 10 minutes on two cores) …" >&2
+    echo "Building release ${commit:0:7} once, for the tests of upgrades, which takes several minutes …" >&2
     tools/setup.sh >&2
     ROCKSDB_LIB_DIR=$(tools/rocksdb.sh --debug)
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$releases/target" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
