@@ -33,6 +33,7 @@ const SLOW = [
 const STANDALONE = [
   "clients/typescript/test/device-limits.test.ts",
   "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/layers.test.ts",
   "clients/typescript/test/metadata.test.ts",
   "clients/typescript/test/players.test.ts",
   "clients/typescript/test/schedules.test.ts",

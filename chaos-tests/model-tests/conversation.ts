@@ -1,7 +1,7 @@
 /** Compares what backends read of a conversation with the model: summaries, badges, lists, receipts and grants. */
 import assert from "node:assert/strict";
 import type { Badges, Seen } from "@roomkeeper/client";
-import type { Commands, Page, Summary } from "../../clients/typescript/src/wire.js";
+import type { Commands, Page, Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame, assertSubset } from "./assertions.js";
 import type { Model } from "./model.js";
 import { badgeOf, newsOf, totalOf, unreadReplies } from "./rules/unread.js";

@@ -1,6 +1,6 @@
 /** Compares a search with a plain search through the messages of the user's pages. docs/search.md has the rules. */
 import assert from "node:assert/strict";
-import type { Commands } from "../../clients/typescript/src/wire.js";
+import type { Commands } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame, assertSubset } from "./assertions.js";
 import { namesIn } from "./attachments.js";
 import { type Model, texts } from "./model.js";

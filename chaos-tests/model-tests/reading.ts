@@ -1,7 +1,7 @@
 /** Compares pages, threads and windows with the model. docs/reading.md has the rules. */
 import assert from "node:assert/strict";
 import type { Mentions, RoomWindow, WindowMessage } from "@roomkeeper/client";
-import type { Current, Page } from "../../clients/typescript/src/wire.js";
+import type { Current, Page } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame } from "./assertions.js";
 import { describeFiles } from "./attachments.js";
 import type { Model } from "./model.js";

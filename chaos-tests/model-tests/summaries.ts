@@ -1,6 +1,6 @@
 /** Compares a user's summary and inbox with the model. docs/reading.md and docs/sdk.md name the fields. */
 import type { RoomInfo } from "@roomkeeper/client";
-import type { Summary } from "../../clients/typescript/src/wire.js";
+import type { Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame } from "./assertions.js";
 import type { Model } from "./model.js";
 import { badgeOf, type Counts, countsOf, type News, newsOf } from "./rules/unread.js";

@@ -1,5 +1,5 @@
 /** A minimal client for uploads and downloads. It shares no code with the SDK, and each request goes to the next node. */
-import type { Commands } from "../../../clients/typescript/src/wire.js";
+import type { Commands } from "../../../clients/typescript/src/wire/protocol.js";
 import { type Body, bytesOf, type Mark } from "../attachments.js";
 import type { User } from "../state.js";
 import type { System } from "./system.js";

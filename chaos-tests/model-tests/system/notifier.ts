@@ -1,5 +1,5 @@
 /** A backend that receives a notifying webhook, and has outages. */
-import type { Current } from "../../../clients/typescript/src/wire.js";
+import type { Current } from "../../../clients/typescript/src/wire/protocol.js";
 import type { Notification } from "../rules/notifications.js";
 import { textsIn } from "../text.js";
 import { type Answer, Backend } from "./backend.js";

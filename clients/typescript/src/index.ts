@@ -1,7 +1,8 @@
-import { openClient } from "./client.js";
-import { RoomConsumer } from "./consumer.js";
+import { openClient } from "./client/client.js";
+import { RoomConsumer } from "./sync/consumer.js";
 import * as files from "./files/index.js";
-import type { Client, ClientOptions } from "./types.js";
+import type { Client } from "./api/client.js";
+import type { ClientOptions } from "./types/options.js";
 
 export * from "./exports.js";
 

@@ -1,10 +1,13 @@
 /** The same SDK with dynamic imports. They are not in `index.ts`, because they fail a build that has to produce one file. */
-import { openClient } from "./client.js";
-import type { Connection } from "./connection.js";
-import { RoomkeeperError } from "./errors.js";
-import type { Extras } from "./extras.js";
-import { whenSettled } from "./online.js";
-import type { Client, ClientOptions, Consumer } from "./types.js";
+
+import type { Client } from "./api/client.js";
+import { openClient } from "./client/client.js";
+import type { Extras } from "./client/extras.js";
+import type { Connection } from "./connection/connection.js";
+import { whenSettled } from "./connection/online.js";
+import type { Consumer } from "./types/consumer.js";
+import { RoomkeeperError } from "./types/errors.js";
+import type { ClientOptions } from "./types/options.js";
 
 export * from "./exports.js";
 
@@ -25,7 +28,7 @@ function lazyExtras(connection: Connection): Extras {
       throw error;
     }
   });
-  const consumers = loader(connection, () => import("./consumer.js"));
+  const consumers = loader(connection, () => import("./sync/consumer.js"));
   return {
     // The user may attach a file when the network is gone and the connection has not noticed yet. An import would fail then.
     preload: () => {

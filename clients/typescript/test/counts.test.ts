@@ -1,7 +1,7 @@
 /** A window's reaction totals and unread replies, against a fake node with a paused clock. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { type Json, type Room, type RoomWindow, tallyReactions, type WindowOptions } from "../src/index.js";
-import type { Item, PageQuery } from "../src/wire.js";
+import type { Item, PageQuery } from "../src/wire/protocol.js";
 import { close, connect, disk, page, pass, server } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 

@@ -1,8 +1,8 @@
 /** The outbox on a device that runs out of memory or disk space, with a paused clock and a fake room. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { blobWriters } from "../src/files/bytes.js";
-import { BYTES, FILE_OUTBOX } from "../src/group.js";
 import type { Client, Entry, Storage } from "../src/index.js";
+import { BYTES, FILE_OUTBOX } from "../src/outbox/group.js";
+import { blobWriters } from "../src/storage/blobs.js";
 import { close, connect, page, pass, server, shown, storage } from "./support/fake-device.js";
 import { JPEG } from "./support/photos.js";
 import { FakeContext, fileKeys, log, note, pending, settled, shared, until, uploaded } from "./support/with-files.js";

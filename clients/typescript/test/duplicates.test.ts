@@ -1,7 +1,7 @@
 /** No snapshot has an id twice, in whatever order the disk, the other tabs and the server answer. */
 import { expect, it, vi } from "vitest";
-import { FILE_OUTBOX, type Group } from "../src/group.js";
 import type { Client, Storage } from "../src/index.js";
+import { FILE_OUTBOX, type Group } from "../src/outbox/group.js";
 import { page, pass, server, shown, unsent } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 import { shared } from "./support/with-files.js";

@@ -1,7 +1,7 @@
 /** What outlasts a page whose disk is full. `schedules.test.ts` has the races. */
 import { beforeEach, expect, it, vi } from "vitest";
-import { setUpdate, updateOf } from "../src/atomic.js";
 import { createClient, type Storage } from "../src/index.js";
+import { setUpdate, updateOf } from "../src/storage/atomic.js";
 import { close, disk, page, pass, server, shown, unsent } from "./support/fake-device.js";
 import { FakeLocalStorage } from "./support/local-storage.js";
 import { log, settled, shared } from "./support/with-files.js";

@@ -1,7 +1,7 @@
 /** Deleted and restored rooms, against a fake node. */
 import { describe, expect, it, vi } from "vitest";
-import { continuationOf } from "../src/lineage.js";
-import type { Life } from "../src/wire.js";
+import { continuationOf } from "../src/wire/lineage.js";
+import type { Life } from "../src/wire/protocol.js";
 import { close, connect, disk, page, pass, server, shown, storage, unsent } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 

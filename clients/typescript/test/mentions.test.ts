@@ -1,7 +1,7 @@
 /** Mentions, refusals and the inbox's conversations, against a fake node with a paused clock. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Client, SendOptions } from "../src/index.js";
-import type { Summary } from "../src/wire.js";
+import type { Summary } from "../src/wire/protocol.js";
 import { close, connect, disk, filler, page, pass, server, shown, storage, unsent } from "./support/fake-device.js";
 import { Refusal } from "./support/fake-room.js";
 

@@ -1,9 +1,9 @@
 /** A window's messages, without a client. */
 import { expect, it, vi } from "vitest";
-import { Log } from "../src/log.js";
-import type { Row } from "../src/rows.js";
+import { Log } from "../src/sync/log.js";
 import { MessageRange } from "../src/window/range.js";
-import type { Current } from "../src/wire.js";
+import type { Current } from "../src/wire/protocol.js";
+import type { Row } from "../src/wire/rows.js";
 
 const row = (offset: number, fields: Partial<Current> = {}): Current => ({
   offset,

@@ -3,12 +3,12 @@ import { mkdtempSync, openAsBlob, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { blobWriters } from "../src/files/bytes.js";
+import { pause } from "../src/base/time.js";
 import { cleanName } from "../src/files/inputs.js";
-import { BYTES, FILE_OUTBOX } from "../src/group.js";
 import { createClient, type Entry, memoryStorage, type Storage } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
-import { pause } from "../src/time.js";
+import { BYTES, FILE_OUTBOX } from "../src/outbox/group.js";
+import { blobWriters } from "../src/storage/blobs.js";
 import { close, connect, disk, page, pass, server, storage } from "./support/fake-device.js";
 import { refusal } from "./support/fake-files.js";
 import { Refusal } from "./support/fake-room.js";

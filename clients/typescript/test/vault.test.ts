@@ -1,7 +1,7 @@
 /** Closing a client while its disk is late. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { memoryStorage } from "../src/index.js";
-import { Vault } from "../src/vault.js";
+import { Vault } from "../src/storage/vault.js";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

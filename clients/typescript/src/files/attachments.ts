@@ -1,14 +1,15 @@
 /** Queues messages with files. They are saved with the files as attached, and their pictures are prepared afterwards. */
-import type { Connection } from "../connection.js";
-import type { Delivery } from "../delivery.js";
-import { RoomkeeperError } from "../errors.js";
-import type { Extras } from "../extras.js";
-import { BYTES, endedBy, filesOf, type Group } from "../group.js";
-import type { Draft, Queue } from "../queue.js";
-import type { Tabs } from "../tabs.js";
-import { uuid } from "../uuid.js";
+
+import { uuid } from "../base/uuid.js";
+import type { Connection } from "../connection/connection.js";
+import type { Delivery } from "../outbox/delivery.js";
+import { BYTES, endedBy, filesOf, type Group } from "../outbox/group.js";
+import type { Draft, Queue } from "../outbox/queue.js";
+import type { Tabs } from "../outbox/tabs.js";
+import { checkSizes, waitForDisk } from "../outbox/uploads.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type * as fileCode from "./index.js";
 import type { Input } from "./inputs.js";
-import { checkSizes, waitForDisk } from "./uploads.js";
 
 /** How many later pages may begin to prepare a message. Decoding a picture can crash the tab. */
 const RESTARTS_MAX = 2;
@@ -25,7 +26,7 @@ export class Attachments {
     private readonly delivery: Delivery,
     private readonly connection: Connection,
     private readonly tabs: Tabs,
-    private readonly files: Extras["files"],
+    private readonly files: typeof fileCode,
   ) {
     queue.store.subscribe(() => this.update());
   }

@@ -1,18 +1,19 @@
 /** Reads files: those of unsent messages from this device, and others from the server. */
-import type { RoomCache } from "../cache.js";
-import { type Connection, closed } from "../connection.js";
-import { RoomkeeperError } from "../errors.js";
-import type { Extras } from "../extras.js";
-import { filesOf, type Group } from "../group.js";
-import { whenSettled } from "../online.js";
-import type { Queue } from "../queue.js";
-import { background } from "../time.js";
-import type { Target } from "../wire.js";
-import { fromBase64, toBase64 } from "./bytes.js";
+
+import { background } from "../base/time.js";
+import { type Connection, closed } from "../connection/connection.js";
+import { whenSettled } from "../connection/online.js";
+import type { RoomCache } from "../device/cache.js";
+import { filesOf, type Group } from "../outbox/group.js";
+import type { Queue } from "../outbox/queue.js";
+import { fromBase64, toBase64 } from "../storage/blobs.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { FileElement, ShowOptions } from "../types/files.js";
+import type { Target } from "../wire/protocol.js";
 import type { Received } from "./http.js";
+import type * as fileCode from "./index.js";
 import { OCTET_STREAM } from "./inputs.js";
 import { showFile } from "./show.js";
-import type { FileElement, ShowOptions } from "./types.js";
 
 /** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
 const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)|video\/(mp4|webm|ogg|quicktime))$/;
@@ -61,7 +62,7 @@ export class Downloads {
   constructor(
     private readonly connection: Connection,
     private readonly queue: Queue,
-    private readonly files: Extras["files"],
+    private readonly files: typeof fileCode,
     private readonly cache: (room: string) => RoomCache,
   ) {
     queue.store.subscribe(() => this.#revoke((preview, id) => !preview.isStored && !this.#unsent(preview.room, id)));

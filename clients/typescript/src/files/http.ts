@@ -1,7 +1,7 @@
 /** HTTP requests about a room's files. They go to the node of the connection, with its newest token. */
-import type { Connection } from "../connection.js";
-import { RoomkeeperError } from "../errors.js";
-import { type Frame, ServerError, type Target } from "../wire.js";
+import type { Connection } from "../connection/connection.js";
+import { RoomkeeperError } from "../types/errors.js";
+import { type Frame, ServerError, type Target } from "../wire/protocol.js";
 
 /** Time limit until the response begins, and between its chunks. */
 const ANSWER_MS = 60_000;

@@ -1,7 +1,8 @@
 /** Checks the files that the application sends, and describes them as the server requires. */
-import type { SendOptions } from "../types.js";
-import { uuid } from "../uuid.js";
-import type { MessageFile, NamedFile, NewFile } from "./types.js";
+
+import { uuid } from "../base/uuid.js";
+import type { MessageFile, NamedFile, NewFile } from "../types/files.js";
+import type { SendOptions } from "../types/messages.js";
 
 const FILES_MAX = 10;
 const NAME_BYTES_MAX = 255;

@@ -1,9 +1,10 @@
 /** Removes the metadata of pictures, measures them, and draws their thumbnails. */
-import { RoomkeeperError } from "../errors.js";
-import { filesOf, type Group, versionOf } from "../group.js";
+
+import { filesOf, type Group, versionOf } from "../outbox/group.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { MessageFile } from "../types/files.js";
 import { OCTET_STREAM } from "./inputs.js";
 import { inspect } from "./metadata/index.js";
-import type { MessageFile } from "./types.js";
 
 const JPEG = "image/jpeg";
 /** The longer side of a thumbnail. */

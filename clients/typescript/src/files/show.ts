@@ -1,7 +1,7 @@
 /** Gives a picture or a player a file. A new `src` loads the file again, so the link is replaced only when the element lacks bytes. */
-import type { Connection } from "../connection.js";
-import { RoomkeeperError } from "../errors.js";
-import type { FileElement, ShowOptions } from "./types.js";
+import type { Connection } from "../connection/connection.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { FileElement, ShowOptions } from "../types/files.js";
 
 /** The pauses after failures in a row. The first is usually an expired link. After the last, only a new connection starts another try. */
 const RETRY_MS = [0, 2_000, 10_000, 60_000];

@@ -1,11 +1,12 @@
 /** Uploads with tus 1.0. */
-import type { Connection } from "../connection.js";
-import { RoomkeeperError } from "../errors.js";
-import { filesOf, type Group } from "../group.js";
-import { explain } from "../lineage.js";
-import type { Queue } from "../queue.js";
-import { isUnknown, type Target } from "../wire.js";
-import { contentOf } from "./bytes.js";
+import type { Connection } from "../connection/connection.js";
+import { contentOf } from "../outbox/bytes.js";
+import { filesOf, type Group } from "../outbox/group.js";
+import type { Queue } from "../outbox/queue.js";
+import type { Transfer } from "../outbox/uploads.js";
+import { RoomkeeperError } from "../types/errors.js";
+import { explain } from "../wire/lineage.js";
+import { isUnknown, type Target } from "../wire/protocol.js";
 import { type Answer, type FileRequest, refusalOf, request } from "./http.js";
 
 /** `fetch` reports no progress within a request, so pieces start small, and double while one takes less than `QUICK_MS`. */
@@ -13,12 +14,7 @@ const PIECE_BYTES_MIN = 256 * 1024;
 const PIECE_BYTES_MAX = 4 * 1024 * 1024;
 const QUICK_MS = 1_000;
 
-export interface Transfer {
-  readonly connection: Connection;
-  readonly target: Target;
-  readonly signal: AbortSignal;
-  /** Runs an attempt when a connection is free. */
-  readonly inTurn: (attempt: () => Promise<void>) => Promise<void>;
+interface FileTransfer extends Transfer {
   /** The server has this many bytes. */
   readonly advanced: (offset: number) => void;
   /** An attempt has failed, and another one follows. */
@@ -26,7 +22,7 @@ export interface Transfer {
 }
 
 /** Uploads the files and thumbnails of a group, and reports their progress to the queue. */
-export async function uploadFiles(group: Group, queue: Queue, transfer: Omit<Transfer, "advanced" | "delayed">): Promise<void> {
+export async function uploadFiles(group: Group, queue: Queue, transfer: Transfer): Promise<void> {
   const files = filesOf(group);
   const progress = files.map(() => 0);
   const delayed = (error: RoomkeeperError) => queue.mark([group], false, error);
@@ -42,7 +38,7 @@ export async function uploadFiles(group: Group, queue: Queue, transfer: Omit<Tra
 }
 
 /** Creates or resumes an upload, and resolves when the server has all of it. Rejects after a refusal or an abort. */
-async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: Transfer): Promise<void> {
+async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: FileTransfer): Promise<void> {
   const ask = (path: string, init: FileRequest) => tus(connection, target, path, { ...init, signal });
   const retry = connection.retrying({ kind: "write", room: target.room, isOver: () => signal.aborted });
   let mayExist = false;

@@ -1,10 +1,10 @@
 /** What summaries tell the inbox about conversations, and the badge that follows from it. */
-import { toSetting } from "../conversation/commands.js";
-import type { ThreadMark } from "../conversation/threads.js";
-import type { Badge, ConversationInfo } from "../conversation/types.js";
-import type { RoomCopy } from "../room/copy.js";
-import type { Summary } from "../wire.js";
-import type { RoomInfo } from "./types.js";
+import { toSetting } from "../room/conversation.js";
+import type { RoomCopy } from "../sync/copy.js";
+import type { ThreadMark } from "../sync/threads.js";
+import type { Badge, ConversationInfo } from "../types/conversation.js";
+import type { RoomInfo } from "../types/inbox.js";
+import type { Summary } from "../wire/protocol.js";
 
 export function toConversation(summary: Summary): ConversationInfo {
   const { mentions, replies, thread_unread, thread_mentions, threads } = summary;

@@ -2,28 +2,29 @@
  * The user's granted rooms. One listing and the notices after it give their names, and summaries keep their lines current. A cluster without
  * summaries is listed again and again.
  */
-import type { Account } from "../account.js";
-import type { Connection } from "../connection.js";
-import type { ThreadMarks } from "../conversation/threads.js";
-import type { Badge } from "../conversation/types.js";
-import { RoomkeeperError } from "../errors.js";
-import type { Expiry } from "../expiry.js";
-import type { KnownRooms } from "../known.js";
-import { listGranted, toLast } from "../listing.js";
-import type { NoticePosition, Notices } from "../notices.js";
-import type { Retry } from "../retry.js";
+
+import { Store } from "../base/store.js";
+import { background, LEAVE_MS } from "../base/time.js";
+import type { Connection } from "../connection/connection.js";
+import type { Retry } from "../connection/retry.js";
+import type { Account } from "../device/account.js";
+import type { Expiry } from "../device/expiry.js";
+import type { KnownRooms } from "../device/known.js";
+import type { NoticePosition, Notices } from "../room/notices.js";
 import type { RoomState } from "../room/state.js";
-import { Store } from "../store.js";
-import type { Summaries } from "../summaries.js";
-import { background, LEAVE_MS } from "../time.js";
-import type { Vault } from "../vault.js";
-import { type Current, isGone, isNoGrant, type Summary } from "../wire.js";
+import type { Vault } from "../storage/vault.js";
+import { listGranted, toLast } from "../sync/listing.js";
+import type { Summaries } from "../sync/summaries.js";
+import type { ThreadMarks } from "../sync/threads.js";
+import type { Badge } from "../types/conversation.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { GrantedRooms, GrantedRoomsSnapshot, InboxSnapshot, RoomInfo } from "../types/inbox.js";
+import { type Current, isGone, isNoGrant, type Summary } from "../wire/protocol.js";
 import { badgeOf, toConversation, withCounts, withoutEnded, withoutReadThreads } from "./conversation.js";
 import { Lines } from "./lines.js";
 import { ParkedSummaries } from "./parked.js";
 import { previewOf } from "./preview.js";
 import { SavedValue } from "./saved.js";
-import type { GrantedRooms, GrantedRoomsSnapshot, InboxSnapshot, RoomInfo } from "./types.js";
 
 /** Pause between listings without summaries or notices, and after a refusal. */
 const POLL_MS = 30_000;

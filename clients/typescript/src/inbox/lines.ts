@@ -1,9 +1,10 @@
 /** What the inbox shows of each room. The device stores it without content, which it must not show before it has learned of redactions. */
-import type { Expiry } from "../expiry.js";
-import { background } from "../time.js";
+
+import { background } from "../base/time.js";
+import type { Expiry } from "../device/expiry.js";
+import type { RoomInfo } from "../types/inbox.js";
 import { nextEnd, withoutEnded } from "./conversation.js";
 import type { SavedValue } from "./saved.js";
-import type { RoomInfo } from "./types.js";
 
 /** Each save writes all lines, so changes are collected for this long. */
 const SAVE_MS = 1_000;

@@ -2,7 +2,7 @@
  * Leaves the inbox's summaries on the device for the next start, which names them to the server instead of downloading them. They contain
  * messages, so they are written only when the client may be about to end, and deleted as soon as they could be outdated.
  */
-import type { Summary } from "../wire.js";
+import type { Summary } from "../wire/protocol.js";
 import type { SavedValue } from "./saved.js";
 
 type Parked = readonly [room: string, summary: Summary];

@@ -1,8 +1,8 @@
 /** Finds in a joined room's log what its summary has as `last`, so that the server need not send that message again. */
-import type { Log } from "../log.js";
-import { isCounted, roleOf } from "../roles.js";
+import type { Log } from "../sync/log.js";
 import { ABANDONED_MS, toCurrent, withItem } from "../window/current.js";
-import type { Current } from "../wire.js";
+import type { Current } from "../wire/protocol.js";
+import { isCounted, roleOf } from "../wire/roles.js";
 
 /** As many as a summary has. */
 const PARTS_MAX = 32;

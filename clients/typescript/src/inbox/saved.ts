@@ -1,5 +1,5 @@
-import type { Account } from "../account.js";
-import type { Vault } from "../vault.js";
+import type { Account } from "../device/account.js";
+import type { Vault } from "../storage/vault.js";
 
 /** One value in the current user's cache. It may be missing or damaged. */
 export class SavedValue<T> {

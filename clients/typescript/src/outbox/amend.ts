@@ -1,8 +1,9 @@
 /** Applies edits and redactions to messages that are still in the outbox, so that their former content never leaves the device. */
-import { type Group, isPart } from "../group.js";
-import { successorOf } from "../uuid.js";
-import type { NewMessage } from "../wire.js";
+
+import { successorOf } from "../base/uuid.js";
+import type { NewMessage } from "../wire/protocol.js";
 import { closeGaps, followRetry, refOf } from "./changes.js";
+import { type Group, isPart } from "./group.js";
 import type { Transaction } from "./transaction.js";
 
 /**

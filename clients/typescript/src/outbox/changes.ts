@@ -1,7 +1,8 @@
 /** The rules for discarding, retrying and refusing groups. Each function is one change of the outbox. */
-import { type Ended, filesOf, type Group, isIdle, isPart, type Signature } from "../group.js";
-import { successorOf } from "../uuid.js";
-import type { Life, NewMessage } from "../wire.js";
+
+import { successorOf } from "../base/uuid.js";
+import type { Life, NewMessage } from "../wire/protocol.js";
+import { type Ended, filesOf, type Group, isIdle, isPart, type Signature } from "./group.js";
 import type { Transaction } from "./transaction.js";
 
 /** Errors that concern the whole publish, not one of its messages. */

@@ -2,18 +2,19 @@
  * Runs changes of the outbox as transactions of the storage. A tab shows three layers: its copy of the disk, the rows that the disk has
  * refused, and the expected result of the changes that wait for their transaction.
  */
-import type { RoomkeeperError } from "../errors.js";
-import type { UnsentBytes } from "../files/bytes.js";
-import { FILE_OUTBOX, type Group, isGroup, keyOf, OUTBOX } from "../group.js";
-import type { Tabs } from "../tabs.js";
-import { pause } from "../time.js";
-import type { Entry } from "../types.js";
-import { uuid } from "../uuid.js";
-import { RETRY_MS, storageError, UNSAVED_MAX, type Vault } from "../vault.js";
+
+import { pause } from "../base/time.js";
+import { uuid } from "../base/uuid.js";
+import { RETRY_MS, storageError, UNSAVED_MAX, type Vault } from "../storage/vault.js";
+import type { RoomkeeperError } from "../types/errors.js";
+import type { Entry } from "../types/storage.js";
+import type { UnsentBytes } from "./bytes.js";
 import { discard } from "./changes.js";
+import { FILE_OUTBOX, type Group, isGroup, keyOf, OUTBOX } from "./group.js";
 import { type Checkpoints, JOURNAL, Journal, type Operation } from "./journal.js";
 import type { RecentIds } from "./local.js";
 import { placeOf, type Row, Table } from "./table.js";
+import type { Tabs } from "./tabs.js";
 import { type Access, type Change, Transaction } from "./transaction.js";
 
 /** Key of a value that each transaction replaces while the outbox is large. A tab that knows the value need not read the groups. */

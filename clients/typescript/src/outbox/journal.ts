@@ -4,9 +4,10 @@
  * A page cannot know whether its last transaction will commit. So a transaction that adds groups also writes a checkpoint: the id up to
  * which the page's operations are on disk. A replay skips those, and thus never revives a message that was sent or discarded since.
  */
-import { type Group, isGroup } from "../group.js";
-import type { Entry } from "../types.js";
-import { uuid } from "../uuid.js";
+
+import { uuid } from "../base/uuid.js";
+import type { Entry } from "../types/storage.js";
+import { type Group, isGroup } from "./group.js";
 import { LocalArea } from "./local.js";
 
 /** Prefix of the checkpoints, and of the records that `localStorage` has not taken. */

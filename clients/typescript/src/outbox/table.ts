@@ -1,5 +1,5 @@
 /** Groups in memory, in layers: a table holds its differences from the table below it. */
-import type { Group } from "../group.js";
+import type { Group } from "./group.js";
 
 /** The index of the groups that are `withFiles`. Each other index is a room's name. */
 const WITH_FILES = Symbol();

@@ -1,6 +1,7 @@
 /** The interface through which a change reads and writes the outbox. */
-import { type Group, isIdle, isPart, isSameAuthor } from "../group.js";
-import { follow, uuid } from "../uuid.js";
+
+import { follow, uuid } from "../base/uuid.js";
+import { type Group, isIdle, isPart, isSameAuthor } from "./group.js";
 import { placeOf, Table } from "./table.js";
 
 /** It runs several times: on this tab's copy, to show the result at once, and on the disk's groups. So it must have no other effects. */

@@ -1,10 +1,11 @@
 /** A room's commands that need a connection, and bypass the outbox. */
-import { conversationCommands } from "../conversation/commands.js";
-import { toId, toMessages } from "../drafts.js";
-import { toJson } from "../json.js";
-import type { Room } from "../types.js";
-import { uuid } from "../uuid.js";
-import type { RoomHost } from "./host.js";
+
+import type { Room } from "../api/room.js";
+import { toJson } from "../base/json.js";
+import { uuid } from "../base/uuid.js";
+import { toId, toMessages } from "../outbox/drafts.js";
+import type { RoomHost } from "../sync/host.js";
+import { conversationCommands } from "./conversation.js";
 
 type Commands<T> = Pick<
   Room<T>,

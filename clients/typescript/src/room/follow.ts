@@ -1,7 +1,9 @@
-import type { Connection } from "../connection.js";
-import type { Item, Readable, RoomSnapshot } from "../types.js";
-import type { RoomCopy } from "./copy.js";
-import type { Subscription } from "./subscription.js";
+import type { Connection } from "../connection/connection.js";
+import type { RoomCopy } from "../sync/copy.js";
+import type { Subscription } from "../sync/subscription.js";
+import type { Item } from "../types/messages.js";
+import type { RoomSnapshot } from "../types/room.js";
+import type { Readable } from "../types/values.js";
 
 /** Yields the messages and gaps that a room receives once it is live. After a restore, it continues at the first replaced offset. */
 export async function* follow<T>(

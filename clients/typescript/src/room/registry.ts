@@ -2,8 +2,8 @@
  * A client's rooms by name. It holds those that are in use or were used last. Any other room lives as long as the program has a part of it,
  * so a handle never stops working. After that, only the room's name, options and access are remembered, for a bounded number of rooms.
  */
-import type { RoomCache } from "../cache.js";
-import type { RoomOptions } from "../types.js";
+import type { RoomCache } from "../device/cache.js";
+import type { RoomOptions } from "../types/room.js";
 import type { RoomState } from "./state.js";
 
 const NAMES_MAX = 10_000;

@@ -1,27 +1,33 @@
 /** A room: its interface and its snapshot, assembled from the copy, the subscription, the members and the views. */
-import { watchSeen } from "../conversation/seen.js";
-import { toChange, toId, toMessages } from "../drafts.js";
+
+import type { Room } from "../api/room.js";
+import { toJson } from "../base/json.js";
+import { guard, Store } from "../base/store.js";
 import { type Input, toInputs } from "../files/inputs.js";
-import type { Group } from "../group.js";
-import { toJson } from "../json.js";
-import { noticesOf } from "../notices.js";
-import { withChanges } from "../pending.js";
-import { People } from "../people.js";
-import type { Draft } from "../queue.js";
-import type { Reader, Row } from "../rows.js";
-import { guard, Store } from "../store.js";
-import type { Entry, Json, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, StreamOptions, Unsubscribe } from "../types.js";
-import { View } from "../view.js";
+import { toChange, toId, toMessages } from "../outbox/drafts.js";
+import type { Group } from "../outbox/group.js";
+import { withChanges } from "../outbox/pending.js";
+import type { Draft } from "../outbox/queue.js";
+import { RoomCopy } from "../sync/copy.js";
+import { History } from "../sync/history.js";
+import type { RoomHost } from "../sync/host.js";
+import { OlderPages } from "../sync/older.js";
+import { Subscription } from "../sync/subscription.js";
+import type { Signal } from "../types/members.js";
+import type { SendOptions, StreamOptions } from "../types/messages.js";
+import type { RoomOptions, RoomSnapshot } from "../types/room.js";
+import type { Entry } from "../types/storage.js";
+import type { Json, Unsubscribe } from "../types/values.js";
 import { Windows } from "../window/windows.js";
-import type { Feature, Presence, Summary, ViewPush } from "../wire.js";
+import type { Feature, Presence, Summary, ViewPush } from "../wire/protocol.js";
+import { noticesOf } from "../wire/protocol.js";
+import type { Reader, Row } from "../wire/rows.js";
 import { commands } from "./commands.js";
-import { RoomCopy } from "./copy.js";
 import { follow } from "./follow.js";
-import { History } from "./history.js";
-import type { RoomHost } from "./host.js";
-import { OlderPages } from "./older.js";
+import { People } from "./presence.js";
+import { watchSeen } from "./seen.js";
 import { streamWriter, toOpening } from "./stream.js";
-import { Subscription } from "./subscription.js";
+import { View } from "./view.js";
 import { Views } from "./views.js";
 
 export class RoomState<T> {

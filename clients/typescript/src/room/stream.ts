@@ -1,8 +1,9 @@
-import { toMessages } from "../drafts.js";
-import { RoomkeeperError } from "../errors.js";
-import { type Draft, errorOf, type Queue } from "../queue.js";
-import type { Json, StreamOptions } from "../types.js";
-import type { StreamWriter } from "../window/types.js";
+import { toMessages } from "../outbox/drafts.js";
+import { type Draft, errorOf, type Queue } from "../outbox/queue.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { StreamOptions } from "../types/messages.js";
+import type { Json } from "../types/values.js";
+import type { StreamWriter } from "../types/window.js";
 
 /** The first item of a stream. */
 export function toOpening(data: unknown, options: StreamOptions | undefined): Draft["messages"][number] {

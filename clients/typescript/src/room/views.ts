@@ -1,5 +1,5 @@
 /** The views of one room. It holds those with subscribers and those that were asked for last. Any other lives while the program has it. */
-import type { View } from "../view.js";
+import type { View } from "./view.js";
 
 const RECENT_MAX = 1_000;
 

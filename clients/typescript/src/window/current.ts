@@ -1,9 +1,10 @@
 /** A message in its latest state: what later items do to it, and how applications see it. */
-import { roleOf } from "../roles.js";
-import { type Reader, type Row, scrub, toItem, withEdit } from "../rows.js";
-import type { Current } from "../wire.js";
+
+import type { WindowItem } from "../types/window.js";
+import type { Current } from "../wire/protocol.js";
+import { roleOf } from "../wire/roles.js";
+import { type Reader, type Row, scrub, toItem, withEdit } from "../wire/rows.js";
 import { type IsOwn, knownReactions, presentTotals, recount } from "./totals.js";
-import type { WindowItem } from "./types.js";
 
 /** As many as a page has. */
 const REACTIONS_MAX = 100;

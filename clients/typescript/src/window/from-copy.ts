@@ -1,11 +1,12 @@
 /** Starts a window from the room's copy instead of a page. All items that concern a message follow it, so the end of a log is complete. */
-import { RoomkeeperError } from "../errors.js";
-import type { RoomCopy } from "../room/copy.js";
-import type { RoomHost } from "../room/host.js";
-import type { OlderPages } from "../room/older.js";
-import type { PageQuery } from "../wire.js";
+
+import type { RoomCopy } from "../sync/copy.js";
+import type { RoomHost } from "../sync/host.js";
+import type { OlderPages } from "../sync/older.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { WindowOptions } from "../types/window.js";
+import type { PageQuery } from "../wire/protocol.js";
 import { MessageRange } from "./range.js";
-import type { WindowOptions } from "./types.js";
 
 /** The copy grows by at most this many of its pages. Unlike the pages of a window, they stay on the device. */
 const LOADS_MAX = 2;

@@ -1,11 +1,12 @@
 /** The consecutive messages that a window holds. Pages add to them, and the room's items keep them current. It does no I/O. */
-import type { ThreadMark } from "../conversation/threads.js";
-import type { Log } from "../log.js";
-import { roleOf } from "../roles.js";
-import type { Reader, Row } from "../rows.js";
-import type { Current, Page } from "../wire.js";
+
+import type { Log } from "../sync/log.js";
+import type { ThreadMark } from "../sync/threads.js";
+import type { WindowItem, WindowMessage, WindowOptions } from "../types/window.js";
+import type { Current, Page } from "../wire/protocol.js";
+import { roleOf } from "../wire/roles.js";
+import type { Reader, Row } from "../wire/rows.js";
 import { ABANDONED_MS, hasUnlistedReactions, isSame, present, toCurrent, withItem, without, withTotals } from "./current.js";
-import type { WindowItem, WindowMessage, WindowOptions } from "./types.js";
 
 /** Beyond the first number, messages are dropped down to the second, so that this is rare. */
 const MESSAGES_MAX = 10_000;

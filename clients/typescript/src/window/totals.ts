@@ -1,8 +1,9 @@
 /** Keeps the totals of a message's reactions current, from the reactions that the client knows. */
-import type { Reader } from "../rows.js";
-import type { Json } from "../types.js";
-import type { Current, Item, Total } from "../wire.js";
-import type { ReactionTotal } from "./types.js";
+
+import type { Json } from "../types/values.js";
+import type { ReactionTotal } from "../types/window.js";
+import type { Current, Item, Total } from "../wire/protocol.js";
+import type { Reader } from "../wire/rows.js";
 
 /** As in a page. */
 const KINDS_MAX = 50;

@@ -1,8 +1,9 @@
 /** Tells a room's copy what retention has trimmed, for as long as a window needs to know. */
-import type { RoomCopy } from "../room/copy.js";
-import { SUMMARY_VIEW } from "../summaries.js";
-import type { Json, Readable, Unsubscribe, ViewSnapshot } from "../types.js";
-import type { Summary } from "../wire.js";
+import type { RoomCopy } from "../sync/copy.js";
+import { SUMMARY_VIEW } from "../sync/summaries.js";
+import type { ViewSnapshot } from "../types/room.js";
+import type { Json, Readable, Unsubscribe } from "../types/values.js";
+import type { Summary } from "../wire/protocol.js";
 
 /**
  * A joined room's summary is pushed for trims only above its cursor. Nothing moves this consumer's cursor, so its summary is pushed for

@@ -1,19 +1,11 @@
 /** Adds to a window what the user has written and the room has not delivered yet: messages, reactions, edits and redactions. */
-import { withChanges } from "../pending.js";
-import { roleOf } from "../roles.js";
-import type { Row } from "../rows.js";
-import type { Item, Message, UnsentMessage } from "../types.js";
+import { type Undelivered, withChanges } from "../outbox/pending.js";
+import type { Message, UnsentMessage } from "../types/messages.js";
+import type { WindowItem, WindowSnapshot } from "../types/window.js";
+import { roleOf } from "../wire/roles.js";
+import type { Row } from "../wire/rows.js";
 import { type MessageRange, replaceItem } from "./range.js";
 import { knownReactions, presentTotals, type Reaction, recount } from "./totals.js";
-import type { WindowItem, WindowSnapshot } from "./types.js";
-
-/** A room's undelivered writes. */
-export interface Undelivered<T> {
-  /** Those that are no edits or redactions, in order. */
-  readonly items: readonly Item<T>[];
-  readonly acked: readonly Row[];
-  readonly unsent: readonly UnsentMessage[];
-}
 
 type Lists<T> = Pick<WindowSnapshot<T>, "items" | "messages" | "root">;
 

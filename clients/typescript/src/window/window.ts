@@ -1,19 +1,20 @@
 /** A live window: decides when to read which page. Until it has one, and wherever it can get none, it shows the room's copy. */
-import { unsupported } from "../connection.js";
-import { RoomkeeperError } from "../errors.js";
-import { isCounted, isMention } from "../roles.js";
-import type { RoomCopy } from "../room/copy.js";
-import type { History } from "../room/history.js";
-import type { RoomHost } from "../room/host.js";
-import type { OlderPages } from "../room/older.js";
-import type { Subscription } from "../room/subscription.js";
-import { Store } from "../store.js";
-import { background, LEAVE_MS, pause } from "../time.js";
-import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire.js";
+
+import { Store } from "../base/store.js";
+import { background, LEAVE_MS, pause } from "../base/time.js";
+import { unsupported } from "../connection/connection.js";
+import type { RoomCopy } from "../sync/copy.js";
+import type { History } from "../sync/history.js";
+import type { RoomHost } from "../sync/host.js";
+import type { OlderPages } from "../sync/older.js";
+import type { Subscription } from "../sync/subscription.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { RoomWindow, WindowOptions, WindowSnapshot } from "../types/window.js";
+import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire/protocol.js";
+import { isCounted, isMention } from "../wire/roles.js";
 import { rangeFromCopy } from "./from-copy.js";
 import { MessageRange } from "./range.js";
 import { type TrimmedRoom, watchTrims } from "./trims.js";
-import type { RoomWindow, WindowOptions, WindowSnapshot } from "./types.js";
 import { UnsentOverlay } from "./unsent.js";
 
 /** A load follows at most this many short or empty pages. */

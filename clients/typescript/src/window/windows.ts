@@ -1,5 +1,5 @@
 /** The windows of one room. */
-import type { RoomWindow, WindowOptions } from "./types.js";
+import type { RoomWindow, WindowOptions } from "../types/window.js";
 import { LiveWindow, type WindowRoom } from "./window.js";
 
 /** Windows without subscribers are empty. This many are remembered, because React asks for one before it subscribes. */

@@ -1,6 +1,6 @@
 /** Each case breaks one rule in a correct history. */
 import { expect, test } from "vitest";
-import type { Item } from "../../src/wire.js";
+import type { Item } from "../../src/wire/protocol.js";
 import { findDifferences, findUndelivered, findUnexercised, findViolations } from "./checker.js";
 import type { History, RoomView, Sighting, View, Written } from "./history.js";
 

@@ -1,6 +1,6 @@
 /** Pure functions over a history. Each returns one line per problem, which begins with the name of the rule. */
 import { isDeepStrictEqual } from "node:util";
-import type { Item } from "../../src/wire.js";
+import type { Item } from "../../src/wire/protocol.js";
 import type { History, RoomView, Shown, Written } from "./history.js";
 
 /** A window must show at least this many messages, if the room has them. */

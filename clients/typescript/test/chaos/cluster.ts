@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { listenFlags, NodeProcess } from "../../../../tools/launcher.js";
-import type { Item } from "../../src/wire.js";
+import type { Item } from "../../src/wire/protocol.js";
 import { SECRET, sign } from "../support/tokens.js";
 import { TcpProxy } from "./proxy.js";
 import { waitFor } from "./wait.js";

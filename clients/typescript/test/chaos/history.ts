@@ -1,5 +1,5 @@
 /** The records that the checker judges. A page is one load of a tab: `ann2.3` is the third load of Ann's second tab. */
-import type { Item } from "../../src/wire.js";
+import type { Item } from "../../src/wire/protocol.js";
 
 /** A message that a user wrote, and the user's later changes. Every text is unique. */
 export interface Written {

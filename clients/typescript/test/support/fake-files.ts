@@ -1,6 +1,6 @@
 /** The uploads, downloads and links of a `FakeRoom`. Its `fetch` replaces the global one. */
 import type { MessageFile } from "../../src/index.js";
-import type { Item, Life } from "../../src/wire.js";
+import type { Item, Life } from "../../src/wire/protocol.js";
 
 export interface FileCall {
   readonly method: string;

@@ -1,6 +1,6 @@
 /** A node without a network that serves one room, for tests with a paused clock. Unlike `FakeNode`, it pushes items. */
 import type { Json, WebSocketConstructor } from "../../src/index.js";
-import type { From, Item, Life, NewMessage, Presence } from "../../src/wire.js";
+import type { From, Item, Life, NewMessage, Presence } from "../../src/wire/protocol.js";
 import { FakeFiles } from "./fake-files.js";
 
 interface Fields {

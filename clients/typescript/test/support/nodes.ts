@@ -1,7 +1,7 @@
 /** What tests do to the nodes. */
 import { readFileSync } from "node:fs";
 import { inject } from "vitest";
-import type { Item } from "../../src/wire.js";
+import type { Item } from "../../src/wire/protocol.js";
 
 export function url(node: 1 | 2 | 3 = 1): string {
   return `http://127.0.0.1:${inject("port") + 10 * (node - 1)}`;

@@ -4,8 +4,8 @@
  */
 import { setImmediate as microtasksDone } from "node:timers/promises";
 import { vi } from "vitest";
-import { setUpdate } from "../../src/atomic.js";
 import { type Entry, memoryStorage, type Storage, type WebSocketConstructor } from "../../src/index.js";
+import { setUpdate } from "../../src/storage/atomic.js";
 import { FakeLocalStorage } from "./local-storage.js";
 
 const RealDate = Date;

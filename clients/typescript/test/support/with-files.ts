@@ -1,7 +1,7 @@
 /** Adds files to the room of `fake-device.ts`, for each test of the importing file. */
 import { beforeEach, vi } from "vitest";
-import { BYTES, FILE_OUTBOX } from "../../src/group.js";
 import type { Client, Storage } from "../../src/index.js";
+import { BYTES, FILE_OUTBOX } from "../../src/outbox/group.js";
 import { pass, server, storage } from "./fake-device.js";
 
 export { shared } from "./with-tabs.js";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { readEvents, type ServerEvent } from "../../src/transport/events.js";
-import { SendQueue } from "../../src/transport/send-queue.js";
+import { readEvents, type ServerEvent } from "../../src/connection/transport/events.js";
+import { SendQueue } from "../../src/connection/transport/send-queue.js";
 
 async function parse(chunks: Uint8Array[]): Promise<ServerEvent[]> {
   const body = new ReadableStream<Uint8Array>({ pull: (stream) => (chunks.length > 0 ? stream.enqueue(chunks.shift()!) : stream.close()) });

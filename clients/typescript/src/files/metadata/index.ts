@@ -1,5 +1,5 @@
 /** Recognises media by their first bytes, and removes the metadata of pictures without decoding them. */
-import { contentOf } from "../bytes.js";
+import { contentOf } from "../../outbox/bytes.js";
 import type { Input } from "../inputs.js";
 import { type Bytes, textAt } from "./binary.js";
 import { cleanHeif } from "./heif.js";

@@ -1,0 +1,74 @@
+/** The public interface of a client. */
+
+import type { ConnectionSnapshot } from "../types/connection.js";
+import type { Badges, CreateOptions } from "../types/conversation.js";
+import type { NewFile } from "../types/files.js";
+import type { GrantedRooms, RoomInfo } from "../types/inbox.js";
+import type { Outbox } from "../types/outbox.js";
+import type { RoomOptions } from "../types/room.js";
+import type { Search, SearchOptions } from "../types/search.js";
+import type { Json, Readable } from "../types/values.js";
+import type { TypedApp, TypedRoomName } from "./app.js";
+import type { AppRoom, Room } from "./room.js";
+
+/** A connection to a cluster, and the data stored on this device. */
+export interface Client {
+  readonly connection: Readable<ConnectionSnapshot>;
+  readonly outbox: Outbox;
+  /** Returns a room; the same object for the same name. The client joins it when something subscribes. */
+  readonly room: {
+    <A extends TypedApp, T = Json>(name: TypedRoomName<A>, options?: RoomOptions<T>): AppRoom<A, T>;
+    <T = Json>(name: string, options?: RoomOptions<T>): Room<T>;
+  };
+  readonly grantedRooms: GrantedRooms;
+  /**
+   * Creates a room; rejects with `already_exists` if there is one, and with `bad_request` for an unknown option.
+   * With `access: "granted"`, only users with a grant can use it, and this user gets all actions.
+   * Other rooms need no call: the first join or message creates them.
+   */
+  readonly createRoom: {
+    (name: string, options: CreateOptions & { readonly ifMissing: true }): Promise<{ readonly existed: boolean }>;
+    (name: string, options?: CreateOptions): Promise<void>;
+  };
+  /**
+   * Asks the server for the badges of up to 100 users, by default for this user's. Naming others needs `manage` in the token. Needs a
+   * connection.
+   */
+  readonly unread: (users?: readonly string[], options?: { readonly prefix?: string }) => Promise<Badges>;
+  /** Returns a new search in the rooms whose history the user may read. */
+  readonly search: (q: string, options?: SearchOptions) => Search;
+  /** Lists rooms by name. For the next page, pass `next` of the reply as `after`; it is missing on the last page. */
+  readonly rooms: (query?: {
+    readonly prefix?: string;
+    readonly after?: string;
+    /** 1 to 1,000; default 100. */
+    readonly limit?: number;
+    /** Only the rooms in which the user has a grant. */
+    readonly granted?: boolean;
+    /** Adds each room's `last` message. */
+    readonly last?: boolean;
+  }) => Promise<{ readonly rooms: readonly RoomInfo[]; readonly next?: string }>;
+  /** Deletes a room and all its messages. */
+  readonly deleteRoom: (name: string) => Promise<void>;
+  /** Connects now: after `disconnect`, after signing in, or instead of waiting for the next attempt. */
+  readonly connect: () => void;
+  /** Goes offline until `connect`. Messages are queued. */
+  readonly disconnect: () => void;
+  /**
+   * Call this with `true` while the application is in the background, to save battery: heartbeats slow down from about 5 s to about 22 s.
+   * Messages still arrive at once, but a lost connection is noticed later, and the user's presence ends later.
+   */
+  readonly setBackground: (isInBackground: boolean) => void;
+  /** Ends the client. Unsent messages stay on the device, and the next client sends them. This one refuses further messages. */
+  readonly close: () => Promise<void>;
+  /**
+   * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
+   * become `signed-out`. The data of other users stays.
+   */
+  readonly wipe: () => Promise<void>;
+  /**
+   * Whether this is a picture or a recording that `send` cannot clean of a location, such as a video or a raw photo. It does not tell
+   * whether the file has one. Documents and archives are not examined.
+   */
+  readonly mayKeepLocation: (file: NewFile) => Promise<boolean>;
+}

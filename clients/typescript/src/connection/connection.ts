@@ -1,0 +1,657 @@
+/** Keeps one session socket open: reconnects, heartbeats and token renewal. */
+import type { NoToken } from "./token.js";
+import { Addresses } from "./addresses.js";
+import { RoomkeeperError } from "../types/errors.js";
+import { explain } from "../wire/lineage.js";
+import { type Request, Retry, RetryBudget } from "./retry.js";
+import { guard, Store } from "../base/store.js";
+import { atLeast, background, later } from "../base/time.js";
+import { claimOf, parseToken } from "./token.js";
+import { FallbackSocket } from "./transport/fallback.js";
+import { TransportSelector } from "./transport/selector.js";
+import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
+import type { ClientOptions, LogEntry } from "../types/options.js";
+import type { ConnectionSnapshot } from "../types/connection.js";
+import { PROBE_MS, SilenceLimit, Watchdog } from "./watchdog.js";
+import { NO_LIFE, ServerError, tokenRefused } from "../wire/protocol.js";
+import type { Commands, Feature, Frame, HelloOk, Push, Target } from "../wire/protocol.js";
+
+/** What every `hello` says about this client. */
+const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
+/** Time limit for the handshake, and the shortest one for the reply to `hello`. */
+const OPEN_MS = 10_000;
+/** How long a call waits for the first connection. That leaves time for a second node if the first is silent. */
+const FIRST_CONNECTION_MS = 15_000;
+/** The token callback is called again if it has not answered within this time. A late answer still counts. */
+const TOKEN_MS = 10_000;
+/** Pauses after refusals of the token. The first token may just have expired. One more refusal signs the user out. */
+const REFUSED_MS = [0, 1_000, 4_000];
+/** The node sends its client to another one. It paces these closes itself. */
+const DISMISSED = 4301;
+/** After this many dismissals without a stable connection between them, further ones count as failures. */
+const DISMISSALS_MAX = 5;
+/** This close code ends by itself, when other connections of the user close or time out. */
+const TOO_MANY_SOCKETS = 4504;
+const RETRY_MS_MIN = 300;
+const RETRY_MS_MAX = 20_000;
+/** Shortest time between two attempts to renew a token. */
+const RENEW_MS_MIN = 1_000;
+/** The retry delay starts over after a connection that lasted this long. */
+const STABLE_MS = 5_000;
+
+/** Callbacks into the client. */
+export interface Host {
+  /** Resolves when the storage has been read. */
+  device: () => Promise<string>;
+  token: (token: string) => void;
+  noToken: (why: NoToken) => void;
+  /** The node has named the user. `online` follows. */
+  greeted: (user: string, token: string | undefined) => void;
+  /** The node has accepted a fresh token. */
+  renewed: () => void;
+  /** The token was revoked, which is also the first step of erasing a user. */
+  revoked: () => void;
+  /** `failure` or `isClosed` has changed. */
+  failed: () => void;
+  /** `hello` was answered: commands can be sent. */
+  online: () => void;
+  /** The connection was lost. Pending commands have been rejected; their results are unknown. */
+  offline: () => void;
+  push: (push: Push) => void;
+  /** The joined rooms, for a heartbeat. */
+  beat: () => Commands["heartbeat"][0]["rooms"];
+}
+
+interface Waiting {
+  /** Length of the command. */
+  readonly size: number;
+  resolve: (ok: never) => void;
+  reject: (error: RoomkeeperError) => void;
+}
+
+/** A socket and its pending commands. */
+interface Link {
+  readonly socket: FallbackSocket;
+  /** With the newest token, for probes. */
+  endpoint: Endpoint;
+  readonly waiting: Map<number, Waiting>;
+  /** The result of the token callback. */
+  readonly token: string | RoomkeeperError | undefined;
+  /** The token that has replaced it on this socket. */
+  renewed?: string;
+  /** When `hello` was answered. */
+  greetedAt?: number;
+  /** The last error that concerns the connection itself; it explains the close code. */
+  lastError?: RoomkeeperError;
+  readonly watchdog: Watchdog;
+  /** Whether the socket was given up as silent. */
+  isSilent: boolean;
+  /** Called then, for the HTTP requests to its node. */
+  readonly onSilence: Set<() => void>;
+}
+
+export class Connection {
+  #snapshot: ConnectionSnapshot = { status: "offline" };
+  #isObserved = false;
+  readonly state = new Store(
+    () => this.#snapshot,
+    (used) => (this.#isObserved = used),
+  );
+  limits: HelloOk["limits"] = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
+  /** Those of the last node that answered `hello`. */
+  #features: readonly string[] = [];
+  /** The configured addresses, and those of other nodes that the cluster has named. */
+  readonly #addresses: Addresses;
+  readonly transports: TransportSelector;
+  #isInBackground = false;
+  readonly #budget = new RetryBudget();
+  readonly #silenceLimit = new SilenceLimit();
+  #link: Link | undefined;
+  /** Changes when the answers of the token callback that are still due become outdated. */
+  #attempt = 0;
+  /** False until `connect`, and after `disconnect`. */
+  #isWanted = false;
+  /** Resolves when the last call of the token callback has been handled. */
+  identified: Promise<void> | undefined;
+  #wasOnline = false;
+  /** Resumes the calls that wait for the first connection, oldest first. */
+  readonly #earlyCalls = new Set<() => void>();
+  #failures = 0;
+  #dismissals = 0;
+  #tokensRefused = 0;
+  #nextId = 1;
+  #retryTimer: ReturnType<typeof setTimeout> | undefined;
+  #beatTimer: ReturnType<typeof setTimeout> | undefined;
+  #tokenTimer: ReturnType<typeof setTimeout> | undefined;
+  /** How far this device's clock is ahead of the server's. */
+  #aheadMs = 0;
+
+  constructor(
+    private readonly options: ClientOptions,
+    private readonly host: Host,
+    /** For a consumer's connection: the client's own, which finds out what the network allows. */
+    private readonly main?: Connection,
+  ) {
+    const urls = options.url ?? globalThis.location?.origin;
+    if (urls === undefined) throw new TypeError("url: expected the address of a node, such as http://127.0.0.1:7700");
+    this.#addresses = new Addresses(typeof urls === "string" ? [urls] : [...urls], options.spread ?? false);
+    this.transports = new TransportSelector(options);
+  }
+
+  get isOnline(): boolean {
+    return this.#snapshot.status === "online";
+  }
+
+  get isClosed(): boolean {
+    return this.#snapshot.status === "closed";
+  }
+
+  /** The error of a connection that does not recover by itself. */
+  get failure(): RoomkeeperError | undefined {
+    const { status, error } = this.#snapshot;
+    return status === "failed" || status === "signed-out" ? error : undefined;
+  }
+
+  /** What an HTTP request needs to act as this connection's user on its node. `undefined` unless it is online. */
+  get credentials(): { url: string; token: string | undefined; user: string | undefined; onSilence: Set<() => void> } | undefined {
+    const link = this.#link;
+    if (!link || !this.isOnline) return undefined;
+    const token = link.renewed ?? (typeof link.token === "string" ? link.token : undefined);
+    const user = token === undefined || this.options.user ? this.#snapshot.user : undefined;
+    return { url: link.endpoint.url, token, user, onSilence: link.onSilence };
+  }
+
+  /** Shows the connection's failure in a snapshot that would wait for it. */
+  withFailure<S extends { readonly status: string }>(snapshot: S): S {
+    const error = this.failure;
+    return error && (snapshot.status === "loading" || snapshot.status === "stale") ? { ...snapshot, status: "failed", error } : snapshot;
+  }
+
+  /** Calls the application's log hook, once the client has finished its current change. */
+  log(entry: LogEntry): void {
+    const { log } = this.options;
+    if (log) queueMicrotask(() => guard(() => log(entry)));
+  }
+
+  /** The server's time, in milliseconds since the Unix epoch. This device's clock may be wrong by days. */
+  now(): number {
+    return Date.now() - this.#aheadMs;
+  }
+
+  has(feature: Feature | "summaries"): boolean {
+    return this.#features.includes(feature);
+  }
+
+  /** Throws if the client is connected to a node without this feature. Without a connection, the request itself fails. */
+  require(feature: Feature): void {
+    if (this.isOnline && !this.has(feature)) throw unsupported(feature);
+  }
+
+  /** Whether `connect` would do nothing. */
+  get isBusy(): boolean {
+    return ["closed", "online", "connecting"].includes(this.#snapshot.status);
+  }
+
+  /** Connects now instead of waiting for the next attempt. It first tries the node and the transport of another connection, if given. */
+  connect({ url, transport }: Partial<ConnectionSnapshot> = {}): void {
+    if (this.isBusy) return;
+    if (url !== undefined) this.#addresses.select(url);
+    if (transport !== undefined) this.transports.succeeded(transport);
+    this.#reconnect();
+  }
+
+  #reconnect(): void {
+    this.#attempt++;
+    this.#tokensRefused = 0;
+    this.#isWanted = true;
+    this.#show({ status: "connecting" });
+    this.#drop("the client connects again");
+    this.#open();
+  }
+
+  /** Asks the token callback who the user is, without connecting. */
+  identify(): void {
+    this.identified = this.#ask();
+  }
+
+  /** Goes offline until `connect`; with `closed`, permanently. */
+  disconnect(status: "offline" | "closed" = "offline"): void {
+    this.#isWanted = false;
+    this.transports.stopProbe();
+    this.#stopTimers();
+    if (!this.isClosed) this.#show({ status });
+    this.#drop("the client was disconnected");
+  }
+
+  /** Stops until `connect`. */
+  signOut(error: RoomkeeperError): void {
+    this.#attempt++;
+    this.#stopTimers();
+    this.transports.stopProbe();
+    this.#stop("signed-out", error);
+    this.#drop(error.message);
+  }
+
+  /** Checks the connection after an event that often breaks it, or reconnects without delay. */
+  wake(): void {
+    if (this.#snapshot.retryAt !== undefined) this.#open();
+    else if (this.isOnline) this.#beat(PROBE_MS);
+  }
+
+  /** Asks for slower heartbeats, or returns to the usual ones. */
+  setBackground(isInBackground: boolean): void {
+    if (isInBackground === this.#isInBackground) return;
+    this.#isInBackground = isInBackground;
+    if (this.#link && this.isOnline) this.#askForPace(this.#link);
+    if (!isInBackground) this.wake();
+  }
+
+  /** An older node answers with its usual interval. */
+  #askForPace(link: Link): void {
+    const schedule = ({ heartbeat_ms }: HelloOk) => this.#scheduleBeat(heartbeat_ms);
+    this.#send(link, "hello", { ...CLIENT, background: this.#isInBackground }, schedule).catch(() => {
+      // The former interval stays. The node pings a client that is slower than it expects.
+    });
+  }
+
+  /** Sends a command. Rejects with a {@link RoomkeeperError}. `taken` gets the result before anything else is received. */
+  request<C extends keyof Commands>(command: C, fields: Commands[C][0], taken?: (ok: Commands[C][1]) => void): Promise<Commands[C][1]> {
+    if (this.isClosed) return Promise.reject(closed());
+    if (!this.#link || !this.isOnline) {
+      const { error } = this.#snapshot;
+      return Promise.reject(offline(error ? `there is no connection: ${error.message}` : "there is no connection"));
+    }
+    const reply = this.#send(this.#link, command, fields, taken);
+    return "life" in fields ? reply.catch((error) => explain(this, fields as Target, error)) : reply;
+  }
+
+  /** Sends a command of the application, which needs these features. Unlike `request`, it waits for the first connection. */
+  call<C extends keyof Commands>(command: C, fields: Commands[C][0], ...features: Feature[]): Promise<Commands[C][1]> {
+    return this.afterStart(() => {
+      for (const feature of features) this.require(feature);
+      return this.request(command, fields);
+    });
+  }
+
+  /** Runs a task at once, unless the first connection is being made: then when that succeeds, fails for good or takes too long. */
+  async afterStart<T>(task: () => Promise<T>): Promise<T> {
+    if (this.#isStarting) {
+      await new Promise<void>((resolve) => {
+        const resume = () => {
+          clearTimeout(timer);
+          this.#earlyCalls.delete(resume);
+          resolve();
+        };
+        const timer = setTimeout(resume, FIRST_CONNECTION_MS);
+        this.#earlyCalls.add(resume);
+      });
+    }
+    return task();
+  }
+
+  get #isStarting(): boolean {
+    return !this.#wasOnline && ["connecting", "waiting"].includes(this.#snapshot.status);
+  }
+
+  /** Paces the retries of a request together with all others on this connection. */
+  retrying(request: Request): Retry {
+    return new Retry(this.#budget, request);
+  }
+
+  #send<C extends keyof Commands>(link: Link, command: C, fields: Commands[C][0], taken?: (ok: Commands[C][1]) => void): Promise<Commands[C][1]> {
+    const id = this.#nextId++;
+    const text = JSON.stringify({ id, [command]: fields });
+    // The server would close the connection for this.
+    if (text.length * 3 > this.limits.max_frame && new TextEncoder().encode(text).length > this.limits.max_frame) {
+      return Promise.reject(new RoomkeeperError("too_large", `${command}: a command has at most ${this.limits.max_frame} bytes`, false));
+    }
+    return new Promise((resolve, reject) => {
+      const settle = (ok: Commands[C][1]) => {
+        taken?.(ok);
+        resolve(ok);
+      };
+      const fail = (error: RoomkeeperError) => {
+        const { room, life } = fields as Partial<Target>;
+        const isExpected = life === NO_LIFE && error.code === "recreated";
+        if (error instanceof ServerError && !isExpected) this.log({ level: "debug", message: `${command} failed`, room, error });
+        reject(error);
+      };
+      link.waiting.set(id, { size: text.length, resolve: settle, reject: fail });
+      try {
+        link.socket.send(text);
+        link.watchdog.sent(text.length);
+      } catch (error) {
+        if (!(error instanceof RoomkeeperError)) return this.#lose(link, BROKEN, `the socket cannot send: ${describe(error)}`);
+        link.waiting.delete(id);
+        reject(error);
+      }
+    });
+  }
+
+  #open(): void {
+    this.#stopTimers();
+    if (!this.#isSignedOut) this.#show({ status: "connecting" });
+    this.#retryTimer = setTimeout(() => {
+      if (!this.#isSignedOut) this.host.noToken("unusable");
+      this.#retry(new RoomkeeperError("client_token", `the token callback has not answered within ${TOKEN_MS / 1_000} s`, true));
+    }, TOKEN_MS);
+    this.identify();
+  }
+
+  /** A refused token is tried again in this state, which only a successful `hello` ends. */
+  get #isSignedOut(): boolean {
+    return this.#snapshot.status === "signed-out";
+  }
+
+  /** Calls the token callback and connects. Of several calls that are running, the first to answer counts. */
+  async #ask(): Promise<void> {
+    const attempt = this.#attempt;
+    // The callback may use the client, which `createClient` has not returned yet.
+    const asked = Promise.resolve().then(async () => this.options.token && parseToken(await this.options.token()));
+    const [device, token] = await Promise.allSettled([this.host.device(), asked]);
+    if (attempt !== this.#attempt) return;
+    this.#attempt++;
+    this.#stopTimers();
+    if (token.status === "rejected") return this.#failToken(token.reason);
+    if (!this.#isSignedOut && token.value !== undefined) {
+      if (typeof token.value === "string") this.host.token(token.value);
+      else this.host.noToken("unusable");
+    }
+    if (!this.#isWanted) return;
+    if (device.status === "fulfilled") return this.#dial(device.value, token.value);
+    const cause: unknown = device.reason;
+    this.#stop("failed", new RoomkeeperError("client_protocol", `ids need crypto.getRandomValues: ${describe(cause)}`, false, { cause }));
+  }
+
+  #dial(device: string, answer: Link["token"]): void {
+    // Without a token the client still tries: a cluster for development needs none.
+    const token = typeof answer === "string" ? answer : undefined;
+    if (!this.#isSignedOut) this.#show({ status: "connecting" });
+    const url = this.#addresses.current;
+    const { user } = this.options;
+    const id = this.#nextId++;
+    const hello = JSON.stringify({ id, hello: { ...CLIENT, device, ...(token && { token }), ...(user && { user }) } });
+    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: (this.main ?? this).transports.pollLimit };
+    const transports = this.transports.candidates(endpoint);
+    if (transports.length === 0) {
+      const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
+      return this.#stop("failed", new RoomkeeperError("client_protocol", message, false));
+    }
+    const listener: Listener = {
+      opened: () => {
+        clearTimeout(this.#retryTimer);
+        this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceLimit.ms));
+      },
+      frame: (data) => this.#receive(link, data),
+      closed: (code, reason) => {
+        const lost = link.greetedAt === undefined ? `cannot connect to ${url}` : `the connection to ${url} was lost`;
+        this.#lose(link, code, reason && code === BROKEN ? `${lost}: ${reason}` : reason || lost);
+      },
+    };
+    let socket: FallbackSocket;
+    try {
+      socket = new FallbackSocket(transports, endpoint, listener);
+    } catch (cause) {
+      // For example an http address on an https page.
+      const isLasting = this.#addresses.count === 1 && /^(Security|Syntax|Type)Error/.test(describe(cause));
+      const error = new RoomkeeperError("client_protocol", `${url}: ${describe(cause)}`, !isLasting, { cause });
+      this.#addresses.failed();
+      return isLasting ? this.#stop("failed", error) : this.#retry(error);
+    }
+    const watchdog = new Watchdog(this.#silenceLimit, {
+      unsent: () => socket.bufferedAmount,
+      unanswered: () => [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0),
+      silent: () => this.#timeOut(link, "the node does not answer"),
+    });
+    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, watchdog, isSilent: false, onSilence: new Set() };
+    this.#link = link;
+    this.#retryTimer = setTimeout(() => this.#abandon(link, `${url} does not answer`), OPEN_MS);
+    new Promise<HelloOk>((resolve, reject) => link.waiting.set(id, { size: hello.length, resolve, reject })).then(
+      (ok) => {
+        this.#greeted(link, url, ok, token);
+        void this.#addresses.learn(url, token);
+      },
+      (error: RoomkeeperError) => {
+        link.lastError = error;
+        if (!error.retry) this.#lose(link, error.code === "unauthorized" ? 4500 : 4502, error.message);
+      },
+    );
+  }
+
+  #greeted(link: Link, url: string, hello: HelloOk, token: string | undefined): void {
+    if (link !== this.#link) return;
+    clearTimeout(this.#retryTimer);
+    link.greetedAt = Date.now();
+    this.#addresses.succeeded();
+    const transport = link.socket.transport!;
+    this.transports.succeeded(transport);
+    this.limits = hello.limits;
+    this.#features = hello.features ?? [];
+    this.#aheadMs = hello.time === undefined ? 0 : Date.now() - hello.time;
+    this.#tokensRefused = 0;
+    this.#renewBefore(hello.expires);
+    this.#scheduleBeat(hello.heartbeat_ms);
+    if (this.#isInBackground) this.#askForPace(link);
+    this.host.greeted(hello.user, token);
+    this.#show({ status: "online", user: hello.user, node: hello.node, url, transport, clockAheadMs: this.#aheadMs });
+    this.host.online();
+  }
+
+  #receive(link: Link, data: unknown): void {
+    if (link !== this.#link) return;
+    const text = String(data);
+    let frame: Frame;
+    try {
+      frame = { ...JSON.parse(text) } as Frame;
+    } catch {
+      link.lastError = new RoomkeeperError("client_protocol", "the server sent a frame that is not JSON: check the address", true);
+      return this.#lose(link, BROKEN, link.lastError.message);
+    }
+    if (frame.id === undefined) {
+      link.watchdog.pushed(text.length);
+      return this.host.push(frame);
+    }
+    if (frame.id !== 0) link.watchdog.stop();
+    const error = frame.error && new ServerError(frame.error);
+    if (frame.id === 0 && error) link.lastError = error;
+    const waiting = link.waiting.get(frame.id);
+    link.waiting.delete(frame.id);
+    if (error) waiting?.reject(error);
+    else waiting?.resolve(frame.ok as never);
+  }
+
+  /** The node has accepted the socket, but does not reply. */
+  #timeOut(link: Link, reason: string): void {
+    this.#silenceLimit.exceeded();
+    this.#abandon(link, reason);
+  }
+
+  /** Gives up a silent socket. */
+  #abandon(link: Link, reason: string): void {
+    this.#addresses.avoid(link.endpoint.url);
+    link.isSilent = true;
+    for (const listener of link.onSilence) listener();
+    this.#lose(link, BROKEN, reason);
+  }
+
+  /** The socket was closed, or is given up. */
+  #lose(link: Link, code: number, reason: string): void {
+    if (link !== this.#link) return;
+    const wasStable = link.greetedAt !== undefined && Date.now() - link.greetedAt > STABLE_MS;
+    const error = link.lastError ?? offline(reason);
+    this.#attempt++;
+    this.#stopTimers();
+    if (code === 4500) {
+      this.#refused(link, error);
+    } else if (code > 4500 && code < 4600 && code !== TOO_MANY_SOCKETS) {
+      const says = code === 4502 && !link.lastError ? new RoomkeeperError("client_protocol", reason, false) : error;
+      this.#stop("failed", says);
+    } else {
+      if (wasStable) {
+        this.#failures = 0;
+        this.#dismissals = 0;
+      }
+      // If requests hang too, the event stream is not to blame.
+      const isFrozen = link.isSilent && link.socket.bufferedAmount > 0;
+      if (link.greetedAt !== undefined) this.transports.lost(code === BROKEN && !isFrozen, Date.now() - link.greetedAt);
+      else if (!link.socket.transport) this.transports.failed(link.endpoint);
+      this.#addresses.failed();
+      const isPlanned = code === DISMISSED && link.greetedAt !== undefined;
+      if (isPlanned && ++this.#dismissals <= DISMISSALS_MAX) this.#retry(error, 0);
+      else this.#retry(error);
+    }
+    this.#drop(error.message);
+  }
+
+  /** The node did not accept the token, or its lack. */
+  #refused(link: Link, error: RoomkeeperError): void {
+    const why = error.code === "client_offline" ? tokenRefused(error.message) : error;
+    if (why.cause === "token_revoked") this.host.revoked();
+    if (link.token === undefined) return this.#stop("signed-out", why);
+    if (typeof link.token !== "string") return this.#retry(link.token);
+    const delay = REFUSED_MS[this.#tokensRefused++];
+    if (delay === undefined) this.#stop("signed-out", why);
+    this.#retry(why, delay);
+  }
+
+  #failToken(error: unknown): void {
+    if (error instanceof RoomkeeperError && !error.retry) return this.#isWanted ? this.signOut(error) : this.host.noToken("signed-out");
+    if (!this.#isSignedOut) this.host.noToken("threw");
+    if (this.#isWanted) this.#retry(new RoomkeeperError("client_token", `the token callback failed: ${describe(error)}`, true, { cause: error }));
+  }
+
+  #stop(status: "signed-out" | "failed", error: RoomkeeperError): void {
+    if (this.#snapshot.status === status && this.#snapshot.error?.message === error.message) return;
+    // A script would otherwise hang or exit without a word.
+    if (!this.#isObserved && !this.options.log) console.error(`Roomkeeper: the connection is ${status}: ${error.message}`);
+    this.#show({ status, error });
+    if (status === "signed-out") this.host.noToken("signed-out");
+  }
+
+  /** Schedules the next attempt, by default with full jitter, so that the clients of a failed node do not reconnect all at once. */
+  #retry(error: RoomkeeperError, backoffMs = Math.random() * Math.min(RETRY_MS_MIN * 2 ** this.#failures++, RETRY_MS_MAX)): void {
+    const delay = atLeast(error.retryAfterMs ?? 0) + backoffMs;
+    if (this.#isSignedOut) {
+      // The refusal may end, for example when the node gets a new key or the backend's clock is corrected.
+      this.#retryTimer = background(() => this.#open(), RETRY_MS_MAX / 4 + delay);
+      return;
+    }
+    const status = globalThis.navigator?.onLine === false ? "offline" : "waiting";
+    this.#show({ status, error, retryAt: Date.now() + delay });
+    this.#retryTimer = later(() => this.#open(), delay);
+  }
+
+  /** Closes the socket and rejects its pending commands. */
+  #drop(why: string): void {
+    const link = this.#link;
+    this.#link = undefined;
+    this.#budget.reset();
+    if (!link) return;
+    link.watchdog.stop();
+    if (link.isSilent) link.socket.abort();
+    else link.socket.close();
+    for (const { reject } of link.waiting.values()) reject(offline(why));
+    if (link.greetedAt !== undefined) this.host.offline();
+  }
+
+  #scheduleBeat([min, max]: [number, number]): void {
+    const wait = min + Math.random() * (max - min) * 0.8;
+    clearTimeout(this.#beatTimer);
+    this.#beatTimer = later(() => {
+      const link = this.#link;
+      // A reconnect would reject the pending commands.
+      if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
+      if (link && link.socket.transport !== this.main?.state.getSnapshot().transport) this.transports.probeIfDue(link.endpoint);
+      if (link && this.#addresses.shouldLearnAgain) void this.#addresses.learn(link.endpoint.url, this.credentials?.token);
+      this.#beat(this.#silenceLimit.ms);
+      this.#scheduleBeat([min, max]);
+    }, wait);
+  }
+
+  /** Sends a heartbeat. The connection is lost unless a reply arrives in time. */
+  #beat(withinMs: number): void {
+    const link = this.#link;
+    if (!link) return;
+    const sentAt = performance.now();
+    const adapt = () => this.#silenceLimit.measured(performance.now() - sentAt);
+    link.watchdog.expectReply(withinMs);
+    this.#send(link, "heartbeat", { rooms: this.host.beat() }, adapt).catch(() => {
+      // Fails if a room was deleted, which the push `deleted` reports. Any reply shows that the node is alive.
+    });
+  }
+
+  #renewBefore(expires: number | undefined): void {
+    if (expires === undefined || !this.options.token) return;
+    const left = expires - this.now();
+    const wait = left - Math.min(left * 0.2, 30_000);
+    this.#tokenTimer = later(() => void this.#renew(expires), wait);
+  }
+
+  async #renew(expires: number): Promise<void> {
+    const link = this.#link!;
+    // In case this attempt fails or hangs. When the token expires, the server closes the connection, and the next attempt reports the error.
+    this.#tokenTimer = later(() => void this.#renew(expires), Math.max((expires - this.now()) / 2, RENEW_MS_MIN));
+    const reconnect = () => this.#lose(link, BROKEN, "another user has signed in");
+    try {
+      const token = parseToken(await this.options.token!());
+      if (link !== this.#link || typeof token !== "string") return;
+      // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
+      if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
+      const fields = { token, ...CLIENT };
+      const hello = await this.#send(link, "hello", { ...fields, ...(this.#isInBackground && { background: true }) });
+      link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
+      if (link !== this.#link) return;
+      if (hello.user !== this.#snapshot.user) return reconnect();
+      link.renewed = token;
+      // The callback returned a token from its cache.
+      if (hello.expires === expires) return;
+      clearTimeout(this.#tokenTimer);
+      this.#renewBefore(hello.expires);
+      this.host.renewed();
+    } catch (error) {
+      if (link === this.#link && error instanceof RoomkeeperError && error.code === "client_token" && !error.retry) this.signOut(error);
+    }
+  }
+
+  #show(next: ConnectionSnapshot): void {
+    const { user, node, status } = this.#snapshot;
+    const { failure } = this;
+    this.#snapshot = { ...(user !== undefined && { user }), ...(node !== undefined && { node }), ...next };
+    this.#wasOnline ||= this.isOnline;
+    if (!this.#isStarting) for (const resume of this.#earlyCalls) resume();
+    this.state.changed();
+    const { error, url } = next;
+    if (next.status !== status || error) this.log({ level: this.failure ? "error" : error ? "warn" : "info", message: `the connection is ${next.status}`, url, error });
+    if (failure !== this.failure || this.isClosed) this.host.failed();
+  }
+
+  #stopTimers(): void {
+    clearTimeout(this.#retryTimer);
+    clearTimeout(this.#beatTimer);
+    clearTimeout(this.#tokenTimer);
+  }
+}
+
+/** Callbacks can throw anything, including objects that cannot be converted to a string. */
+function describe(error: unknown): string {
+  try {
+    return String(error);
+  } catch {
+    return "an unknown error";
+  }
+}
+
+function offline(message: string): RoomkeeperError {
+  return new RoomkeeperError("client_offline", message, true);
+}
+
+export function unsupported(feature: Feature): RoomkeeperError {
+  const names: Partial<Record<Feature, string>> = { edits: "edits, redactions, `ref` and `unread`", pages: "pages and streams" };
+  const what = names[feature] ?? feature;
+  return new RoomkeeperError("client_protocol", `the server does not support ${what}: upgrade it`, false);
+}
+
+/** For calls after `close`. */
+export function closed(): RoomkeeperError {
+  return new RoomkeeperError("client_closed", "the client is closed: create a new one", false);
+}

@@ -1,0 +1,95 @@
+/** Lists rooms. */
+
+import type { Client } from "../api/client.js";
+import type { Connection } from "../connection/connection.js";
+import { RoomkeeperError } from "../types/errors.js";
+import type { RoomInfo } from "../types/inbox.js";
+import type { Item } from "../types/messages.js";
+import type { Json } from "../types/values.js";
+import type { Relations } from "../types/window.js";
+import { type Commands, type Current, LIMIT_MAX, READER, type RoomEntry } from "../wire/protocol.js";
+import { toItem } from "../wire/rows.js";
+
+type Query = NonNullable<Parameters<Client["rooms"]>[0]>;
+
+export async function listRooms(connection: Connection, query: Query): ReturnType<Client["rooms"]> {
+  const isExtended = query.granted || query.last;
+  if (isExtended) connection.require("grants");
+  const { rooms, next } = await ask(connection, { ...query, consumer: READER }).catch((error: RoomkeeperError) => {
+    // A cluster refuses `consumer` until its upgrade is finished.
+    if (isExtended || error.code !== "bad_request") throw error;
+    return ask(connection, query);
+  });
+  return { rooms: await Promise.all(rooms.map((entry) => toInfo(connection, entry))), ...(next !== undefined && { next }) };
+}
+
+/** Lists all rooms in which the user has a grant. If the cluster can, it leaves out shards without an owner instead of waiting for them. */
+export async function listGranted(
+  connection: Connection,
+  { last }: { last: boolean },
+): Promise<{ rooms: RoomInfo[]; isComplete: boolean }> {
+  connection.require("grants");
+  const query = { granted: true, last, consumer: READER, limit: LIMIT_MAX, ...(connection.has("pages") && { partial: true }) };
+  const rooms: RoomInfo[] = [];
+  let isComplete = true;
+  let after: string | undefined;
+  do {
+    const page = await ask(connection, { ...query, ...(after !== undefined && { after }) });
+    rooms.push(...(await Promise.all(page.rooms.map((entry) => toInfo(connection, entry)))));
+    isComplete &&= !page.incomplete;
+    after = page.next;
+  } while (after !== undefined);
+  return { rooms, isComplete };
+}
+
+/** Presents a room's last message to this user. */
+export function toLast(message: Current | undefined, user: string | undefined): Pick<RoomInfo, "last" | "lastTime"> {
+  return message ? { last: toPreview(message, user), lastTime: message.time } : {};
+}
+
+/** Presents a message without its replies and reactions. */
+export function toPreview<T = Json>(
+  message: Current,
+  user: string | undefined,
+  parse = (data: Json) => data as T,
+): Item<T> & Partial<Pick<Relations, "parts" | "progress">> {
+  const { parts = [], progress } = message;
+  return { ...toItem(message, undefined, { parse, isOwn: (from) => from === user }), ...(progress && { parts, progress }) };
+}
+
+async function ask(connection: Connection, query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {
+  const retry = connection.retrying({ kind: "list" });
+  for (;;) {
+    try {
+      return await retry.track(connection.request("rooms", query));
+    } catch (error) {
+      // Some rooms have no owner for a moment when a node has failed.
+      if (!(error instanceof RoomkeeperError) || !error.retry || !connection.isOnline) throw error;
+      await retry.wait(error);
+    }
+  }
+}
+
+async function toInfo(connection: Connection, entry: RoomEntry): Promise<RoomInfo> {
+  const { room: name, messages, members, owner, actions, last, retain_ms: retainMs } = entry;
+  const { user } = connection.state.getSnapshot();
+  return {
+    name,
+    messages,
+    unread: entry.unread ?? (await countUnread(connection, entry)),
+    ...(members !== undefined && { members }),
+    ...(owner !== undefined && { owner }),
+    ...(retainMs !== undefined && { retainMs }),
+    ...(actions && { actions }),
+    ...toLast(last, user),
+  };
+}
+
+/** For servers that do not count. Committing 0 changes nothing and returns the cursor. */
+function countUnread(connection: Connection, { room, messages, next }: RoomEntry): Promise<number> {
+  return connection.request("commit", { room, consumer: READER, offset: 0 }).then(
+    ({ committed }) => Math.min(messages, next - 1 - committed),
+    // The user may see the room, but not read it.
+    () => 0,
+  );
+}
