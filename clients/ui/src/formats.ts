@@ -11,7 +11,7 @@ export const isSameDay = (one: number, other: number): boolean => toDate(one).to
 export interface Formats {
   day: (time: number) => string;
   clock: (time: number) => string;
-  /** The time of day, or the date if that is not today. */
+  /** The time of day, or the date if that is not today. Another year is named. */
   briefly: (time: number) => string;
   /** The time of day, with the date if that is not today. */
   exactly: (time: number) => string;
@@ -20,9 +20,21 @@ export interface Formats {
   names: (names: string[], total: number) => string;
 }
 
-export function formatsFor(locale: string | undefined): Formats {
+/** Backends often write `de_DE` or `de_DE.UTF-8`. Anything else that is not a language tag means the browser's language. */
+function languageTagOf(locale: string | undefined): string | undefined {
+  try {
+    return Intl.getCanonicalLocales(locale?.replace(/[.@].*/, "").replaceAll("_", "-"))[0];
+  } catch {
+    console.warn(`locale: "${locale}" is not a language tag, such as "de" or "de-CH"`);
+    return undefined;
+  }
+}
+
+export function formatsFor(language: string | undefined): Formats {
+  const locale = languageTagOf(language);
   const day = new Intl.DateTimeFormat(locale, { dateStyle: "full" });
   const date = new Intl.DateTimeFormat(locale, { month: "short", day: "numeric" });
+  const dateWithYear = new Intl.DateTimeFormat(locale, { dateStyle: "medium" });
   const clock = new Intl.DateTimeFormat(locale, { timeStyle: "short" });
   const moment = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short" });
   const number = new Intl.NumberFormat(locale, { maximumFractionDigits: 1, useGrouping: false });
@@ -30,7 +42,10 @@ export function formatsFor(locale: string | undefined): Formats {
   return {
     day: (time) => day.format(toDate(time)),
     clock: (time) => clock.format(toDate(time)),
-    briefly: (time) => (isSameDay(time, Date.now()) ? clock : date).format(toDate(time)),
+    briefly(time) {
+      if (isSameDay(time, Date.now())) return clock.format(time);
+      return (toDate(time).getFullYear() === new Date().getFullYear() ? date : dateWithYear).format(toDate(time));
+    },
     exactly: (time) => (isSameDay(time, Date.now()) ? clock : moment).format(toDate(time)),
     size(bytes) {
       const power = UNITS.findLastIndex((_, power) => power === 0 || bytes >= 1024 ** power);

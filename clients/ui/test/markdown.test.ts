@@ -54,6 +54,21 @@ test.each(["2*3*4 = (a)*(b)*c", "x_1 + x_2", "42.", "3) x\n7) y", "- 3", "> 5", 
   },
 );
 
+test.each([
+  "Größ*e und Fuß*e",
+  "x²*y²*z",
+  "-_- ^_^",
+  String.raw`D:\share\_archive\old.txt`,
+  String.raw`D:\_archive and src\_old\a.txt`,
+  "http://127.0.0.1/a%20b http://xn--80ak6aa92e.test/",
+])("%j stays as it was typed", (text) => {
+  expect(plainText(text)).toBe(text);
+});
+
+test("emphasis needs no spaces in a script that has none", () => {
+  expect(outline(parse("これは**重要**です"))).toBe("p[これはstrong[重要]です]");
+});
+
 test("escaped markup is text", () => {
   const text = "*a* _b_ `c` [d](http://127.0.0.1/)";
   expect(outline(parse(escapeMarkup(text)))).toBe(`p[${text}]`);

@@ -11,14 +11,27 @@ const RULES = ["emphasis", "strikethrough", "backticks", "fence", "blockquote", 
 
 const parser = new MarkdownIt("zero", { linkify: true }).enable(RULES);
 parser.validateLink = (url) => /^https?:\/\//i.test(url);
+// A decoded address may no longer work, or may look like another host's.
+parser.normalizeLinkText = (url) => url;
 
 /** What a backslash escapes. Any other backslash is text, as in `\(x\)`, a path or a shrug. */
 const ESCAPABLE = /[*`~]|_(?!\()|\](?=\()|:(?=\/\/)/g;
-/** Such a backslash, the stars of a product such as `2*3*4` or of a path, or a name such as `__init__`. */
-const LITERAL = new RegExp(
-  String.raw`\\(?!${ESCAPABLE.source})_?|(?<=[\w)])\*+(?=[a-z\d(])|(?<=/)\*+(?=/|\.\w)|(?<!\S)\*(?=\.\w)|__[a-z]\w*?__`,
-  "iy",
-);
+/** A letter of a script that puts spaces around emphasised words, or a digit. */
+const LETTER = String.raw`\p{LC}\p{N}\u0300-\u036f`;
+/** Signs that people type as text. */
+const LITERALS = [
+  // A backslash that escapes nothing.
+  String.raw`\\(?!${ESCAPABLE.source})_?`,
+  // One in a path, which has a drive or another folder: `D:\_old`, `src\_old\a.txt`.
+  String.raw`(?:(?<=(?:(?<!\S)[a-z]:|\\[${LETTER}])\S{0,260})|(?=\S{1,260}\\[${LETTER}]))\\[_*~]+`,
+  // The stars of `2*3*4`, of `Größ*e`, and of a path.
+  String.raw`(?<=[${LETTER}_)])\*+(?=[${LETTER}(])|(?<=/)\*+(?=/|\.\w)|(?<!\S)\*(?=\.\w)`,
+  // A name such as `__init__`.
+  String.raw`__[a-z]\w*?__`,
+  // A face such as `^_^`.
+  "(?<=[-^><;.=@])_+(?=[-^><;.=@])",
+];
+const LITERAL = new RegExp(LITERALS.join("|"), "iuy");
 
 parser.inline.ruler.before("escape", "literal", (state, isSilent) => {
   LITERAL.lastIndex = state.pos;
