@@ -3,6 +3,8 @@ import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import { defaultExclude, defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 
+import { REACT_18 } from "../tools/react18/aliases.js";
+
 /** Files that only `test:all` runs. Every other file is in both tiers, so its tests must not depend on the machine's speed. */
 const SLOW = [
   "clients/typescript/test/browser.test.ts",
@@ -11,6 +13,7 @@ const SLOW = [
   "clients/typescript/test/scenarios/browsers.test.ts",
   "clients/typescript/test/soak.test.ts",
   "clients/ui/test/browser.test.ts",
+  "clients/ui/test/guest.test.ts",
   "tools/comparison/users/test/run.test.ts",
   "clients/console/test/browser.test.ts",
   "clients/console/test/readme.test.ts",
@@ -106,6 +109,7 @@ export default defineConfig(({ mode }) => {
         project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
         project("backend", { include: testsIn("clients/backend") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
+        project("react18", { include: testsIn("clients/react"), environment: "happy-dom" }, REACT_18),
         project("ui", { include: testsIn("clients/ui") }),
         project("client", {
           include: testsIn("clients/typescript"),

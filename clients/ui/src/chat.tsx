@@ -2,6 +2,7 @@
 import { useGrantedRooms, useMessages, useUnsent } from "@roomkeeper/react";
 import { type ReactNode, useEffect, useState } from "react";
 
+import { Boundary } from "./boundary.js";
 import { useChat } from "./context.js";
 import { ConversationPanes } from "./conversation/conversation.js";
 import { InboxList } from "./inbox/inbox.js";
@@ -9,17 +10,21 @@ import { ConnectionNotice, Frame, Icon, Loading } from "./parts.js";
 import { previewOf } from "./preview.js";
 import { ChatProvider } from "./provider.js";
 import { isListed } from "./rooms.js";
+import { Slot } from "./slot.js";
+import { ENGLISH } from "./texts.js";
 import type { ChatProps } from "./types.js";
 
 /** A whole chat. It fills its parent, or is 600 pixels high if that has no height. */
 export function Chat({ className, style, children, ...options }: ChatProps): ReactNode {
   return (
-    <ChatProvider {...options}>
-      <Frame kind="panel" className={className} style={style}>
-        <Workspace />
-      </Frame>
-      {children}
-    </ChatProvider>
+    <Boundary key={options.user} texts={{ ...ENGLISH, ...options.texts }}>
+      <ChatProvider {...options}>
+        <Frame kind="panel" className={className} style={style}>
+          <Workspace />
+        </Frame>
+        {children}
+      </ChatProvider>
+    </Boundary>
   );
 }
 
@@ -33,7 +38,7 @@ function Workspace() {
       ) : (
         <div className="rk-empty rk-welcome">
           <Icon name="thread" />
-          {texts.chooseConversation}
+          <p>{texts.chooseConversation}</p>
         </div>
       )}
     </div>
@@ -70,7 +75,7 @@ function NotMember({ room }: { room: string }) {
       {status === "live" && isRefreshed ? (
         <>
           <h2>{texts.notMember}</h2>
-          {options.slots?.notMember?.(room)}
+          <Slot content={options.slots?.notMember?.(room)} input={room} />
         </>
       ) : (
         status !== "failed" && <Loading />
@@ -111,7 +116,7 @@ function Closed({ room, children }: ClosedProps) {
       <ConnectionNotice />
       {refused.map((message) => (
         <p key={message.id} role="alert">
-          {texts.notSent(previewOf(message) || texts.unsentChange)}{" "}
+          <span>{texts.notSent(previewOf(message) || texts.unsentChange)}</span>{" "}
           <button type="button" onClick={() => discard(message.id)}>
             {texts.discard}
           </button>

@@ -1,5 +1,5 @@
 /** The chat's client, from mounting to signing out. */
-import { type Client, createClient } from "@roomkeeper/client";
+import { type Client, type ClientOptions, createClient } from "@roomkeeper/client";
 import { useEffect, useState } from "react";
 
 import { Device } from "./device.js";
@@ -8,17 +8,31 @@ import type { ChatOptions } from "./types.js";
 
 const mounted = new Set<{ user: string; client: Client; device: Device }>();
 
+/** Starts at the node that answered last, so that a reload does not wait for a frozen node again. */
+function openClient(addresses: string | undefined, identity: ClientOptions, device: Device): Client {
+  if (addresses === undefined) return createClient(identity);
+  const urls = addresses.split(",");
+  const last = device.read("nodes").get(addresses);
+  const isLast = (url: string) => new URL(url).href.replace(/\/$/, "") === last;
+  const client = createClient({ ...identity, url: [...urls.filter(isLast), ...urls.filter((url) => !isLast(url))] });
+  client.connection.subscribe(() => {
+    const { status, url } = client.connection.getSnapshot();
+    if (status === "online") device.write("nodes", [[addresses, url]]);
+  });
+  return client;
+}
+
 /** `null` on a server, and in the first render, which therefore matches the server's. */
 export function useChatClient({ user, url, token, client: given }: ChatOptions, device: Device): Client | null {
   const [client, setClient] = useState<Client | null>(null);
   const latestToken = useLatest(token);
   const hasToken = token !== undefined;
-  const address = JSON.stringify({ url: typeof url === "string" ? url.split(",") : url });
+  const addresses = url?.toString();
   useEffect(() => {
     if (given === null) return;
     device.migrate();
     const identity = hasToken ? { profile: user, token: () => latestToken.current!() } : { user };
-    const session = { user, device, client: given ?? createClient({ ...JSON.parse(address), ...identity }) };
+    const session = { user, device, client: given ?? openClient(addresses, identity, device) };
     mounted.add(session);
     setClient(session.client);
     return () => {
@@ -26,7 +40,7 @@ export function useChatClient({ user, url, token, client: given }: ChatOptions, 
       setClient(null);
       if (!given) session.client.close().catch(console.error);
     };
-  }, [given, user, address, hasToken, latestToken, device]);
+  }, [given, user, addresses, hasToken, latestToken, device]);
   return client;
 }
 

@@ -4,13 +4,13 @@ import { createContext, useContext } from "react";
 import type { Device } from "./device.js";
 import type { Formats } from "./formats.js";
 import type { Directory } from "./people.js";
-import type { Texts } from "./texts.js";
+import type { AllTexts } from "./texts.js";
 import type { ChatOptions, Place } from "./types.js";
 
 export interface ChatState {
   options: ChatOptions;
   user: string;
-  texts: Texts;
+  texts: AllTexts;
   formats: Formats;
   device: Device;
   directory: Directory;

@@ -11,6 +11,8 @@ interface Tables {
   members: readonly string[];
   /** By user. */
   people: Person;
+  /** The node that answered last, by the list of addresses. */
+  nodes: string;
 }
 
 export interface ChosenFile {
@@ -21,7 +23,7 @@ export interface ChosenFile {
 type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
 
 /** A table keeps the rows that were written last. */
-const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, members: 50, people: 1000 };
+const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, members: 50, people: 1000, nodes: 10 };
 
 /** The chat also works if the browser denies storage, or it is full. */
 function withStorage<Result>(use: (storage: Storage) => Result): Result | undefined {

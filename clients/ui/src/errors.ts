@@ -3,9 +3,9 @@ import { type ErrorCode, RoomkeeperError } from "@roomkeeper/client";
 import { useState } from "react";
 
 import { type ChatState, useChat } from "./context.js";
-import type { Texts } from "./texts.js";
+import type { AllTexts } from "./texts.js";
 
-const SENTENCES: Partial<Record<ErrorCode, Extract<keyof Texts, `error${string}` | "signedOut">>> = {
+const SENTENCES: Partial<Record<ErrorCode, Extract<keyof AllTexts, `error${string}` | "signedOut">>> = {
   unauthorized: "signedOut",
   client_token: "signedOut",
   forbidden: "errorForbidden",

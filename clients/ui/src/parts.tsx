@@ -1,7 +1,8 @@
 /** Small components without state. */
 import { useClient, useConnection } from "@roomkeeper/react";
-import type { ComponentProps, MouseEvent, ReactNode } from "react";
+import { type ComponentProps, forwardRef, type MouseEvent, type ReactNode } from "react";
 
+import { Boundary } from "./boundary.js";
 import { useChat } from "./context.js";
 import { hashOf } from "./place.js";
 import type { Place, Styled } from "./types.js";
@@ -30,13 +31,18 @@ export function Icon({ name }: { name: keyof typeof ICONS }) {
   );
 }
 
-export function IconButton({ icon, label, ...props }: { icon: keyof typeof ICONS; label: string } & ComponentProps<"button">) {
+interface IconButtonProps extends ComponentProps<"button"> {
+  icon: keyof typeof ICONS;
+  label: string;
+}
+
+export const IconButton = forwardRef<HTMLButtonElement, IconButtonProps>(function IconButton({ icon, label, ...props }, ref) {
   return (
-    <button type="button" className="rk-quiet" data-icon={icon} aria-label={label} title={label} {...props}>
+    <button ref={ref} type="button" className="rk-quiet" data-icon={icon} aria-label={label} title={label} {...props}>
       <Icon name={icon} />
     </button>
   );
-}
+});
 
 export function Problem({ children }: { children: ReactNode }) {
   return children ? <p role="alert">{children}</p> : null;
@@ -51,11 +57,11 @@ export function Loading() {
 
 /** The outermost element of a public component. Its children can rely on a client and a browser. */
 export function Frame({ kind, className = "", style, children }: Styled & { kind: "panel" | "inline"; children: ReactNode }) {
-  const { theme } = useChat().options;
+  const { options, texts } = useChat();
   const client = useClient();
   return (
-    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={theme}>
-      {client ? children : <Loading />}
+    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme}>
+      <Boundary texts={texts}>{client ? children : <Loading />}</Boundary>
     </div>
   );
 }
@@ -78,7 +84,7 @@ export function ConnectionNotice() {
   const isSignedOut = status === "signed-out" || status === "closed";
   return (
     <p className="rk-banner rk-offline" role="alert">
-      {isSignedOut ? texts.signedOut : needsUser ? texts.errorOther : texts.offline}
+      <span>{isSignedOut ? texts.signedOut : needsUser ? texts.errorOther : texts.offline}</span>
       {needsUser && (
         <button type="button" onClick={connect}>
           {texts.retry}

@@ -44,16 +44,26 @@ function subscribe(listener: () => void): () => void {
 
 const depthOf = ({ room, thread }: Place): number => (!room ? 0 : thread ? 2 : 1);
 
+/**
+ * A site's router adopts the entry of an ordinary jump to an anchor, but ignores one from `pushState`, and so would not restore it on Back.
+ * @param chatBehind the hash of the entry before this one
+ */
+function jump(how: "assign" | "replace", hash: string, chatBehind: unknown): void {
+  const page = location.href.split("#")[0];
+  // No hash would reload the page, and an empty one would scroll to its top.
+  location[how](page + (hash || "#?"));
+  history.replaceState({ ...history.state, chatBehind }, "", page + hash);
+}
+
 /** On a phone, only a deeper place adds an entry to the history, so Back leads from a thread to its conversation, and then to the inbox. */
 function writeAddress(from: Place, to: Place): void {
   const hash = hashOf(to);
-  const url = location.pathname + location.search + hash;
   const left = hashOf({ ...from, message: undefined });
   const chatBehind: unknown = history.state?.chatBehind;
   const isNotDeeper = matchMedia("(width < 700px)").matches && depthOf(to) <= depthOf(from);
   if (isNotDeeper && hash === chatBehind) history.back();
-  else if (isNotDeeper || hash === left) history.replaceState({ chatBehind }, "", url);
-  else history.pushState({ chatBehind: left }, "", url);
+  else if (isNotDeeper || hash === left) jump("replace", hash, chatBehind);
+  else jump("assign", hash, left);
   for (const listener of listeners) listener();
 }
 

@@ -33,11 +33,11 @@ function Session({ children, ...options }: ProviderProps) {
   const texts = { ...ENGLISH, ...options.texts };
   return (
     <RoomkeeperProvider client={client}>
-      <ChatContext value={{ options, user, texts, formats, device, directory, ...navigation }}>
+      <ChatContext.Provider value={{ options, user, texts, formats, device, directory, ...navigation }}>
         {children}
         {client && <LeaveWarning />}
         <ForgetLostRooms device={device} />
-      </ChatContext>
+      </ChatContext.Provider>
     </RoomkeeperProvider>
   );
 }

@@ -6,6 +6,7 @@ import type { ReactNode } from "react";
 import { Portrait } from "./avatar.js";
 import { type ChatState, useChat } from "./context.js";
 import { usePeople } from "./people.js";
+import { Slot } from "./slot.js";
 import type { Person } from "./types.js";
 
 interface Heading {
@@ -35,11 +36,12 @@ export function headingOf(info: RoomInfo, { user, options, formats, texts }: Cha
   const partner = memberCount === 2 ? others[0] : undefined;
   const face = partner === undefined ? { name: title } : personOf(partner);
   const partnerName = face.name === title || custom?.title !== undefined ? "" : face.name;
+  const portrait = <Portrait seed={partner ?? name} name={face.name} avatar={textOf(meta["picture"]) || face.avatar} />;
   return {
     title,
     partnerName,
     subtitle: custom?.subtitle ?? (textOf(meta["topic"]) || partnerName),
-    icon: custom?.icon ?? <Portrait seed={partner ?? name} name={face.name} avatar={textOf(meta["picture"]) || face.avatar} />,
+    icon: <Slot content={custom?.icon ?? portrait} />,
   };
 }
 

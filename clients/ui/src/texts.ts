@@ -2,7 +2,8 @@
 
 const counted = (count: number, one: string, many: string): string => `${count} ${count === 1 ? one : many}`;
 
-export const ENGLISH = {
+/** The texts of the first release. Applications have complete objects of them, so this list never changes. */
+const REQUIRED = {
   cancel: "Cancel",
   close: "Close",
   discard: "Discard",
@@ -124,4 +125,14 @@ export const ENGLISH = {
   errorOther: "Something went wrong. Please try again.",
 };
 
-export type Texts = typeof ENGLISH;
+/** Texts that were added later. */
+const OPTIONAL = {
+  // The look with bubbles
+  today: "Today",
+  yesterday: "Yesterday",
+};
+
+export const ENGLISH = { ...REQUIRED, ...OPTIONAL };
+
+export type AllTexts = typeof ENGLISH;
+export type Texts = typeof REQUIRED & Partial<typeof OPTIONAL>;

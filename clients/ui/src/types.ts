@@ -4,6 +4,9 @@ import type { CSSProperties, ReactNode } from "react";
 
 import type { Texts } from "./texts.js";
 
+/** The application's own content: anything that React renders, or a DOM node. */
+export type Content = ReactNode | Node;
+
 export interface Person {
   name: string;
   /** A picture's URL. Without one, the chat shows the name's first letter. */
@@ -27,7 +30,7 @@ export interface RoomDescription {
   /** Default: `meta.topic`, or the other user's name if a conversation of two has a title. */
   subtitle?: string | undefined;
   /** Default: `meta.picture`, or the other user's avatar, or the title's first letter. */
-  icon?: ReactNode;
+  icon?: Content;
   /** The ids of the users whom `@` suggests. Default: the first 100 members. */
   mentionable?: readonly string[] | undefined;
 }
@@ -35,7 +38,7 @@ export interface RoomDescription {
 export interface ChatAction {
   label: string;
   /** Replaces the label in a conversation's header, and precedes it in a menu. */
-  icon?: ReactNode;
+  icon?: Content;
   /** If it throws or rejects, the user sees the error's message. */
   run: () => unknown;
 }
@@ -43,12 +46,12 @@ export interface ChatAction {
 /** Places for the application's own elements. */
 export interface Slots {
   /** Beside the inbox's heading. */
-  inboxHeader?: ReactNode;
+  inboxHeader?: Content;
   /** After the inbox's conversations. It receives the text in the search field. */
-  inboxEnd?: ((query: string) => ReactNode) | undefined;
-  inboxFooter?: ReactNode;
+  inboxEnd?: ((query: string) => Content) | undefined;
+  inboxFooter?: Content;
   /** Below the notice that the user is not a member of a linked room. */
-  notMember?: ((room: string) => ReactNode) | undefined;
+  notMember?: ((room: string) => Content) | undefined;
 }
 
 export interface ChatOptions {
@@ -74,7 +77,7 @@ export interface ChatOptions {
   /** Changes how a room is shown. `null` hides it from the inbox and the search. */
   describeRoom?: ((room: RoomInfo) => RoomDescription | null | undefined) | undefined;
   /** Replaces a message's text and files, which `body` renders. */
-  renderMessage?: ((context: { room: string; message: WindowMessage; body: ReactNode }) => ReactNode) | undefined;
+  renderMessage?: ((context: { room: string; message: WindowMessage; body: ReactNode }) => Content) | undefined;
   /** Adds buttons to a conversation's header. */
   roomActions?: ((room: RoomInfo) => readonly ChatAction[]) | undefined;
   /** Adds items to a message's menu. */

@@ -1,82 +1,13 @@
-/** The chat in a host page, in StrictMode, on three nodes. The team chat's tests cover more of its use. SCREENSHOTS=FOLDER keeps pictures. */
+/** The chat in a host page, in StrictMode, on three nodes. The team chat's tests cover more of its use. */
 import { readFileSync } from "node:fs";
-import axe from "axe-core";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { act, button, message, PHONE, react, say, scrollToStart, thread } from "../../../examples/test/team-chat/pages.js";
 import { takePhoto } from "../../../examples/test/team-chat/samples.js";
 import { isOnDisk, picture } from "../../console/test/chromium.js";
-import { startNodes } from "../../typescript/test/support/cluster.js";
-import { launchChromium, launchFirefox } from "../../typescript/test/support/launch.js";
-import { serveSite } from "./site.js";
+import { launchFirefox } from "../../typescript/test/support/launch.js";
+import { BOB, call, create, expectAccessible, inspect, nodes, open, post, setUp, site, urlOf } from "./harness.js";
 
-const BOB = "auth|bob";
-let nodes: Awaited<ReturnType<typeof startNodes>>;
-let site: Awaited<ReturnType<typeof serveSite>>;
-let browser: Awaited<ReturnType<typeof launchChromium>>;
-
-beforeAll(async () => {
-  [nodes, site, browser] = await Promise.all([startNodes(3), serveSite(), launchChromium()]);
-});
-afterAll(() => Promise.all([browser.close(), site.close(), nodes.stop()]));
-
-const urlOf = (node) => `http://127.0.0.1:${nodes.port + 10 * (node - 1)}`;
-
-/** Repeats a request that the cluster cannot serve yet. */
-async function call(user, method, path, body?, node = 1) {
-  for (;;) {
-    const response = await fetch(`${urlOf(node)}/v1/rooms/${path}?user=${encodeURIComponent(user)}`, {
-      method,
-      body: JSON.stringify(body),
-    });
-    const reply = await response.json();
-    if (response.ok) return reply;
-    if (!reply.error.retry) throw new Error(reply.error.message);
-    await new Promise((resolve) => setTimeout(resolve, reply.error.retry_after_ms ?? 100));
-  }
-}
-
-function create(room, meta, others = [BOB]) {
-  return call("ann", "PUT", room, { members: others.map((user) => ({ user })), meta, receipts: true, if_missing: true });
-}
-
-async function post(user, room, data, fields = {}) {
-  const id = crypto.randomUUID();
-  await call(user, "POST", `${room}/messages`, { messages: [{ id, data, ...fields }] });
-  return id;
-}
-
-/** React reports a failed hydration, and every other misuse, as an error in the console. */
-async function open(user, room, { device = {}, expected = /net::ERR_/, ...options } = {}) {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, ...device });
-  page.setDefaultTimeout(60_000);
-  const errors = [];
-  page.on("pageerror", (error) => errors.push(error.message));
-  page.on("console", (line) => line.type() === "error" && !expected.test(line.text()) && errors.push(line.text()));
-  onTestFinished(async () => {
-    await page.close();
-    expect(errors).toEqual([]);
-  });
-  await page.goto(site.addressOf({ user, url: urlOf(1), ...options }, room));
-  return page;
-}
-
-/** Expects no finding at all. The first heading is the host's task. */
-async function expectAccessible(page) {
-  await page.evaluate(`${axe.source}; undefined`);
-  const found = await page.evaluate(`axe.run({ rules: { "page-has-heading-one": { enabled: false } } })
-    .then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map((node) => id + node.html + node.failureSummary)).join())`);
-  expect.soft(found).toBe("");
-}
-
-async function inspect(page, step) {
-  for (const colorScheme of ["dark", "light"]) {
-    await page.emulateMedia({ colorScheme });
-    await expectAccessible(page);
-  }
-  const size = page.viewportSize();
-  await picture(page, `ui-${step}`);
-  await page.setViewportSize(size);
-}
+setUp(3);
 
 async function sendPhoto(page, text) {
   await page.locator("input[type=file]").setInputFiles(await takePhoto(page, "meadow.jpg"));
@@ -85,7 +16,7 @@ async function sendPhoto(page, text) {
   await page.getByRole("progressbar").waitFor({ state: "detached" });
 }
 
-test("two people talk by name, with a photo that Back closes", async () => {
+test("two people talk by name, on React 19 and 18, with a photo that Back closes", async () => {
   await create("dm:1", { direct: true });
   await create("class:1", { title: "Watercolour class", topic: "Tuesdays at six" }, [BOB, "noor"]);
   await post("noor", "class:1", "Which brushes should I bring?");
@@ -105,7 +36,7 @@ test("two people talk by name, with a photo that Back closes", async () => {
   await ann.keyboard.press("Enter");
   await ann.keyboard.press("Enter");
 
-  const bob = await open(BOB, "", { device: PHONE });
+  const bob = await open(BOB, "", { device: PHONE, react: 18 });
   await button(bob, /^Ann Lee/)
     .getByText("@1")
     .tap();
@@ -442,4 +373,8 @@ test("Chromium and Firefox carry on when their node freezes", async () => {
   await bob.evaluate(`document.querySelector("[aria-label=Send]").click()`);
   await expectStored("Before", "From Chromium", "From Firefox");
   await expectAccessible(bob);
+
+  const dialled = ann.waitForEvent("websocket");
+  await ann.reload();
+  expect(new URL((await dialled).url()).port).not.toBe(new URL(url[0]).port);
 });

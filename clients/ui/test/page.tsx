@@ -1,8 +1,9 @@
-/** The page of browser.test.ts. A server renders `Host` too. */
-import { StrictMode } from "react";
+/** The page of the browser tests. A server renders `Host` too. */
+import { StrictMode, version } from "react";
 import { hydrateRoot } from "react-dom/client";
 
 import { Chat, ChatProvider, Composer, Conversation, Inbox, Search, Thread, wipeChat } from "../dist/index.js";
+import { reportBareText } from "./bare-text.js";
 
 const PEOPLE = {
   ann: { name: "Ann Lee" },
@@ -18,7 +19,7 @@ function renderMessage({ message, body }) {
 
 export function Host({ parts, ...given }) {
   const people = () => (sessionStorage.isBackendDown ? Promise.reject(new Error("the backend is down")) : PEOPLE);
-  const options = { ...given, people, renderMessage };
+  const options = { people, renderMessage, ...given };
   return (
     <StrictMode>
       {parts ? (
@@ -40,5 +41,9 @@ export function Host({ parts, ...given }) {
 
 if (globalThis.document) {
   const options = JSON.parse(new URLSearchParams(location.search).get("options"));
-  Object.assign(globalThis, { wipeChat, root: hydrateRoot(document.querySelector("main"), <Host {...options} />) });
+  if (parseInt(version, 10) !== (options.react ?? 19)) throw new Error(`the page has React ${version}`);
+  reportBareText();
+  const root = hydrateRoot(document.querySelector("main"), <Host {...options} />);
+  const update = (changes) => root.render(<Host {...options} {...changes} />);
+  Object.assign(globalThis, { wipeChat, root, update });
 }

@@ -1,5 +1,5 @@
 /** The field that writes or edits a message. It completes mentions. */
-import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject, useId, useState } from "react";
+import { type ClipboardEvent, type KeyboardEvent, type ReactNode, type RefObject, useId, useLayoutEffect, useState } from "react";
 
 import { Avatar, Portrait } from "../avatar.js";
 import { useChat } from "../context.js";
@@ -25,6 +25,17 @@ interface EditorProps {
   onUp?: (() => void) | undefined;
   /** Further buttons. */
   children?: ReactNode;
+}
+
+/** For browsers without the style `field-sizing`. */
+function growWithText(field: HTMLTextAreaElement): void {
+  if (CSS.supports("field-sizing", "content")) return;
+  // The row keeps its height during the measurement, or the list above it would lose its position.
+  const row = field.parentElement!;
+  row.style.minHeight = `${row.offsetHeight}px`;
+  field.style.height = "";
+  if (field.value) field.style.height = `${field.scrollHeight}px`;
+  row.style.minHeight = "";
 }
 
 export function Editor({
@@ -53,6 +64,8 @@ export function Editor({
   const excess = trimmed.length - TEXT_MAX;
   // A phone's keyboard has no Shift+Enter, so its Enter starts a new line.
   const doesEnterSend = !isTouchScreen();
+
+  useLayoutEffect(() => growWithText(field.current!));
 
   function readField({ value, selectionStart }: HTMLTextAreaElement): void {
     setCaret(selectionStart);

@@ -7,6 +7,7 @@ import { useAction } from "../errors.js";
 import { isComposing } from "../input.js";
 import { Frame, Icon, IconButton, PlaceLink, Problem } from "../parts.js";
 import { useHeading, useRoomInfo } from "../rooms.js";
+import { Slot } from "../slot.js";
 import type { Styled } from "../types.js";
 import { Pane } from "./pane.js";
 
@@ -63,7 +64,7 @@ function Header({ info, hasBack }: PanesProps) {
             {...(action.icon ? { className: "rk-quiet", "aria-label": action.label, title: action.label } : {})}
             onClick={() => isBusy || run(action.run)}
           >
-            {action.icon ?? action.label}
+            <Slot content={action.icon ?? action.label} />
           </button>
         ))}
       </header>
@@ -80,7 +81,8 @@ function UnreadReplies({ info: { name, threads = [], threadUnread = 0 }, open }:
   const count = threadUnread - (threads.find(({ root }) => root === open)?.unread ?? 0);
   return (
     <button type="button" className="rk-unread-replies" onClick={() => goTo({ room: name, thread: next.root })}>
-      <Icon name="thread" /> {texts.unreadReplies(count)}
+      <Icon name="thread" />
+      <span>{texts.unreadReplies(count)}</span>
     </button>
   );
 }

@@ -1,7 +1,7 @@
 /** The messages of a window. It renders only those near the screen, loads pages as the user scrolls, and marks what was seen as read. */
 import { firstUnread, type Json, type WindowItem } from "@roomkeeper/client";
 import { useConnection, type WindowMessages } from "@roomkeeper/react";
-import { type FocusEvent, type KeyboardEvent, type Ref, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState } from "react";
+import { type FocusEvent, forwardRef, type KeyboardEvent, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState } from "react";
 import { Virtualizer } from "virtua";
 
 import { useChat } from "../context.js";
@@ -24,7 +24,6 @@ export interface LogHandle {
 }
 
 interface LogProps {
-  ref: Ref<LogHandle>;
   scope: Scope;
   view: WindowMessages<Json>;
   /** Where the list opens; by default at its end. */
@@ -49,13 +48,13 @@ function rowsOfConversation(user: string, items: readonly WindowItem[]): WindowI
   return rows;
 }
 
-export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
+export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, start, onJumpToLatest }, ref) {
   const { user, texts } = useChat();
   const { items, root, hasOlder, hasNewer, read } = view;
   const rows = useMemo(() => (scope.thread ? items : rowsOfConversation(user, items)), [scope.thread, items, user]);
   const unread = scope.thread ? (root?.unreadReplies ?? 0) : view.unread;
   const lastOwn = scope.hasReceipts && !hasNewer ? rows.findLast((row) => row.kind === "message" && row.own) : undefined;
-  const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
+  const { viewport, virtualizer, isFollowing, isWatched, scrollTo } = useScroll(rows, hasNewer, onSeen);
   const [lineId, setLineId] = useState<string>();
   const [activeId, setActiveId] = useState<string>();
   const [editedId, setEditedId] = useState<string>();
@@ -93,7 +92,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     // The first page is about to replace the device's copy.
     if (openedAs.current !== "live" && connection.status === "online") return;
     // After a lost connection, the list is about to move to the first message that the user has missed.
-    if (view.status === "live" || connection.status !== "online") markSeen(first, last);
+    if (isWatched() && (view.status === "live" || connection.status !== "online")) markSeen(first, last);
     if (hasOlder && first < PRELOAD_ROWS) loadBeyond(items[0], view.loadOlder);
     else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(items.at(-1), view.loadNewer);
   }
@@ -148,8 +147,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
     const id = wasAllRead.current && view.status === "live" ? firstUnreadId() : undefined;
     if (!id) return;
     wasAllRead.current = false;
-    const isHidden = document.hidden || getComputedStyle(viewport.current!).visibility === "hidden";
-    const isMissed = isHidden || hasCaughtUp;
+    const isMissed = !isWatched() || hasCaughtUp;
     if (isMissed || !isFollowing) setLineId(id);
     // Following the end would mark a backlog that was never on the screen.
     if (isMissed && isFollowing && openedAs.current === "live") scrollTo({ id, align: "start", offset: -CONTEXT_PX });
@@ -219,7 +217,7 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
       {(view.loadingOlder || view.loadingNewer) && <small className="rk-paging rk-pending">{texts.loading}</small>}
       {paging.error && (
         <p className="rk-paging" role="alert">
-          {paging.error}{" "}
+          <span>{paging.error}</span>{" "}
           <button type="button" onClick={paging.clearError}>
             {texts.retry}
           </button>
@@ -227,9 +225,10 @@ export function Log({ ref, scope, view, start, onJumpToLatest }: LogProps) {
       )}
       {!isFollowing && (
         <button type="button" className="rk-jump" onClick={onJumpToLatest}>
-          <Icon name="down" /> {unread > 0 ? texts.newMessageCount(unread) : texts.jumpToLatest}
+          <Icon name="down" />
+          <span>{unread > 0 ? texts.newMessageCount(unread) : texts.jumpToLatest}</span>
         </button>
       )}
     </div>
   );
-}
+});

@@ -78,7 +78,7 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
       <footer>
         {view.restored && view.restored !== dismissed && view.restored.lost.length > 0 && !thread && (
           <p className="rk-banner" role="alert">
-            {texts.restored}
+            <span>{texts.restored}</span>
             <button type="button" onClick={() => setDismissed(view.restored)}>
               {texts.close}
             </button>

@@ -1,6 +1,8 @@
 /** Keeps the reader's place in a virtualised list whose rows arrive at both ends and change their height. */
-import { useEffect, useLayoutEffect, useRef, useState } from "react";
+import { useLayoutEffect, useRef, useState } from "react";
 import type { VirtualizerHandle } from "virtua";
+
+import { useWatching } from "./watching.js";
 
 const REPORT_INTERVAL_MS = 100;
 /** Scroll positions are rounded. */
@@ -12,11 +14,13 @@ interface Goal {
   align: "start" | "center" | "nearest";
   offset?: number;
   shouldFocus?: boolean;
+  /** Set while the list is too short to put the row there, and nobody watches. The list then follows its end only until it can. */
+  isWaiting?: boolean;
 }
 
 /**
  * Each row needs an element with the attribute `data-id`.
- * @param onSeen receives the indexes of the first and last row on the screen, unless the list or its tab is hidden
+ * @param onSeen receives the indexes of the first and last row on the screen, unless the list is hidden
  */
 export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, onSeen: (first: number, last: number) => void) {
   const viewport = useRef<HTMLDivElement>(null);
@@ -26,6 +30,7 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
   const lastScrollTop = useRef(0);
   const timer = useRef<number>(undefined);
   const [isFollowing, setFollowing] = useState(true);
+  const isWatched = useWatching(viewport, approachGoal);
   const committed = useRef({ rows, report });
   const hasNewStart = rows[0]?.id !== committed.current.rows[0]?.id;
   const hasNewEnd = rows.at(-1)?.id !== committed.current.rows.at(-1)?.id;
@@ -48,7 +53,7 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
 
   function report(): void {
     timer.current = undefined;
-    if (!viewport.current || !list.current || document.hidden) return;
+    if (!viewport.current || !list.current) return;
     const { scrollTop, clientHeight } = viewport.current;
     const first = list.current.findItemIndex(scrollTop);
     const bottom = list.current.findItemIndex(scrollTop + clientHeight - END_TOLERANCE_PX);
@@ -56,8 +61,18 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
     const last = first + rows.slice(first, bottom + 1).findLastIndex(({ id }) => visibleRow(id));
     if (rows.length > 0 && (last < first || (last < bottom && scrollTop > 0))) return;
     if (typeof goal.current === "object" && (last < bottom || !visibleRow(goal.current.id))) return;
-    if (goal.current !== "end") setGoal(isAtEnd() ? "end" : undefined);
+    settleGoal();
     onSeen(first, last);
+  }
+
+  function settleGoal(): void {
+    if (goal.current === "end") return;
+    if (!isAtEnd()) setGoal(undefined);
+    else if (!goal.current || isWatched()) setGoal("end");
+    else {
+      goal.current.isWaiting = true;
+      setFollowing(true);
+    }
   }
 
   function reportSoon(): void {
@@ -85,7 +100,8 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
 
   function onScroll(): void {
     const { scrollTop } = viewport.current!;
-    if (goal.current === "end" && scrollTop < lastScrollTop.current && !isAtEnd()) setGoal(undefined);
+    const isHeldAtEnd = goal.current === "end" || goal.current?.isWaiting;
+    if (isHeldAtEnd && scrollTop < lastScrollTop.current && !isAtEnd()) setGoal(undefined);
     else if (!goal.current && isAtEnd()) setGoal("end");
     lastScrollTop.current = scrollTop;
     const index = list.current!.findItemIndex(scrollTop);
@@ -111,16 +127,12 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
     else reportSoon();
   });
 
-  useEffect(() => {
-    document.addEventListener("visibilitychange", approachGoal);
-    return () => document.removeEventListener("visibilitychange", approachGoal);
-  });
-
   return {
     viewport,
     virtualizer: { ref: list, shift: hasNewStart && !hasNewEnd, onScroll, onResize: () => queueMicrotask(approachGoal) },
     /** Whether the list stays at its end as rows arrive. */
     isFollowing,
+    isWatched,
     scrollTo,
   };
 }

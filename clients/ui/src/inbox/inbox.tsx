@@ -12,6 +12,7 @@ import { ConnectionNotice, Frame, Icon, Loading, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
 import { headingOf, isListed, namedIn, useHeading } from "../rooms.js";
+import { Slot } from "../slot.js";
 import type { Styled } from "../types.js";
 import { inInboxOrder, isSilenced } from "./order.js";
 import { Hits, SearchField } from "./search.js";
@@ -34,16 +35,17 @@ function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: 
   const { user, texts } = useChat();
   const from = originOf(last)?.from;
   const personOf = usePeople(from ? [from] : []);
-  if (last.kind === "gap") return from ? texts.messageDeleted : texts.messageUnreadable;
+  if (last.kind === "gap") return <span>{from ? texts.messageDeleted : texts.messageUnreadable}</span>;
   const name = from === user ? texts.you : personOf(last.from).name;
   return (
     <>
       {name !== title && (
         <>
-          <bdi>{name}</bdi>:{" "}
+          <bdi>{name}</bdi>
+          <span>: </span>
         </>
       )}
-      {previewOf(last) || "…"}
+      <span>{previewOf(last) || "…"}</span>
     </>
   );
 }
@@ -68,8 +70,8 @@ const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo;
       <span className="rk-summary">
         <span>
           <bdi className="rk-title">
-            {title}
-            {partnerName && <small> · {partnerName}</small>}
+            <span>{title}</span>
+            {partnerName && <small>{` · ${partnerName}`}</small>}
           </bdi>
           {isMuted && <Icon name="muted" />}
           {isMuted && <span className="rk-unseen">{texts.muted}</span>}
@@ -78,7 +80,7 @@ const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo;
         <span>
           {/* `last` is never a reply in a thread, so it would not explain the count. */}
           <small dir="auto">{info.threadUnread && info.unread === 0 ? texts.unreadReplies(unread) : preview}</small>
-          {mentions > 0 && <b title={texts.unreadMentions}>@{mentions}</b>}
+          {mentions > 0 && <b title={texts.unreadMentions}>{`@${mentions}`}</b>}
           {unread > 0 && <mark title={texts.unreadMessages}>{unread > 999 ? "999+" : unread}</mark>}
         </span>
       </span>
@@ -140,7 +142,7 @@ export function InboxList() {
     <nav ref={nav} className="rk-inbox" aria-label={texts.inbox} onKeyDown={onKeyDown}>
       <header>
         <h2>{texts.inbox}</h2>
-        {slots?.inboxHeader}
+        <Slot content={slots?.inboxHeader} />
       </header>
       <div className="rk-filter">
         <SearchField query={query} onChange={setQuery} />
@@ -163,10 +165,14 @@ export function InboxList() {
         {isKnown && found.length === 0 && (
           <p className="rk-start">{rooms.length > 0 ? texts.noConversationMatches : texts.noConversations}</p>
         )}
-        {!isUnreadOnly && slots?.inboxEnd?.(query.trim())}
+        {!isUnreadOnly && <Slot content={slots?.inboxEnd?.(query.trim())} input={query} />}
         {query && <Hits query={query} />}
       </div>
-      {slots?.inboxFooter && <footer>{slots.inboxFooter}</footer>}
+      {slots?.inboxFooter && (
+        <footer>
+          <Slot content={slots.inboxFooter} />
+        </footer>
+      )}
     </nav>
   );
 }

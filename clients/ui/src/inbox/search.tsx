@@ -28,7 +28,7 @@ export function SearchField({ query, onChange }: { query: string; onChange: (que
 }
 
 /** Every second string of a snippet is a match. */
-const highlight = (part: string, index: number) => (index % 2 ? <mark key={index}>{part}</mark> : part);
+const highlight = (part: string, index: number) => (index % 2 ? <mark key={index}>{part}</mark> : <span key={index}>{part}</span>);
 
 function Hit({ hit: { room, message, snippet }, info }: { hit: SearchHit; info: RoomInfo }) {
   const { texts, formats } = useChat();
@@ -38,7 +38,7 @@ function Hit({ hit: { room, message, snippet }, info }: { hit: SearchHit; info: 
   return (
     <PlaceLink className="rk-hit" to={{ room, thread: message.ref, message: message.id }}>
       <small>
-        <b dir="auto">{name}</b> {title !== name && texts.foundIn(title)}
+        <b dir="auto">{name}</b> {title !== name && <span>{texts.foundIn(title)}</span>}
       </small>
       <time dir="auto">{formats.briefly(message.time)}</time>
       <p dir="auto">{parts.map(highlight)}</p>

@@ -54,7 +54,7 @@ export function Reactions(props: ControlProps) {
       aria-pressed={own.length > 0}
       onClick={() => toggle(key)}
     >
-      {key} {count}
+      {`${key} ${count}`}
     </button>
   ));
 }

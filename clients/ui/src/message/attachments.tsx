@@ -25,7 +25,7 @@ function Download({ room, file, tabIndex, note }: FileProps & { note?: string | 
     <a className="rk-file" href={href} download={file.name} target="_blank" rel="noreferrer" title={file.name} tabIndex={tabIndex}>
       <Icon name="download" />
       <span>
-        <span className="rk-unseen">{texts.download} </span>
+        <span className="rk-unseen">{`${texts.download} `}</span>
         <bdi>{file.name}</bdi> <small title={remark}>{[formats.size(file.size), remark].filter(Boolean).join(", ")}</small>
       </span>
     </a>
@@ -41,7 +41,7 @@ function Image({ room, id, name }: { room: string; id: string; name: string }) {
       <img ref={ref} alt={name} hidden={error !== undefined} />
       {error && (
         <small>
-          <bdi>{name}</bdi> {isOnline ? texts.cannotShow : texts.fileOffline}
+          <bdi>{name}</bdi> <span>{isOnline ? texts.cannotShow : texts.fileOffline}</span>
         </small>
       )}
     </>

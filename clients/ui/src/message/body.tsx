@@ -3,6 +3,7 @@ import type { WindowMessage } from "@roomkeeper/client";
 import { Component, type ReactNode } from "react";
 
 import { useChat } from "../context.js";
+import { Slot } from "../slot.js";
 import { Attachments } from "./attachments.js";
 import { isIncomplete, textOf } from "./content.js";
 import { Text } from "./text.js";
@@ -28,12 +29,17 @@ function Content({ room, message, tabIndex }: BodyProps) {
       <>
         <div className="rk-body" dir="auto">
           <Text text={text ?? ""} mentions={mentions} tabIndex={tabIndex} />
-          {edited !== undefined && <small> {texts.edited}</small>}
+          {edited !== undefined && <small>{` ${texts.edited}`}</small>}
         </div>
         {files && <Attachments room={room} files={files} tabIndex={tabIndex} />}
       </>
     );
-  if (options.renderMessage) return <div>{options.renderMessage({ room, message, body })}</div>;
+  if (options.renderMessage)
+    return (
+      <div>
+        <Slot content={options.renderMessage({ room, message, body })} input={message} />
+      </div>
+    );
   return (
     <>
       {body}

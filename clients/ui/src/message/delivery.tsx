@@ -48,7 +48,7 @@ export function Delivery(props: DeliveryProps) {
     return files?.length ? <Upload {...props} /> : <small className="rk-pending">{texts.waiting}</small>;
   return (
     <p role="alert">
-      {state === "refused" ? texts.notSent(explain(error, chat, files)) : texts.possiblyNotSent}{" "}
+      <span>{state === "refused" ? texts.notSent(explain(error, chat, files)) : texts.possiblyNotSent}</span>{" "}
       <button type="button" onClick={() => outbox.retry(id)}>
         {texts.retry}
       </button>{" "}

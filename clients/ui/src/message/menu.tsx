@@ -2,6 +2,7 @@ import { Content, Item, Portal, Root, Trigger } from "@radix-ui/react-dropdown-m
 import { type KeyboardEvent, useRef, useState } from "react";
 
 import { IconButton } from "../parts.js";
+import { Slot } from "../slot.js";
 import type { ChatAction } from "../types.js";
 
 interface MenuProps {
@@ -59,8 +60,12 @@ export function Menu({ icon, label, items, tabIndex, onClosed }: MenuProps) {
                 chosen.current = item;
               }}
             >
-              {icon === "more" && <span className="rk-icon">{item.icon}</span>}
-              {item.label}
+              {icon === "more" && (
+                <span className="rk-icon">
+                  <Slot content={item.icon} />
+                </span>
+              )}
+              <span>{item.label}</span>
             </Item>
           ))}
         </Content>

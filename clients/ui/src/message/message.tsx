@@ -66,7 +66,7 @@ function ReplyLine({ scope, message, isActive }: RowProps & { message: WindowMes
     >
       <Icon name="thread" />
       <span>
-        <b dir="auto">{isMention ? texts.mentionedInThread(name) : texts.repliedInThread(name)}</b> <bdi>{previewOf(message)}</bdi>
+        <b>{isMention ? texts.mentionedInThread(name) : texts.repliedInThread(name)}</b> <bdi>{previewOf(message)}</bdi>
       </span>
     </PlaceLink>
   );
@@ -77,7 +77,8 @@ function Heading({ from, time, isShown }: { from: string; time: number; isShown:
   const person = usePeople([from])(from);
   return (
     <header className={isShown ? "rk-heading" : "rk-unseen"}>
-      {isShown && <Portrait seed={from} {...person} />} <b dir="auto">{person.name}</b> <time dir="auto">{formats.clock(time)}</time>
+      {isShown && <Portrait seed={from} {...person} />}
+      <b dir="auto">{person.name}</b> <time dir="auto">{formats.clock(time)}</time>
     </header>
   );
 }
@@ -168,7 +169,7 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
       {controls && item.reactions > 0 && <Reactions {...controls} />}
       {replies > 0 && openThread && (
         <button type="button" className="rk-chip rk-replies" tabIndex={tabIndex} onClick={openThread}>
-          {texts.replyCount(replies)} {unreadReplies > 0 && <mark>{texts.newReplyCount(unreadReplies)}</mark>}
+          <span>{texts.replyCount(replies)}</span> {unreadReplies > 0 && <mark>{texts.newReplyCount(unreadReplies)}</mark>}
         </button>
       )}
       {message && <Delivery message={message.state === "stored" ? (message.change ?? message) : message} onCancel={scope.focusComposer} />}

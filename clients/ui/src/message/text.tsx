@@ -8,6 +8,9 @@ import { addressOf, placeOf } from "../place.js";
 import { type Markup, parse } from "./markdown.js";
 import { EVERYBODY, splitAtMentions } from "./mentions.js";
 
+/** Their bullets and bars follow their own text. The styles give each line its direction. */
+const INDENTED = ["blockquote", "ol", "ul"];
+
 interface TextProps {
   text: string;
   mentions: Mentions | undefined;
@@ -19,19 +22,21 @@ function Link({ href, tabIndex, children }: { href: string; tabIndex: number; ch
   const place = href.startsWith(`${page}#`) ? placeOf(href.slice(page.length)) : {};
   if (place.room) {
     return (
-      <PlaceLink to={place} tabIndex={tabIndex}>
+      <PlaceLink to={place} dir="auto" tabIndex={tabIndex}>
         {children}
       </PlaceLink>
     );
   }
   return (
-    <a href={href} title={href} target="_blank" rel="noreferrer" tabIndex={tabIndex}>
+    <a href={href} title={href} dir="auto" target="_blank" rel="noreferrer" tabIndex={tabIndex}>
       {children}
     </a>
   );
 }
 
-const markMention = (part: string, index: number): ReactNode => (index % 2 ? <mark key={index}>@{part}</mark> : part);
+/** An element with `dir` has no say in the direction of the text around it. */
+const markMention = (part: string, index: number): ReactNode =>
+  index % 2 ? <mark key={index} dir="auto">{`@${part}`}</mark> : <span key={index}>{part}</span>;
 
 export const Text = memo(function Text({ text, mentions, tabIndex }: TextProps) {
   const { users = [], all = false } = mentions ?? {};
@@ -41,17 +46,18 @@ export const Text = memo(function Text({ text, mentions, tabIndex }: TextProps) 
   function render(node: Markup | string, key: number): ReactNode {
     if (typeof node === "string") return splitAtMentions(node, names).map(markMention);
     const { tag, href, marker, children } = node;
-    if (tag === "code" || tag === "pre") return createElement(tag, { key }, children.join(""));
+    if (tag === "code" || tag === "pre") return createElement(tag, { key, dir: "ltr" }, children.join(""));
     // A browser would number the items itself, and show the plus of `+ 49` as a bullet.
     if (marker && /^[\d+]/.test(marker)) {
       return (
         <li key={key}>
-          <span>{marker} </span>
+          <span>{`${marker} `}</span>
           <div>{children.map(render)}</div>
         </li>
       );
     }
-    return href ? createElement(Link, { key, href, tabIndex }, children.map(render)) : createElement(tag, { key }, children.map(render));
+    if (href) return createElement(Link, { key, href, tabIndex }, children.map(render));
+    return createElement(tag, { key, dir: INDENTED.includes(tag) ? "auto" : undefined }, children.map(render));
   }
   return useMemo(() => parse(text), [text]).map(render);
 });
