@@ -1,5 +1,6 @@
 /** The requests of webhooks and checks, which nodes sign as Standard Webhooks specifies. */
-import type { IncomingMessage } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { isArrayBuffer, isUint8Array } from "node:util/types";
 import { Webhook, WebhookVerificationError } from "standardwebhooks";
 
 import { parseSecretFile, readAtMost } from "./input.js";
@@ -9,8 +10,9 @@ import type { CheckReply, CheckRequest, Json, Notification, WebhookEvent } from 
 const BODY_BYTES_MAX = 16 << 20;
 const SECRET = /^whsec_[A-Za-z0-9+/]{32,}={0,2}$/;
 
-type AnyRequest = Request | IncomingMessage;
-type RawBody = string | Uint8Array;
+/** A framework's own request, such as Fastify's, has only the headers, and needs a raw body beside it. */
+type AnyRequest = Request | IncomingMessage | { headers: IncomingHttpHeaders };
+type RawBody = string | Uint8Array | ArrayBuffer;
 
 /** A request does not come from the cluster, or is too old. Answer it with the status 400. */
 export class WebhookError extends Error {
@@ -52,7 +54,7 @@ export class WebhookSecret {
   async #open(request: AnyRequest, rawBody: RawBody | undefined): Promise<object> {
     const headers = "bodyUsed" in request ? Object.fromEntries(request.headers) : (request.headers as Record<string, string>);
     if (!headers["webhook-signature"]) throw new WebhookError("the request is not signed");
-    const body = rawBody ?? (await readBody(request));
+    const body = checkRawBody(rawBody ?? (await readBody(request)));
     let reason = "";
     for (const verifier of this.#verifiers) {
       try {
@@ -66,10 +68,20 @@ export class WebhookSecret {
   }
 }
 
-async function readBody(request: AnyRequest): Promise<RawBody> {
-  const isRead = "bodyUsed" in request ? request.bodyUsed : request.readableDidRead;
-  if (isRead) throw new TypeError("the request has already been read: pass its raw body as the second argument");
-  const stream = "bodyUsed" in request ? request.body : request;
+function checkRawBody(body: RawBody): string | Uint8Array {
+  if (typeof body === "string" || isUint8Array(body)) return body;
+  if (isArrayBuffer(body)) return Buffer.from(body);
+  throw new TypeError("rawBody: expected a string or bytes, not parsed JSON; turn off your framework's JSON parser for this route");
+}
+
+function unreadStreamOf(request: AnyRequest): AsyncIterable<Uint8Array> | null {
+  if ("bodyUsed" in request && !request.bodyUsed) return request.body;
+  if (Symbol.asyncIterator in request && !request.readableDidRead) return request;
+  throw new TypeError("the request has already been read: pass its raw body as the second argument");
+}
+
+async function readBody(request: AnyRequest): Promise<string | Uint8Array> {
+  const stream = unreadStreamOf(request);
   const body = stream ? await readAtMost(stream, BODY_BYTES_MAX) : "";
   if (body === undefined) throw new WebhookError("the body exceeds 16 MiB");
   return body;

@@ -44,6 +44,15 @@ test("a request that was already read needs its raw body", async () => {
   expect(await secret.verify(request, body)).toEqual(EVENT);
 });
 
+test("a raw body may be an ArrayBuffer, and a framework's request or parsed body gets advice", async () => {
+  const request = signed(EVENT);
+  const body = await request.arrayBuffer();
+  const wrapped = { headers: Object.fromEntries(request.headers) };
+  expect(await secret.verify(wrapped, body)).toEqual(EVENT);
+  await expect(secret.verify(wrapped)).rejects.toThrow("pass its raw body as the second argument");
+  await expect(secret.verify(wrapped, EVENT)).rejects.toThrow("rawBody: expected a string or bytes, not parsed JSON");
+});
+
 test("unusable secrets are refused", () => {
   for (const text of [undefined, "", [], "whsec_c2hvcnQ=", SECRET.slice(6)])
     expect(() => new WebhookSecret(text)).toThrow(/^expected the secret/);
