@@ -1,6 +1,7 @@
 /** One request to one node. It uses `node:http` because `fetch` neither takes an authority nor tells whether a request was sent. */
-import { request as http, type IncomingMessage } from "node:http";
+import { type ClientRequest, request as http, type IncomingMessage } from "node:http";
 import { request as https, type RequestOptions } from "node:https";
+import { setImmediate as yieldToReads } from "node:timers/promises";
 import { TLSSocket } from "node:tls";
 
 import { RefusedError } from "./errors.js";
@@ -8,6 +9,7 @@ import { readAtMost } from "./input.js";
 import type { ErrorDetails } from "./types.js";
 
 const CONNECT_MS = 3000;
+const PIECE_BYTES = 64 << 10;
 /** Far above a node's usual replies, because operators can raise `max_message`. */
 const REPLY_BYTES_MAX = 64 << 20;
 
@@ -33,18 +35,34 @@ export async function attempt(url: URL, options: RequestOptions, body: Buffer | 
     else onConnect();
   });
   try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => request.on("response", resolve).on("error", reject).end(body));
-    return await readOutcome(response);
+    const response = new Promise<IncomingMessage>((resolve, reject) => request.on("response", resolve).on("error", reject));
+    void sendBody(request, body);
+    return await readOutcome(await response);
   } catch (error) {
     const { message, code } = error as NodeJS.ErrnoException;
     const reason = message || String(code);
-    if (isConnected) return { kind: "unknown", reason };
+    // A node runs no command before it has the whole body.
+    if (isConnected && request.writableEnded) return { kind: "unknown", reason };
     const isUntrusted = request.socket instanceof TLSSocket && request.socket.authorizationError;
     return { kind: isUntrusted ? "untrusted" : "unsent", reason };
   } finally {
     clearTimeout(connectTimer);
     clearTimeout(answerTimer);
+    if (!request.writableEnded) request.destroy();
   }
+}
+
+/** A node refuses an oversized body early, and hangs up. One long write would fail before that answer is read. Never rejects. */
+async function sendBody(request: ClientRequest, body: Buffer | undefined): Promise<void> {
+  let rest = body;
+  while (rest && rest.length > PIECE_BYTES) {
+    const piece = rest.subarray(0, PIECE_BYTES);
+    rest = rest.subarray(PIECE_BYTES);
+    const error = await new Promise((resolve) => request.write(piece, resolve));
+    await yieldToReads();
+    if (error || request.destroyed) return;
+  }
+  request.end(rest);
 }
 
 async function readOutcome(response: IncomingMessage): Promise<Outcome> {

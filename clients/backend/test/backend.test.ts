@@ -106,6 +106,12 @@ test("a real check is verified, and its reason reaches the sender", async () => 
   await expect(backend.publish("checked", "hi")).rejects.toMatchObject({ code: "invalid", reason: "No, site" });
 });
 
+test("a message far above the limit is refused, although the node hangs up while it is sent", async () => {
+  for (const megabytes of [2, 10, 40]) {
+    await expect(backend.publish("large", "a".repeat(megabytes << 20))).rejects.toMatchObject({ name: "RefusedError", code: "too_large" });
+  }
+});
+
 test("an untrusted certificate names the option that helps", async () => {
   await expect(connect("site", { ca: undefined }).delete("room")).rejects.toThrow("ca.crt as `ca`");
 });
