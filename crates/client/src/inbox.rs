@@ -42,11 +42,11 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// The rooms by their last message, the newest first.
+    /// The rooms by their [time](Summary::time), the newest first.
     #[must_use]
     pub fn by_recency(&self) -> Vec<(&RoomName, &Summary)> {
         let mut rooms: Vec<_> = self.rooms.iter().collect();
-        rooms.sort_by_key(|(_, summary)| Reverse(summary.last.as_ref().map(|last| last.item.time)));
+        rooms.sort_by_key(|(_, summary)| Reverse(summary.time()));
         rooms
     }
 

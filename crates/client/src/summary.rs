@@ -47,6 +47,8 @@ pub struct Summary {
     pub last: Option<CurrentMessage>,
     /// The user's grant.
     pub actions: Option<Actions>,
+    /// When that grant was given or last changed, unless a message has followed.
+    pub granted_at: Option<Timestamp>,
     /// The room's option.
     pub retain_ms: Option<u64>,
     /// The room's description: the text of a JSON object.
@@ -71,6 +73,12 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// The time by which an inbox sorts it: that of a new grant, or else of the last message.
+    #[must_use]
+    pub fn time(&self) -> Option<Timestamp> {
+        self.granted_at.or(self.last.as_ref().map(|last| last.item.time))
+    }
+
     /// Its counts, whose [total](UnreadCounts::total) is the number for the room's line.
     #[must_use]
     pub fn counts(&self) -> UnreadCounts {
@@ -95,6 +103,7 @@ impl From<current::Summary> for Summary {
             threads: summary.threads,
             last: summary.last.map(Into::into),
             actions: summary.actions,
+            granted_at: summary.granted_at,
             retain_ms: summary.retain_ms,
             meta: summary.meta,
             first_members: summary.members,

@@ -267,6 +267,7 @@ class Summary(TypedDict, total=False):
     threads: list[UnreadThread]
     last: PageItem
     actions: list[Action]
+    granted_at: int
     retain_ms: int
     meta: dict[str, Any]
     members: list[str]

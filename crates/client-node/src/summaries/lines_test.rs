@@ -26,6 +26,7 @@ const BEHIND: Position = Position {
     settings: None,
     read: Offset(0),
     replies: None,
+    granted: None,
 };
 
 /// Ann's line in a room of three messages.

@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use super::conversation::SentConversation;
 use super::value::{LineArgs, Shared};
 use super::wire::{
-    Answer, Ask, Conversation, Counts, Interest, Position, Preview, Replies, Report, RoomState, Settings,
-    Update,
+    Answer, Ask, Conversation, Counts, Granted, Interest, Position, Preview, Replies, Report, RoomState,
+    Settings, Update,
 };
 use crate::errors;
 use crate::fanout::current_to_protocol;
@@ -251,11 +251,11 @@ pub(crate) fn read_once(
     let args = LineArgs::from(args);
     let mut tail = Tail::default();
     tail.advance(rows, room)?;
+    let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
     let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone())? {
         Ok(position) => position,
         Err(error) => return Ok(Err(error)),
     };
-    let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
     let conversation =
         Conversation::default().complete(rows, room, args.seen, &BTreeSet::new())?.map(Box::new);
     Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
@@ -278,6 +278,7 @@ fn read_preview(
     Ok(Some(Preview { offset, json: json.into() }))
 }
 
+/// An inbox's position needs a tail that has read the preview.
 fn read_position(
     rows: &View,
     whole: &RoomInfo,
@@ -315,6 +316,8 @@ fn read_position(
         restricted_until: read::restriction(rows, &room, &reader.user)?,
     };
     let settings = (settings != Settings::default()).then(|| Box::new(settings));
+    let granted = actions.and_then(|_| tail.grant_after_last(&room, &reader.user));
+    let granted = granted.map(|grant| Box::new(Granted { offset: grant.offset, time: grant.time }));
     Ok(Ok(Position {
         first: room.first,
         committed: news.committed,
@@ -324,5 +327,6 @@ fn read_position(
         mentions,
         replies,
         settings,
+        granted,
     }))
 }

@@ -66,6 +66,12 @@ impl Shared {
         let conversation = self.conversation.as_deref().unwrap_or(&plain);
         let Settings { notify, restricted_until } = position.settings.as_deref().copied().unwrap_or_default();
         let replies = position.replies.as_deref().cloned().unwrap_or_default();
+        let preview = self.preview.as_ref().filter(|last| !args.joined && last.offset >= position.first);
+        // Messages and trims since the position was read may have outdated it.
+        let granted = position.granted.as_deref().filter(|granted| {
+            let is_last = preview.is_none_or(|last| last.offset < granted.offset);
+            !args.joined && is_last && granted.offset >= position.first
+        });
         let summary = Summary {
             life: self.state.life,
             first: position.first,
@@ -74,6 +80,7 @@ impl Shared {
             unread: position.unread,
             last: None,
             actions: position.actions,
+            granted_at: granted.map(|granted| granted.time),
             retain_ms: self.state.retain_ms,
             readers: if args.joined { self.readers - self.readers % READERS_STEP } else { 0 },
             mentions: position.mentions.into(),
@@ -92,7 +99,6 @@ impl Shared {
             seen: None,
             tag: None,
         };
-        let preview = self.preview.as_ref().filter(|last| !args.joined && last.offset >= position.first);
         let mut value = Value {
             summary,
             meta: conversation.meta.as_ref().map(|meta| &*meta.0),

@@ -234,6 +234,16 @@ pub struct Position {
     /// `None`: the user has no unread replies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replies: Option<Box<Replies>>,
+    /// `None`: the user has no grant, or a message has followed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub granted: Option<Box<Granted>>,
+}
+
+/// Where and when a user's grant was given or last changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Granted {
+    pub offset: Offset,
+    pub time: Timestamp,
 }
 
 /// A user's unread replies.

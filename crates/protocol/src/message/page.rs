@@ -173,6 +173,9 @@ pub struct Summary {
     /// The user's grant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actions: Option<Actions>,
+    /// When that grant was given or last changed, unless a message has followed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub granted_at: Option<Timestamp>,
     /// The room's option.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retain_ms: Option<u64>,

@@ -54,9 +54,11 @@ pub struct Tail {
     pub(super) threads: BTreeMap<MessageId, Thread>,
     stream_openings: BTreeMap<Offset, MessageId>,
     stream_ends: BTreeMap<MessageId, Offset>,
+    /// The newest item that gives or changes each user's grant.
+    grants: HashMap<UserId, Stored>,
 }
 
-/// Where and when a message was stored.
+/// Where and when an item was stored.
 #[derive(Debug, Clone, Copy)]
 pub struct Stored {
     /// Its offset.
@@ -245,7 +247,8 @@ impl Tail {
     pub fn size(&self) -> usize {
         let items = (self.covered.end.get() - self.covered.start.get()) as usize;
         let small = items + self.names + self.earlier_replies + self.stream_openings.len();
-        1_024 * (1 + self.threads.len()) + 384 * (self.authors.len() + self.addressed.len()) + 64 * small
+        let large = self.authors.len() + self.addressed.len();
+        1_024 * (1 + self.threads.len()) + 384 * large + 128 * self.grants.len() + 64 * small
     }
 
     /// The first offset that it has examined.
@@ -284,6 +287,16 @@ impl Tail {
         let Some(message) = newest(self) else { return Ok(None) };
         let item = MessageLog::new(room.life).item(rows, message.offset)?;
         CurrentMessage::read(rows, room, item, Detail::Preview, now).map(Some)
+    }
+
+    /// When a member's grant was given or last changed, unless a message has followed or the item is below `room.first`. A creator's
+    /// grant has no item, and dates from the room's creation. Reads nothing: [`Tail::last`] has examined the items after the last message.
+    #[must_use]
+    pub fn grant_after_last(&self, room: &RoomInfo, member: &UserId) -> Option<Stored> {
+        let creation = Stored { offset: Offset::FIRST, time: room.created };
+        let grant = self.grants.get(member).copied().unwrap_or(creation);
+        let is_last = self.messages(grant.offset..room.next).next().is_none();
+        (is_last && grant.offset >= room.first).then_some(grant)
     }
 
     /// Examines the items from this offset on. Returns whether its bounds allow that.
@@ -353,6 +366,11 @@ impl Tail {
             (Some(StreamStep::Open), _) => self.stream_openings.extend([(offset, item.id)]),
             (Some(StreamStep::End), Some(stream)) => self.stream_ends.extend([(stream, offset)]),
             _ => {}
+        }
+        if let (ItemKind::Grant, Some(user)) = (attributes.kind, &attributes.user)
+            && self.grants.get(user).is_none_or(|known| known.offset < offset)
+        {
+            self.grants.insert(user.clone(), Stored { offset, time });
         }
         if !can_be_unread && answer.is_none() {
             return;

@@ -70,7 +70,7 @@ fn show_all(inbox: &Inbox, json: bool) {
         false => print::table(["ROOM", ">UNREAD", "TIME", "LAST MESSAGE"]),
     };
     for (room, summary) in &rooms {
-        let time = summary.last.as_ref().map_or("-".to_owned(), |last| time(last.item.time));
+        let time = summary.time().map_or("-".to_owned(), time);
         let cells = [
             Some(room.to_string()),
             is_wide.then(|| title(summary.meta.as_deref()).unwrap_or_else(|| "-".to_owned())),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{QUIET, assert_no_grant, column, create, create_team, grant, rest, revoke, socket};
-use crate::common::{Client, Log, one_node_with, two_nodes, uuid};
+use crate::common::{Client, Log, now, one_node_with, two_nodes, uuid};
 
 fn summary(room: &str, args: Value) -> Value {
     json!({ "room": room, "view": "~cluster:summary", "args": args })
@@ -59,6 +59,38 @@ async fn inbox_follows_messages_removals_other_devices_and_the_grant() {
         assert_eq!(line(&mut desk).await, json!([1, "without bob"]));
         ann.ok("delete", json!({ "room": "team" })).await;
         assert_eq!(settled(&mut desk).await["error"]["code"], "not_found");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn line_has_the_time_of_its_own_grant_until_a_message_follows() {
+    let (_cluster, first, second) = two_nodes().await;
+    let granted_at = async |user| {
+        let mut answer = rest(&first, user).get("/v1/rooms/team/views/~cluster:summary").await;
+        answer.body["value"]["granted_at"].take().as_u64()
+    };
+    let mut ann = create_team(&first).await;
+    let created = granted_at("ann").await.expect("the creator's line has a time");
+    ann.publish(Some("team"), json!("old")).await;
+    assert_eq!(granted_at("ann").await, None);
+
+    for (user, since) in [("bob", "beginning"), ("cy", "now")] {
+        tokio::time::sleep(QUIET).await;
+        let invited = now().millis();
+        ann.ok("grant", json!({ "room": "team", "user": user, "since": since })).await;
+        let time = granted_at(user).await.expect("an invitation has a time");
+        assert!(created < invited && invited <= time, "{created}, {invited}, {time}");
+
+        let mut desk = socket(&second, user).await;
+        assert_eq!(desk.ok("watch", summary("team", json!({}))).await["value"]["granted_at"], time);
+        tokio::time::sleep(QUIET).await;
+        grant(&mut ann, &format!("after-{user}")).await;
+        assert_eq!(settled(&mut desk).await["value"]["granted_at"], time);
+        assert_eq!(granted_at(user).await, Some(time));
+
+        ann.publish(Some("team"), json!("welcome")).await;
+        assert_eq!(settled(&mut desk).await["value"].get("granted_at"), None);
+        assert_eq!(granted_at(user).await, None);
     }
 }
 
