@@ -9,6 +9,8 @@ pub(super) const ALWAYS: &[(&str, &str)] = &[
     ("content-security-policy", "default-src 'none'; media-src 'self'; sandbox allow-same-origin"),
     ("cache-control", "private, no-cache"),
     ("referrer-policy", "no-referrer"),
+    // For pages with `Cross-Origin-Embedder-Policy`. A ticket or a header authorises a download, never a cookie.
+    ("cross-origin-resource-policy", "cross-origin"),
 ];
 
 /// The types that browsers show, and that cannot have a script. The TypeScript SDK has the same list for its `blob:` URLs.

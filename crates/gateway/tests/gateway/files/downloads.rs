@@ -34,6 +34,7 @@ async fn download_has_ranges_a_validator_and_the_headers_for_browsers() {
         ("content-security-policy", "default-src 'none'; media-src 'self'; sandbox allow-same-origin"),
         ("cache-control", "private, no-cache"),
         ("referrer-policy", "no-referrer"),
+        ("cross-origin-resource-policy", "cross-origin"),
     ] {
         assert_eq!((whole.header(name), head.header(name)), (value, value), "{name}");
     }
