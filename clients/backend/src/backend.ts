@@ -2,7 +2,7 @@ import { v7 as uuid } from "uuid";
 
 import { fetchSecret, hashPair } from "./direct.js";
 import { checkUser } from "./input.js";
-import { Nodes, pathOfRoom } from "./nodes.js";
+import { type Caller, Nodes, pathOfRoom } from "./nodes.js";
 import { ALL_ACTIONS, MEMBER_ACTIONS, SigningKey } from "./tokens.js";
 import type { Created, Grant, GrantOptions, ListedRoom, Meta, Method, NewRoom, PublishOptions } from "./types.js";
 
@@ -21,6 +21,15 @@ export interface BackendOptions {
   timeoutMs?: number;
 }
 
+const internals = new WeakMap<Backend, { nodes: Nodes; user: string }>();
+
+/** For the package's other entry points. */
+export function internalsOf(backend: Backend): { nodes: Nodes; user: string } {
+  const found = internals.get(backend);
+  if (!found) throw new TypeError("backend: expected a Backend");
+  return found;
+}
+
 /** Calls the cluster over HTTP. It needs neither connecting nor closing. A call that fails throws a `RoomkeeperError`. */
 export class Backend {
   readonly #user: string;
@@ -32,14 +41,21 @@ export class Backend {
     if (key !== undefined && !(key instanceof SigningKey))
       throw new TypeError('key: expected a key such as SigningKey.fromFile("token.key")');
     if (ca !== undefined && !ca.includes("-----BEGIN CERTIFICATE")) throw new TypeError("ca: expected the content of ca.crt");
-    async function identify(): Promise<Record<string, string>> {
-      const bearer = token ? await token() : key?.sign(user, { "*": ALL_ACTIONS }, { ttlSeconds: 600 });
+    async function tokenOf(caller: Caller | undefined): Promise<string | undefined> {
+      if (!caller) return token ? token() : key?.sign(user, { "*": ALL_ACTIONS }, { ttlSeconds: 600 });
+      if (token && !key) throw new TypeError("key: the backend needs one to act for a user");
+      return key?.sign(caller.user, caller.room ? { [caller.room]: MEMBER_ACTIONS } : {}, { ttlSeconds: 600 });
+    }
+    async function identify(caller: Caller | undefined): Promise<Record<string, string>> {
+      const bearer = await tokenOf(caller);
+      if (bearer) return { Authorization: `Bearer ${bearer.trim()}` };
       // Node.js writes headers as Latin-1, and nodes read them as UTF-8.
-      return bearer ? { Authorization: `Bearer ${bearer.trim()}` } : { "Roomkeeper-User": Buffer.from(user).toString("latin1") };
+      return { "Roomkeeper-User": Buffer.from(caller?.user ?? user).toString("latin1") };
     }
     this.#user = user;
     this.#key = key;
     this.#nodes = new Nodes({ url, ca, timeoutMs, identify });
+    internals.set(this, { nodes: this.#nodes, user });
   }
 
   /** Signs a member's token for an hour. Of the private channels that match `rooms`, it opens those where the user has a grant. */

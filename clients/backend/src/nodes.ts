@@ -18,6 +18,14 @@ export interface Command {
   isIdempotent?: boolean;
   /** For a publish: the message's id, and the path of the room that it creates if that is missing. */
   message?: { id: string; roomPath: string };
+  /** The default is the backend itself. */
+  as?: Caller;
+}
+
+/** A user whom the backend acts for: in their own rooms, and as a member in the rooms that match `room`. */
+export interface Caller {
+  user: string;
+  room?: string;
 }
 
 interface Settings {
@@ -25,7 +33,7 @@ interface Settings {
   ca: string | Buffer | undefined;
   timeoutMs: number;
   /** Returns the header that names the caller. */
-  identify(): Promise<Record<string, string>>;
+  identify(caller: Caller | undefined): Promise<Record<string, string>>;
 }
 
 const backoffMs = (failures: number): number => (10 + 10 * Math.random()) * 2 ** Math.min(failures, 7);
@@ -62,7 +70,7 @@ export class Nodes {
           path += `?life=${life}`;
         }
         const node = this.#current;
-        const outcome = await this.#send(this.#urls[node] + path, method, body, deadline);
+        const outcome = await this.#send(this.#urls[node] + path, command, body, deadline);
         if (outcome.kind === "answered") return outcome.reply as Reply;
         if (outcome.kind === "refused") {
           const { code, retry_after_ms: waitMs } = outcome.error.details;
@@ -85,12 +93,12 @@ export class Nodes {
     }
   }
 
-  async #send(address: string, method: Method, body: Buffer | undefined, deadline: number): Promise<Outcome> {
+  async #send(address: string, { method, as }: Command, body: Buffer | undefined, deadline: number): Promise<Outcome> {
     const { ca, timeoutMs, identify } = this.#settings;
     const url = new URL(address);
     // The node relays, so the token reaches only the configured addresses.
     url.searchParams.set("route", "proxy");
-    const headers = { ...(await identify()), ...(body && { "Content-Type": "application/json", "Content-Length": body.length }) };
+    const headers = { ...(await identify(as)), ...(body && { "Content-Type": "application/json", "Content-Length": body.length }) };
     // With a short timeout, a silent node must leave time for another.
     const shareMs = timeoutMs / Math.min(this.#urls.length, 2);
     const attemptMs = Math.max(50, Math.min(ATTEMPT_MS, shareMs, deadline - performance.now()));
