@@ -1,10 +1,32 @@
 import { v7 as uuid } from "uuid";
 
+import { actionsUnderBlock, readBlocks, writeBlock } from "./blocks.js";
 import { fetchSecret, hashPair } from "./direct.js";
+import { isRefusal } from "./errors.js";
+import { notificationsOf } from "./hooks.js";
 import { checkUser } from "./input.js";
 import { type Caller, Nodes, pathOfRoom } from "./nodes.js";
+import { answerRequest } from "./requests.js";
 import { ALL_ACTIONS, MEMBER_ACTIONS, SigningKey } from "./tokens.js";
-import type { Created, Grant, GrantOptions, ListedRoom, Meta, Method, NewRoom, PublishOptions } from "./types.js";
+import type {
+  Action,
+  Answer,
+  Created,
+  Grant,
+  GrantOptions,
+  ListedRoom,
+  Meta,
+  Method,
+  NewRoom,
+  Notification,
+  Policy,
+  PublishOptions,
+  WebhookEvent,
+} from "./types.js";
+
+const PARALLEL_READS_MAX = 16;
+/** The default of `roomkeeper user erase`. */
+const REVOKE_FOR_MS = 365 * 86_400_000;
 
 export interface BackendOptions {
   /** Nodes or balancers, as a list or separated by commas. */
@@ -35,6 +57,7 @@ export class Backend {
   readonly #user: string;
   readonly #key: SigningKey | undefined;
   readonly #nodes: Nodes;
+  readonly #transport: { ca: BackendOptions["ca"]; timeoutMs: number };
 
   constructor({ url, user, key, token, ca, timeoutMs = 30_000 }: BackendOptions) {
     checkUser(user);
@@ -54,29 +77,114 @@ export class Backend {
     }
     this.#user = user;
     this.#key = key;
+    this.#transport = { ca, timeoutMs };
     this.#nodes = new Nodes({ url, ca, timeoutMs, identify });
     internals.set(this, { nodes: this.#nodes, user });
   }
 
   /** Signs a member's token for an hour. Of the private channels that match `rooms`, it opens those where the user has a grant. */
   token(user: string, rooms: readonly string[] = ["dm:*"]): string {
-    if (!this.#key) throw new TypeError("key: the backend needs one to sign tokens");
     if (user === this.#user) throw new TypeError(`user: "${user}" is the backend's own id, which no person may have`);
-    return this.#key.sign(user, Object.fromEntries(rooms.map((pattern) => [pattern, MEMBER_ACTIONS])));
+    return this.#signer.sign(user, Object.fromEntries(rooms.map((pattern) => [pattern, MEMBER_ACTIONS])));
   }
 
   /**
    * Opens the private conversation of two users, and returns its room, whose name does not depend on their order.
-   * If `user` has left it, they become a member again. `meta` applies only to a new room.
+   * If `user` has left it, they become a member again. `meta` applies only to a new room. With `key`, blocks apply.
    */
   async direct(user: string, other: string, { prefix = "dm:", meta }: { prefix?: string; meta?: Meta } = {}): Promise<string> {
     checkUser(user);
     checkUser(other);
     const room = prefix + hashPair(await fetchSecret(this.#nodes, this.#user), user, other);
-    const members = [...new Set([user, other])];
-    const { existed } = await this.create(room, { members, meta: { direct: true, ...meta }, receipts: true, ifMissing: true });
-    if (existed && !(await this.#isMember(room, user))) await this.grant(room, user);
+    const isOwn = user === other;
+    const grantOf = async (member: string, partner: string) => ({
+      user: member,
+      actions: actionsUnderBlock(MEMBER_ACTIONS, await this.#hasBlocked(partner, member)),
+    });
+    const [opener, partner] = await Promise.all([grantOf(user, other), grantOf(other, user)]);
+    const description = { direct: true, ...(!isOwn && { opener: user }), ...meta };
+    const members = isOwn ? [opener] : [opener, partner];
+    const { existed } = await this.create(room, { members, meta: description, receipts: true, ifMissing: true });
+    if (existed) {
+      await this.#reopen(room, user);
+      if (await this.#isMember(room, user)) return room;
+      await this.grant(room, user, { actions: opener.actions });
+    }
+    // A concurrent block has not seen the new grants.
+    for await (const grant of this.grants(room)) {
+      if (grant.user === user) await this.#applyBlock(room, grant, other);
+      else if (grant.user === other) await this.#applyBlock(room, grant, user);
+    }
     return room;
+  }
+
+  /** Answers a request of `@roomkeeper/client/messenger` or the components. `user` must come from your own sign-in. */
+  async answer(user: string, request: unknown, policy: Policy = {}): Promise<Answer> {
+    checkUser(user);
+    return answerRequest(this, this.#nodes, user, request, policy);
+  }
+
+  /** Hides `other` from `user`, and keeps `other` from writing in their direct conversations. If it fails, repeat it. */
+  block(user: string, other: string): Promise<void> {
+    return this.#setBlock(user, other, true);
+  }
+
+  /** Undoes `block`, but neither a block by `other` nor what a moderator has done. If it fails, repeat it. */
+  unblock(user: string, other: string): Promise<void> {
+    return this.#setBlock(user, other, false);
+  }
+
+  /** The users whom `user` has blocked, the oldest block first. */
+  async blocked(user: string): Promise<string[]> {
+    return (await readBlocks(this.#nodes, user)).users;
+  }
+
+  /** Like the function `notificationsOf`, without the users who have blocked the sender. That needs `key`. */
+  async notificationsOf<Data>(event: WebhookEvent<Data>): Promise<Notification<Data>[]> {
+    const all = notificationsOf(event);
+    const wanted: Notification<Data>[] = [];
+    for (let start = 0; start < all.length; start += PARALLEL_READS_MAX) {
+      const batch = all.slice(start, start + PARALLEL_READS_MAX);
+      const isBlocked = await Promise.all(batch.map(({ user, message }) => this.#hasBlocked(user, message.from)));
+      wanted.push(...batch.filter((_, index) => !isBlocked[index]));
+    }
+    return wanted;
+  }
+
+  /** Removes a member. The last manager gets a successor, and if they are also the last member, the room is deleted. */
+  async leave(room: string, user: string): Promise<void> {
+    try {
+      return await this.revoke(room, user);
+    } catch (error) {
+      if (!isRefusal(error, "conflict")) throw error;
+    }
+    let successor: Grant | undefined;
+    for await (const grant of this.grants(room)) {
+      if (grant.user !== user && (!successor || bySeniority(grant, successor) < 0)) successor = grant;
+    }
+    if (!successor) return this.delete(room);
+    await this.grant(room, successor.user, { actions: [...new Set<Action>([...successor.actions, "manage"])] });
+    await this.revoke(room, user);
+  }
+
+  /**
+   * Hands a user's groups over, marks their direct conversations, and begins their erasure, which the cluster then completes.
+   * Disable the account first. If it fails, repeat it.
+   * @param adminUrl the admin port of one or more nodes
+   */
+  async erase(user: string, { adminUrl }: { adminUrl: BackendOptions["url"] }): Promise<void> {
+    const token = () => this.#signer.sign(this.#user, {}, { role: "admin", ttlSeconds: 600 });
+    const identify = async () => ({ Authorization: `Bearer ${token()}`, "Roomkeeper-Admin": "1" });
+    const admin = new Nodes({ ...this.#transport, url: adminUrl, isAdmin: true, identify });
+    // A wrong address must fail before anything has changed.
+    await admin.call({ method: "GET", path: "/v1/upgrade" });
+    for await (const { room, actions } of this.#roomsOf(user)) {
+      const meta = await this.#metaOf(room);
+      if (meta["direct"] === true) await this.#describe(room, { ...meta, opener: undefined, erased: user });
+      else if (actions?.includes("manage")) await this.leave(room, user);
+    }
+    const body = { revoke_for_ms: REVOKE_FOR_MS };
+    await admin.call({ method: "POST", path: `/v1/erasures/~${encodeURIComponent(user)}`, body, isIdempotent: true });
   }
 
   /** Creates a room with its description and members in one step, or throws `already_exists`. */
@@ -137,19 +245,82 @@ export class Backend {
     return this.#nodes.call({ method, path, body, isIdempotent });
   }
 
+  get #signer(): SigningKey {
+    if (!this.#key) throw new TypeError("key: the backend needs one to sign tokens");
+    return this.#key;
+  }
+
+  #roomsOf(user: string): AsyncGenerator<ListedRoom> {
+    return this.#list("/v1/rooms", "rooms", { granted: "true", limit: "1000" }, { as: { user, room: "*" } });
+  }
+
+  /** A backend without a key can neither write nor read blocks. */
+  async #hasBlocked(user: string, other: string): Promise<boolean> {
+    return this.#key !== undefined && (await this.blocked(user)).includes(other);
+  }
+
+  async #setBlock(user: string, other: string, isBlocked: boolean): Promise<void> {
+    checkUser(other);
+    if (user === other) throw new TypeError("other: users cannot block themselves");
+    await writeBlock(this.#nodes, user, other, isBlocked);
+    const pair = hashPair(await fetchSecret(this.#nodes, this.#user), user, other);
+    for await (const { room, actions = [] } of this.#roomsOf(other)) {
+      if (room.endsWith(pair)) await this.#applyBlock(room, { user: other, actions }, user);
+    }
+  }
+
+  /** Makes a grant follow the partner's list. It reads the list again after a change, because another call may have crossed it. */
+  async #applyBlock(room: string, grant: { user: string; actions: readonly Action[] }, partner: string): Promise<void> {
+    if (!this.#key) return;
+    const { user } = grant;
+    const actions = actionsUnderBlock(grant.actions, await this.#hasBlocked(partner, user));
+    if (actions === grant.actions) return;
+    await this.grant(room, user, { actions });
+    await this.#applyBlock(room, { user, actions }, partner);
+  }
+
+  /** Shows a direct conversation to a user who did not open it first, or whose name was erased and is in use again. */
+  async #reopen(room: string, user: string): Promise<void> {
+    // A token with only `create` and `manage` may open conversations, but not read them.
+    const meta = await this.#metaOf(room).catch((error: unknown): Meta => {
+      if (isRefusal(error, "forbidden")) return {};
+      throw error;
+    });
+    const { opener = user, erased } = meta;
+    if (opener !== user || erased === user) await this.#describe(room, { ...meta, opener: undefined, erased: undefined });
+  }
+
+  async #metaOf(room: string): Promise<Meta> {
+    return (await this.request<{ meta?: Meta }>("GET", pathOfRoom(room))).meta ?? {};
+  }
+
+  async #describe(room: string, meta: object): Promise<void> {
+    await this.request("POST", `${pathOfRoom(room)}/describe`, { meta }, { isIdempotent: true });
+  }
+
   async #isMember(room: string, user: string): Promise<boolean> {
     for await (const grant of this.grants(room)) if (grant.user === user) return true;
     return false;
   }
 
-  async *#list<Row>(path: string, field: string, query: Record<string, string>): AsyncGenerator<Row> {
+  async *#list<Row>(path: string, field: string, query: Record<string, string>, caller: { as?: Caller } = {}): AsyncGenerator<Row> {
     for (const search = new URLSearchParams(query); ; ) {
-      const page = await this.request<Record<string, Row[]> & { next?: string }>("GET", `${path}?${search}`);
+      const page = await this.#nodes.call<Record<string, Row[]> & { next?: string }>({
+        method: "GET",
+        path: `${path}?${search}`,
+        ...caller,
+      });
       yield* page[field] ?? [];
       if (page.next === undefined) return;
       search.set("after", page.next);
     }
   }
+}
+
+/** Members who may write come first, and among them those who see the most of the room's past. */
+function bySeniority(one: Grant, other: Grant): number {
+  const isSilenced = ({ actions, restricted_until = 0 }: Grant) => !actions.includes("publish") || restricted_until > Date.now();
+  return Number(isSilenced(one)) - Number(isSilenced(other)) || one.since - other.since;
 }
 
 /** In plain JavaScript, a misspelt `members` would otherwise create an open room. */

@@ -1,8 +1,8 @@
 /** Names direct conversations. Stored rooms and the Python package depend on every detail: see "Direct conversations" in the README. */
 import { createHmac, randomBytes } from "node:crypto";
 
-import { RefusedError } from "./errors.js";
-import { type Nodes, pathOfRoom } from "./nodes.js";
+import { isRefusal, RefusedError } from "./errors.js";
+import { type Nodes, ownRoom, pathOfRoom } from "./nodes.js";
 import type { Meta } from "./types.js";
 
 export function hashPair(secret: string, user: string, other: string): string {
@@ -13,11 +13,11 @@ export function hashPair(secret: string, user: string, other: string): string {
 
 /** Reads the secret from the backend's own room, which the first call creates. A cached one could be wrong after a restore. */
 export async function fetchSecret(nodes: Nodes, backendUser: string): Promise<string> {
-  const room = `~${backendUser.replaceAll("%", "%25").replaceAll(":", "%3A")}:direct`;
+  const room = ownRoom(backendUser, "direct");
   const path = pathOfRoom(room);
   const read = () => nodes.call<{ meta?: Meta }>({ method: "GET", path });
   const { meta } = await read().catch(async (error: unknown) => {
-    if (!(error instanceof RefusedError && error.code === "not_found")) throw error;
+    if (!isRefusal(error, "not_found")) throw error;
     const body = { meta: { secret: randomBytes(32).toString("hex") }, if_missing: true };
     await nodes.call({ method: "PUT", path, body, isIdempotent: true });
     // Another process may have been first.

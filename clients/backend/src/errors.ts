@@ -22,6 +22,8 @@ export class RefusedError extends RoomkeeperError {
   }
 }
 
+export const isRefusal = (error: unknown, code: string): boolean => error instanceof RefusedError && error.code === code;
+
 /** No node served the call in time, and it changed nothing. */
 export class UnavailableError extends RoomkeeperError {
   override readonly name = "UnavailableError";

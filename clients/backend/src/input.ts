@@ -1,11 +1,13 @@
 /** Reads and checks what comes from outside the package. */
 import { readFileSync } from "node:fs";
 
-export function checkUser(user: string): void {
+export function isUser(user: unknown): user is string {
   // A lone surrogate has no UTF-8, so two such ids could become the same user.
-  if (typeof user !== "string" || user === "" || Buffer.byteLength(user) > 128 || /[\p{Cc}\p{Cs}]/u.test(user)) {
-    throw new TypeError("user: expected a string of 1 to 128 bytes without control characters");
-  }
+  return typeof user === "string" && user !== "" && Buffer.byteLength(user) <= 128 && !/[\p{Cc}\p{Cs}]/u.test(user);
+}
+
+export function checkUser(user: string): void {
+  if (!isUser(user)) throw new TypeError("user: expected a string of 1 to 128 bytes without control characters");
 }
 
 /** Errors name the file, and never repeat its content. */

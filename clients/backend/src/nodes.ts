@@ -32,6 +32,8 @@ interface Settings {
   url: string | readonly string[];
   ca: string | Buffer | undefined;
   timeoutMs: number;
+  /** Whether `url` names admin ports, which neither relay nor have the routes of the protocol. */
+  isAdmin?: boolean;
   /** Returns the header that names the caller. */
   identify(caller: Caller | undefined): Promise<Record<string, string>>;
 }
@@ -57,7 +59,7 @@ export class Nodes {
     const { method, message } = command;
     const isWrite = method !== "GET";
     const body = command.body && Buffer.from(JSON.stringify(command.body));
-    if (isWrite) await this.#requireFormat5(deadline);
+    if (isWrite && !this.#settings.isAdmin) await this.#requireFormat5(deadline);
 
     const untrusted = new Set<number>();
     let path = command.path;
@@ -94,10 +96,10 @@ export class Nodes {
   }
 
   async #send(address: string, { method, as }: Command, body: Buffer | undefined, deadline: number): Promise<Outcome> {
-    const { ca, timeoutMs, identify } = this.#settings;
+    const { ca, timeoutMs, isAdmin, identify } = this.#settings;
     const url = new URL(address);
     // The node relays, so the token reaches only the configured addresses.
-    url.searchParams.set("route", "proxy");
+    if (!isAdmin) url.searchParams.set("route", "proxy");
     const headers = { ...(await identify(as)), ...(body && { "Content-Type": "application/json", "Content-Length": body.length }) };
     // With a short timeout, a silent node must leave time for another.
     const shareMs = timeoutMs / Math.min(this.#urls.length, 2);
@@ -136,3 +138,6 @@ export function pathOfRoom(room: string): string {
   if (typeof room !== "string" || ["", ".", ".."].includes(room)) throw new TypeError(`room: ${JSON.stringify(room)} is not a valid name`);
   return `/v1/rooms/${encodeURIComponent(room)}`;
 }
+
+/** The name of a room that only this user can open. */
+export const ownRoom = (user: string, name: string): string => `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:${name}`;

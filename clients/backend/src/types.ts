@@ -43,6 +43,8 @@ export interface ListedRoom {
   first: number;
   next: number;
   messages: number;
+  /** The caller's grant. */
+  actions?: Action[];
 }
 
 export interface GrantOptions {
@@ -166,4 +168,28 @@ export interface CheckRequest {
 
 export interface CheckReply {
   results: ({ ok: true } | { refuse: string })[];
+}
+
+/** A user's complaint about a message. */
+export interface Report {
+  reporter: string;
+  room: string;
+  /** As the cluster showed it to the reporter. Keep a copy, because its author can still edit or delete it. */
+  message: Message;
+  /** The reporter's own words, which may be empty. */
+  reason: string;
+}
+
+/** What users may ask of `Backend.answer`. They may always leave, block and unblock. */
+export interface Policy {
+  /** Whether `user` may write to `other`, or add them to a group. `other` may be any text. By default, nobody may. */
+  mayContact?: (user: string, other: string) => boolean | Promise<boolean>;
+  /** Without it, reports are refused. */
+  onReport?: (report: Report) => unknown;
+}
+
+/** Send it to the page as JSON, with the status 200. */
+export interface Answer {
+  room?: string;
+  error?: { code: string; message: string };
 }

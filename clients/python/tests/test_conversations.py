@@ -28,7 +28,7 @@ def test_direct_conversations_have_the_same_names_as_in_node_js(node: Node) -> N
 
 def test_direct_conversation_readmits_only_the_user_who_opens_it(admin: Client, bob: Client) -> None:
     room = admin.direct("bob", "cy", prefix="talk:", meta={"title": "Tea"})
-    assert bob.summary(room)["meta"] == {"direct": True, "title": "Tea"}
+    assert bob.summary(room)["meta"] == {"direct": True, "opener": "bob", "title": "Tea"}
     bob.revoke(room)
     admin.direct("cy", "bob", prefix="talk:")
     assert [grant["user"] for grant in admin.grants(room)["grants"]] == ["cy"]

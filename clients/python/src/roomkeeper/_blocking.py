@@ -4,6 +4,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from functools import update_wrapper
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
+from ._blocks import Sign
 from ._client import AsyncClient
 from ._download import AsyncDownload
 from ._follower import AsyncFollower
@@ -166,8 +167,9 @@ class Client:
         user: str | None = None,
         ca: Authority | None = None,
         timeout: float = 30,
+        sign: Sign | None = None,
     ) -> None:
-        self._inner = _Commands(urls, token=token, user=user, ca=ca, timeout=timeout)
+        self._inner = _Commands(urls, token=token, user=user, ca=ca, timeout=timeout, sign=sign)
 
     def __enter__(self) -> Self:
         return self
@@ -202,6 +204,13 @@ class Client:
     grant = _blocking(AsyncClient.grant)
     revoke = _blocking(AsyncClient.revoke)
     grants = _blocking(AsyncClient.grants)
+    answer = _blocking(AsyncClient.answer)
+    block = _blocking(AsyncClient.block)
+    unblock = _blocking(AsyncClient.unblock)
+    blocked = _blocking(AsyncClient.blocked)
+    notifications_of = _blocking(AsyncClient.notifications_of)
+    leave = _blocking(AsyncClient.leave)
+    erase = _blocking(AsyncClient.erase)
     describe = _blocking(AsyncClient.describe)
     notify = _blocking(AsyncClient.notify)
     restrict = _blocking(AsyncClient.restrict)

@@ -10,8 +10,8 @@ from uuid import UUID
 import httpx
 
 from . import types
+from ._blocks import Sign
 from ._conversations import ConversationCommands
-from ._direct import fetch_secret, hash_pair
 from ._errors import UnavailableError
 from ._file import CheckedFile, NewFile, check_files
 from ._files import FileCommands
@@ -19,7 +19,8 @@ from ._follower import AsyncFollower, Start
 from ._io import AsyncIo, Io, Response
 from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
-from ._tokens import check_user
+from ._people import People
+from ._requests import MayContact, OnReport, UserRequest
 from ._upload import Uploads
 from ._wire import Request, encode_fields, encode_json, encode_list, encode_time, read_body
 
@@ -42,6 +43,7 @@ class AsyncClient(ConversationCommands, FileCommands):
         user: str | None = None,
         ca: Authority | None = None,
         timeout: float = 30,
+        sign: Sign | None = None,
     ) -> None:
         """
         Args:
@@ -50,8 +52,10 @@ class AsyncClient(ConversationCommands, FileCommands):
             user: The user's name in a cluster without tokens.
             ca: The file `ca.crt`, if the cluster has its own authority.
             timeout: The seconds for all attempts of one call.
+            sign: `key.sign`, with which the client acts as a user where only they have access, such as in their list of blocks.
         """
         self._nodes = Nodes(self._io, urls, token, user, ca, timeout)
+        self._people = People(self, self._nodes, sign)
 
     async def close(self) -> None:
         """Closes the connections of this process. Further calls raise `RuntimeError`."""
@@ -275,17 +279,9 @@ class AsyncClient(ConversationCommands, FileCommands):
         """Opens the private conversation of two users, and returns its room. The token needs `create` and `manage` for the prefix.
 
         The name depends on this client's user, but not on the order of the two. If `user` has left, they become a member again.
-        `meta` applies only to a new room.
+        `meta` applies only to a new room. With `sign`, blocks apply.
         """
-        check_user(user)
-        check_user(other)
-        room = prefix + hash_pair(await fetch_secret(self._nodes), user, other)
-        created = await self.create(
-            room, members=sorted({user, other}), meta={"direct": True, **(meta or {})}, receipts=True, if_missing=True
-        )
-        if created.get("existed") and not await self._is_member(room, user):
-            await self.grant(room, user)
-        return room
+        return await self._people.direct(user, other, prefix, meta or {})
 
     async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
         """Changes limits, and returns all options."""
@@ -339,6 +335,43 @@ class AsyncClient(ConversationCommands, FileCommands):
     async def grants(self, room: str, *, after: str | None = None, limit: int | None = None, life: str | None = None) -> types.Grants:
         """Lists grants. Pass `next` as `after`."""
         return cast(types.Grants, await self._get(["rooms", room, "grants"], {"after": after, "limit": limit, "life": life}))
+
+    # People. These need `sign`, except for `leave`. If one fails, repeat it.
+
+    async def answer(
+        self, user: str, request: object, *, may_contact: MayContact | None = None, on_report: OnReport | None = None
+    ) -> types.Answer:
+        """Answers a request of `@roomkeeper/client/messenger` or the components. `user` must come from your own sign-in.
+
+        Args:
+            may_contact: Whether a user may write to another, or add them to a group. By default, nobody may.
+            on_report: Gets a user's complaint about a message. Without it, reports are refused.
+        """
+        return await UserRequest(self, self._people, user, request, may_contact, on_report).answer()
+
+    async def block(self, user: str, other: str) -> None:
+        """Hides `other` from `user`, and keeps `other` from writing in their direct conversations."""
+        await self._people.set_block(user, other, is_blocked=True)
+
+    async def unblock(self, user: str, other: str) -> None:
+        """Undoes `block`, but neither a block by `other` nor what a moderator has done."""
+        await self._people.set_block(user, other, is_blocked=False)
+
+    async def blocked(self, user: str) -> list[str]:
+        """Returns the users whom `user` has blocked, the oldest block first."""
+        return await self._people.blocks.read(user)
+
+    async def notifications_of(self, event: types.WebhookEvent) -> list[types.Notification]:
+        """Pairs each user of a `room.unread` with the only message that they may be shown, unless they have blocked its sender."""
+        return await self._people.notifications_of(event)
+
+    async def leave(self, room: str, user: str) -> None:
+        """Removes a member. The last manager gets a successor, and if they are also the last member, the room is deleted."""
+        await self._people.leave(room, user)
+
+    async def erase(self, user: str, *, admin_urls: str | Sequence[str]) -> None:
+        """Hands a user's groups over, marks their direct conversations, and begins their erasure. Disable the account first."""
+        await self._people.erase(user, admin_urls)
 
     # Sessions
 
@@ -415,14 +448,6 @@ class AsyncClient(ConversationCommands, FileCommands):
         query = {"replace": replace, "grants": grants}
         request = Request("POST", ["rooms", room, "import"], query, file, silence=TRANSFER_SILENCE_SECONDS)
         return cast(types.Imported, await self._call(request))
-
-    async def _is_member(self, room: str, user: str) -> bool:
-        page = await self.grants(room)
-        while not any(grant["user"] == user for grant in page["grants"]):
-            if "next" not in page:
-                return False
-            page = await self.grants(room, after=page["next"])
-        return True
 
     async def _append(self, room: str, route: str, messages: list[dict[str, Any]], life: str | None, **fields: object) -> types.Published:
         ids = [message["id"] for message in messages]

@@ -9,6 +9,11 @@ from ._nodes import Nodes
 from ._wire import Request, encode_fields
 
 
+def own_room(user: str, name: str) -> str:
+    """The name of a room that only this user can open."""
+    return "~" + user.replace("%", "%25").replace(":", "%3A") + ":" + name
+
+
 def hash_pair(secret: str, user: str, other: str) -> str:
     pair = b"\n".join(sorted([user.encode(), other.encode()]))
     return hmac.digest(secret.encode(), pair, "sha256")[:16].hex()
@@ -16,8 +21,7 @@ def hash_pair(secret: str, user: str, other: str) -> str:
 
 async def fetch_secret(nodes: Nodes) -> str:
     """Reads the secret from the backend's own room, which the first call creates. A cached one could be wrong after a restore."""
-    owner = (await nodes.own_user()).replace("%", "%25").replace(":", "%3A")
-    name = f"~{owner}:direct"
+    name = own_room(await nodes.own_user(), "direct")
     read = Request("GET", ["rooms", name])
     try:
         room = await Call(nodes, read).run()

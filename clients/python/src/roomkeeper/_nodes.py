@@ -1,5 +1,6 @@
 """The cluster's addresses and credentials, and single attempts of requests."""
 
+import copy
 import random
 import re
 import ssl
@@ -46,11 +47,20 @@ class Nodes:
         self._fetch_token = token if callable(token) else None
         self._token = None if token is None or callable(token) else _parse_token(token)
         self._is_closed = False
+        self._is_admin = False
         self.io = io(httpx.create_ssl_context() if ca is None else _load_authority(ca))
 
     async def close(self) -> None:
         self._is_closed = True
         await self.io.close()
+
+    def admin_ports(self, urls: str | Sequence[str]) -> "Nodes":
+        """Returns nodes for the admin API. They share these connections, so do not close them."""
+        admin = copy.copy(self)
+        admin.urls = _parse_urls(urls)
+        admin.current = admin.urls[0]
+        admin._is_admin = True
+        return admin
 
     def avoid(self, url: str) -> None:
         if self.current == url:
@@ -135,7 +145,7 @@ class Nodes:
             request.method,
             url + encode_path(request.path),
             # The node relays, so the token reaches only the configured addresses.
-            params=omit_none(request.query) | {"route": "proxy"},
+            params=omit_none(request.query) | ({} if self._is_admin else {"route": "proxy"}),
             headers={name.encode(): value for name, value in headers.items()},
             content=content,
             extensions={"timeout": httpx.Timeout(seconds, connect=min(seconds, CONNECT_SECONDS)).as_dict()},

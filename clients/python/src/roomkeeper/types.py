@@ -371,6 +371,31 @@ class ClearedEvent(TypedDict):
 WebhookEvent = ItemsEvent | UnreadEvent | ClearedEvent
 
 
+class Notification(Recipient):
+    """What to tell one user. The event has the room."""
+
+    message: PageItem
+
+
+# People
+
+
+class Report(TypedDict):
+    """A user's complaint. `message` is what the cluster showed to the reporter. Keep a copy: its author can still change it."""
+
+    reporter: str
+    room: str
+    message: PageItem
+    reason: str
+
+
+class Answer(TypedDict, total=False):
+    """Send it to the page as JSON, with the status 200."""
+
+    room: str
+    error: dict[str, str]
+
+
 # Checks
 
 

@@ -1,0 +1,139 @@
+/** Blocks, groups, reports and erasure, against a real node with tokens. */
+import { beforeAll, expect, test, vi } from "vitest";
+
+import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
+import { Backend, type Report, SigningKey, type WebhookEvent } from "../src/index.js";
+
+const key = new SigningKey(SECRET, { secret: true });
+const anybody = { mayContact: () => true };
+const forbidden = { code: "forbidden" };
+let url: string;
+let backend: Backend;
+
+beforeAll(async () => {
+  // An erasure begins after this time.
+  const node = await startTokenNode(1, { ROOMKEEPER_GATEWAY_HOLD: "1s" });
+  url = node.url;
+  backend = new Backend({ url, user: "site", key });
+  return node.stop;
+});
+
+const signIn = (user: string): Backend => new Backend({ url, user, token: () => backend.token(user, ["*"]) });
+const metaOf = async (room: string): Promise<unknown> => (await backend.request<{ meta: unknown }>("GET", `/v1/rooms/${room}`)).meta;
+
+async function membersOf(room: string): Promise<string[]> {
+  const members: string[] = [];
+  for await (const { user, actions } of backend.grants(room)) members.push(actions.includes("manage") ? `${user}*` : user);
+  return members;
+}
+
+async function createGroup(user: string, users: string[]): Promise<string> {
+  return (await backend.answer(user, { type: "create", title: "Chess", users }, anybody)).room!;
+}
+
+test("a block refuses messages and typing in every conversation of the pair", async () => {
+  const before = [await backend.direct("ann", "bob"), await backend.direct("bob", "ann", { prefix: "shop:" })];
+  const left = await backend.direct("bob", "ann", { prefix: "left:" });
+  await backend.leave(left, "bob");
+  await backend.block("ann", "bob");
+  const after = [await backend.direct("bob", "ann", { prefix: "new:" }), await backend.direct("bob", "ann", { prefix: "left:" })];
+  for (const room of [...before, ...after]) {
+    await expect(signIn("bob").publish(room, "hi")).rejects.toMatchObject(forbidden);
+    await expect(signIn("bob").request("POST", `/v1/rooms/${room}/signal`, { data: "typing" })).rejects.toMatchObject(forbidden);
+  }
+  await backend.unblock("ann", "bob");
+  for (const room of [...before, ...after]) await signIn("bob").publish(room, "hi");
+});
+
+test("unblocking lifts neither the other side's block nor what a moderator has done", async () => {
+  const [plain, restricted, readOnly] = await Promise.all(["a:", "b:", "c:"].map((prefix) => backend.direct("cy", "dan", { prefix })));
+  await backend.request("POST", `/v1/rooms/${restricted}/restrict`, { user: "dan", until: Date.now() + 3_600_000 });
+  await backend.grant(readOnly!, "dan", { actions: ["subscribe", "history"] });
+  await backend.block("cy", "dan");
+  await backend.block("dan", "cy");
+  await backend.unblock("cy", "dan");
+  await signIn("dan").publish(plain!, "hi");
+  await expect(signIn("cy").publish(plain!, "hi")).rejects.toMatchObject(forbidden);
+  await expect(signIn("dan").publish(restricted!, "hi")).rejects.toMatchObject({ details: { cause: "restricted" } });
+  await expect(signIn("dan").publish(readOnly!, "hi")).rejects.toMatchObject(forbidden);
+});
+
+test("a block that failed halfway is completed by repeating it", async () => {
+  const room = await backend.direct("eve", "fay");
+  vi.spyOn(backend, "grant").mockRejectedValueOnce(new Error("lost"));
+  await expect(backend.block("eve", "fay")).rejects.toThrow("lost");
+  await backend.block("eve", "fay");
+  await expect(signIn("fay").publish(room, "hi")).rejects.toMatchObject(forbidden);
+});
+
+test("concurrent blocks are all kept, in one message", async () => {
+  const others = ["u1", "u2", "u3", "u4", "u5"];
+  await Promise.all(others.map((other) => backend.block("auth0:7%", other)));
+  expect((await backend.blocked("auth0:7%")).sort()).toEqual(others);
+  expect(await signIn("auth0:7%").request("GET", `/v1/rooms/${encodeURIComponent("~auth0%3A7%25:blocks")}`)).toMatchObject({ messages: 1 });
+  expect(await backend.blocked("x".repeat(128))).toEqual([]);
+});
+
+test("a blocked sender notifies only the others", async () => {
+  await backend.block("gus", "troll");
+  const users = ["gus", "hal"].map((user) => ({ user, reason: "mention" as const, offset: 1, unread: 1 }));
+  const messages = [{ id: "1", offset: 1, from: "troll", time: 1 }];
+  const event: WebhookEvent = { type: "room.unread", timestamp: "", data: { room: "group:1", life: "", tag: "", messages, users } };
+  expect(await backend.notificationsOf(event)).toMatchObject([{ user: "hal" }]);
+});
+
+test("a direct conversation names its opener until the other opens it too", async () => {
+  const room = await backend.direct("ida", "jo", { meta: { title: "Tea" } });
+  await backend.direct("ida", "jo");
+  expect(await metaOf(room)).toEqual({ direct: true, opener: "ida", title: "Tea" });
+  await backend.direct("jo", "ida");
+  expect(await metaOf(room)).toEqual({ direct: true, title: "Tea" });
+});
+
+test("the last manager gets a successor who may write, and the last member takes the room along", async () => {
+  const room = await createGroup("kim", ["lee", "max"]);
+  await backend.answer("kim", { type: "invite", room, users: ["abe"] }, anybody);
+  await backend.request("POST", `/v1/rooms/${room}/restrict`, { user: "lee", until: Date.now() + 3_600_000 });
+  expect(await backend.answer("kim", { type: "leave", room })).toEqual({});
+  expect(await membersOf(room)).toEqual(["abe", "lee", "max*"]);
+  for (const user of ["kim", "max", "abe", "lee"]) await backend.leave(room, user);
+  await expect(metaOf(room)).rejects.toMatchObject({ code: "not_found" });
+});
+
+test("requests are refused unless the policy, the grant and the blocks allow them", async () => {
+  const room = await createGroup("ned", ["oda"]);
+  await backend.block("pia", "ned");
+  const codeOf = async (user: string, request: unknown, policy = {}) => (await backend.answer(user, request, policy)).error?.code;
+  expect(await codeOf("ned", { type: "open", user: "oda" })).toBe("forbidden");
+  expect(await codeOf("ned", { type: "create", title: "", users: ["oda"] })).toBe("forbidden");
+  expect(await codeOf("oda", { type: "invite", room, users: ["abe"] }, anybody)).toBe("forbidden");
+  expect(await codeOf("ned", { type: "invite", room, users: ["abe", "pia"] }, anybody)).toBe("forbidden");
+  expect(await membersOf(room)).toEqual(["ned*", "oda"]);
+  const malformed = [null, "leave", { type: "leave", room: "~site:direct" }, { type: "leave", room: ".." }, { type: "block", user: "ned" }];
+  for (const request of malformed) expect(await codeOf("ned", request, anybody)).toBe("bad_request");
+});
+
+test("a report has the stored message, and only one that the reporter can read", async () => {
+  const room = await createGroup("quin", ["rex"]);
+  const { id } = await signIn("rex").publish(room, { text: "Buy now" });
+  await backend.answer("quin", { type: "invite", room, users: ["late"] }, anybody);
+  const reports: Report[] = [];
+  const report = (user: string) =>
+    backend.answer(user, { type: "report", room, message: id, reason: "Spam" }, { onReport: (each) => reports.push(each) });
+  expect(await report("stranger")).toMatchObject({ error: forbidden });
+  expect(await report("late")).toMatchObject({ error: { code: "not_found" } });
+  expect(await report("quin")).toEqual({});
+  expect(reports).toMatchObject([{ reporter: "quin", room, reason: "Spam", message: { id, from: "rex", data: { text: "Buy now" } } }]);
+});
+
+test("erasing hands groups over, and marks direct conversations", async () => {
+  const group = await createGroup("sam", ["tia"]);
+  const direct = await backend.direct("sam", "tia");
+  await expect(backend.erase("sam", { adminUrl: url })).rejects.toThrow();
+  expect(await membersOf(group)).toEqual(["sam*", "tia"]);
+  await backend.erase("sam", { adminUrl: url.replace(/\d+$/, (port) => String(Number(port) + 2)) });
+  expect(await membersOf(group)).toEqual(["tia*"]);
+  await expect.poll(() => membersOf(direct)).toEqual(["tia"]);
+  await backend.direct("tia", "sam");
+  expect(await metaOf(direct)).toEqual({ direct: true, erased: "sam" });
+});

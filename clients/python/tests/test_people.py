@@ -1,0 +1,88 @@
+"""Blocks, groups, reports and erasure, against a real node. The Node.js package's tests have further cases of the same rules."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from conftest import Node
+from roomkeeper import Client, RefusedError
+from roomkeeper.types import Report
+
+
+@pytest.fixture
+def site(node: Node) -> Iterator[Client]:
+    with Client(node.url, token=node.admin_token, ca=node.ca, sign=node.key.sign) as client:
+        yield client
+
+
+def say(node: Node, user: str, room: str) -> str:
+    with Client(node.url, token=node.key.sign(user, {"*": ["publish"]}), ca=node.ca) as client:
+        return client.publish(room, "hi")["ids"][0]
+
+
+def create_group(site: Client, user: str, users: list[str]) -> str:
+    return site.answer(user, {"type": "create", "title": "Chess", "users": users}, may_contact=lambda *_: True)["room"]
+
+
+def managers_of(site: Client, room: str) -> list[str]:
+    return [grant["user"] for grant in site.grants(room)["grants"] if "manage" in grant["actions"]]
+
+
+def test_a_block_covers_every_conversation_of_the_pair_and_spares_a_moderators_grant(node: Node, site: Client) -> None:
+    rooms = [site.direct("ida", "jo"), site.direct("jo", "ida", prefix="left:")]
+    read_only = site.direct("ida", "jo", prefix="quiet:")
+    site.grant(read_only, "jo", ["subscribe", "history"])
+    site.leave(rooms[1], "jo")
+    assert site.answer("ida", {"type": "block", "user": "jo"}) == {}
+    assert site.blocked("ida") == ["jo"]
+    site.direct("jo", "ida", prefix="left:")
+    rooms.append(site.direct("jo", "ida", prefix="new:"))
+    for room in rooms:
+        with pytest.raises(RefusedError, match="^forbidden"):
+            say(node, "jo", room)
+    site.unblock("ida", "jo")
+    for room in rooms:
+        say(node, "jo", room)
+    with pytest.raises(RefusedError, match="^forbidden"):
+        say(node, "jo", read_only)
+
+
+def test_a_blocked_sender_notifies_only_the_others(site: Client) -> None:
+    site.block("gus", "troll")
+    message = {"offset": 1, "from": "troll"}
+    event: Any = {"type": "room.unread", "data": {"messages": [message], "users": [{"user": user, "offset": 1} for user in ("gus", "hal")]}}
+    assert site.notifications_of(event) == [{"user": "hal", "offset": 1, "message": message}]
+
+
+def test_requests_are_refused_unless_the_policy_the_grant_and_the_blocks_allow_them(site: Client) -> None:
+    room = create_group(site, "ned", ["oda"])
+    site.block("pia", "ned")
+    assert site.answer("ned", {"type": "open", "user": "oda"})["error"]["code"] == "forbidden"
+    for user, request, code in [
+        ("oda", {"type": "invite", "room": room, "users": ["abe"]}, "forbidden"),
+        ("ned", {"type": "invite", "room": room, "users": ["pia"]}, "forbidden"),
+        ("ned", {"type": "leave", "room": "~ann:direct"}, "bad_request"),
+        ("ned", {"type": "block", "user": "\ud800"}, "bad_request"),
+        ("ned", None, "bad_request"),
+    ]:
+        assert site.answer(user, request, may_contact=lambda *_: True)["error"]["code"] == code
+
+
+def test_a_report_has_only_a_message_that_the_reporter_can_read(node: Node, site: Client) -> None:
+    room = create_group(site, "quin", ["rex"])
+    request = {"type": "report", "room": room, "message": say(node, "rex", room), "reason": "Spam"}
+    reports: list[Report] = []
+    assert site.answer("stranger", request, on_report=reports.append)["error"]["code"] == "forbidden"
+    assert site.answer("quin", request, on_report=reports.append) == {}
+    assert [(report["reporter"], report["message"]["data"]) for report in reports] == [("quin", "hi")]
+
+
+def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None:
+    group = create_group(site, "ray", ["sam", "tia"])
+    direct = site.direct("sam", "tia")
+    site.leave(group, "ray")
+    assert managers_of(site, group) == ["sam"]
+    host, port = node.url.rsplit(":", 1)
+    site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
+    assert managers_of(site, group) == ["tia"]
+    assert site.room(direct)["meta"] == {"direct": True, "erased": "sam"}
