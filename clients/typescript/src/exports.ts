@@ -5,7 +5,6 @@ export { appRoom } from "./api/app.js";
 export * from "./api/chat.js";
 export type * from "./api/client.js";
 export type * from "./api/room.js";
-export { indexedDbStorage } from "./browser/indexeddb.js";
 export { memoryStorage } from "./storage/memory.js";
 export type * from "./types/connection.js";
 export type * from "./types/consumer.js";

@@ -1,6 +1,7 @@
 /** The same SDK with dynamic imports. They are not in `index.ts`, because they fail a build that has to produce one file. */
 
 import type { Client } from "./api/client.js";
+import { browserPlatform } from "./browser/platform.js";
 import { openClient } from "./client/client.js";
 import type { Extras } from "./client/extras.js";
 import type { Connection } from "./connection/connection.js";
@@ -8,21 +9,25 @@ import { whenSettled } from "./connection/online.js";
 import type { Consumer } from "./types/consumer.js";
 import { RoomkeeperError } from "./types/errors.js";
 import type { ClientOptions } from "./types/options.js";
+import { blobFiles } from "./web/files.js";
 
+export { indexedDbStorage } from "./browser/indexeddb.js";
 export * from "./exports.js";
 
 /** Connects to a cluster, and opens the data stored on this device. Loads the code for files and consumers after the start. */
 export function createClient(options: ClientOptions = {}): Client {
-  return openClient(options, lazyExtras);
+  // Only the loaded code for files measures pictures, so this import needs no network.
+  const files = blobFiles(async (...args) => (await import("./web/file-code.js")).measure(...args));
+  return openClient(options, browserPlatform(files), lazyExtras);
 }
 
 function lazyExtras(connection: Connection): Extras {
   let lacksFiles = false;
   const files = loader(connection, async () => {
     try {
-      const loaded = await import("./files/index.js");
+      const loaded = await import("./web/file-code.js");
       lacksFiles = false;
-      return loaded;
+      return loaded.fileCode;
     } catch (error) {
       lacksFiles = true;
       throw error;

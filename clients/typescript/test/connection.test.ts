@@ -231,7 +231,8 @@ it("messages of a device whose clock is days off are sent in order", async () =>
 });
 
 it("ids sort after those of an earlier process, though the clock was set back", async () => {
-  const { follow, uuid } = await import("../src/base/uuid.js");
+  const { follow, setRandomSource, uuid } = await import("../src/base/uuid.js");
+  setRandomSource((length) => crypto.getRandomValues(new Uint8Array(length)));
   const later = "0fffffff-ffff-7ff0-8000-000000000000";
   follow(later);
   const ids = Array.from({ length: 1_000 }, uuid);

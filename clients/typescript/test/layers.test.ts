@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 /** Lowest first. The entry points, which are the files beside these folders, come last. */
 const LAYERS = [
   "types",
+  "platform",
   "base",
   "wire",
   "connection",
@@ -18,9 +19,10 @@ const LAYERS = [
   "window",
   "room",
   "inbox",
-  "browser",
-  "node",
   "client",
+  "web",
+  "node",
+  "browser",
 ];
 
 const SOURCE = join(import.meta.dirname, "../src");

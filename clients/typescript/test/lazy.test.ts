@@ -5,7 +5,7 @@ import { page, pass, server, storage } from "./support/fake-device.js";
 import { fileKeys, log, note, pending, settled, shared, until } from "./support/with-files.js";
 
 const site = { requests: 0, isDown: true };
-vi.doMock("../src/files/index.js", (original) => {
+vi.doMock("../src/web/file-code.js", (original) => {
   site.requests++;
   if (site.isDown) throw new TypeError("Failed to fetch dynamically imported module");
   return original();

@@ -1,12 +1,16 @@
 /** Removing the metadata of pictures. */
 import { describe, expect, it } from "vitest";
-import { toInputs } from "../src/files/inputs.js";
 import { reduceExif } from "../src/files/metadata/exif.js";
-import { inspect, mayKeepLocation } from "../src/files/metadata/index.js";
+import { inspect } from "../src/files/metadata/index.js";
+import { createClient } from "../src/index.js";
+import { blobFiles } from "../src/web/files.js";
+import { measure } from "../src/web/pictures.js";
 import { frame, HEIC, hex, JPEG, MOVIE, MULTI_PICTURE, PLACE, PNG, WEBP, WITH_PLACE } from "./support/photos.js";
 
+const FILES = blobFiles(measure);
+
 async function send(bytes: Uint8Array<ArrayBuffer>) {
-  const { blob, ...rest } = await inspect(new Blob([bytes]), false);
+  const { blob, ...rest } = await inspect(new Blob([bytes]), false, FILES);
   return { ...rest, bytes: Buffer.from(await blob.arrayBuffer()) };
 }
 
@@ -17,7 +21,7 @@ describe.each(Object.entries({ jpeg: JPEG, png: PNG, webp: WEBP, heic: HEIC }))(
 
   it("is not copied if it is clean", async () => {
     const blob = new Blob([cleaned]);
-    expect((await inspect(blob, false)).blob).toBe(blob);
+    expect((await inspect(blob, false, FILES)).blob).toBe(blob);
   });
 
   it("loses its location and keeps its pixels, wherever it is truncated", async () => {
@@ -83,5 +87,7 @@ it.each([
   ["a damaged photo", { data: HEIC.taken.subarray(0, 60) }, true],
   ["an unknown kind of picture", { data: Buffer.from(PLACE), type: "image/x-new" }, true],
 ])("the application can tell whether %s may keep its location", async (_, file, expected) => {
-  expect(await mayKeepLocation(toInputs({ files: [{ name: "file", ...file }] })[0]!)).toBe(expected);
+  const client = createClient({ url: "http://127.0.0.1:1", connect: false });
+  expect(await client.mayKeepLocation({ name: "file", ...file })).toBe(expected);
+  await client.close();
 });

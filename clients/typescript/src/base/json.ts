@@ -29,3 +29,8 @@ function unsupported(original: unknown, converted: unknown): string | undefined 
   const tag = Object.prototype.toString.call(value).slice(8, -1);
   return ["String", "Boolean", "Array", "Object"].includes(tag) ? undefined : value === undefined ? "undefined" : `this ${tag}`;
 }
+
+/** The size of a text in UTF-8. */
+export function byteLength(text: string): number {
+  return new TextEncoder().encode(text).length;
+}

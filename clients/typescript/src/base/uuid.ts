@@ -1,5 +1,11 @@
 /** Time part of the last id: milliseconds * 256 + a counter. */
 let last = 0;
+let randomBytes: (length: number) => Uint8Array;
+
+/** A client calls this first. Like the order of ids, the source belongs to the process. */
+export function setRandomSource(source: typeof randomBytes): void {
+  randomBytes = source;
+}
 
 /**
  * Returns a UUIDv7 (RFC 9562) that sorts after all earlier ones, including those passed to {@link follow}, even if the clock was
@@ -8,7 +14,7 @@ let last = 0;
 export function uuid(): string {
   last = Math.max(Date.now() * 256, last + 1);
   const time = last.toString(16).padStart(14, "0");
-  const bytes = crypto.getRandomValues(new Uint8Array(9));
+  const bytes = randomBytes(9);
   bytes[0] = (bytes[0]! & 0x3f) | 0x80;
   const random = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
   return `${time.slice(0, 8)}-${time.slice(8, 12)}-7${time.slice(12)}${random[17]}-${random.slice(0, 4)}-${random.slice(4, 16)}`;

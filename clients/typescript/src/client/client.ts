@@ -1,42 +1,41 @@
-import { Account } from "../device/account.js";
-import { updateOf } from "../storage/atomic.js";
-import { ENDED, ROWS } from "../device/meta.js";
-import { RoomCache } from "../device/cache.js";
-import { ClosedRooms } from "../sync/closed.js";
-import { Connection } from "../connection/connection.js";
-import { askUnread, createRoom } from "../room/conversation.js";
-import { ThreadMarks } from "../sync/threads.js";
-import { Delivery } from "../outbox/delivery.js";
 import { RoomkeeperError } from "../types/errors.js";
-import { Expiry } from "../device/expiry.js";
-import type { Extras } from "./extras.js";
-import { Attachments } from "../files/attachments.js";
-import { UnsentBytes } from "../outbox/bytes.js";
-import { Downloads } from "../files/downloads.js";
-import { toInputs } from "../files/inputs.js";
-import { Inbox } from "../inbox/inbox.js";
-import { indexedDbStorage } from "../browser/indexeddb.js";
-import { KnownRooms } from "../device/known.js";
-import { listRooms } from "../sync/listing.js";
-import { memoryStorage } from "../storage/memory.js";
-import { Notices } from "../room/notices.js";
-import { SocketPool } from "../connection/pool.js";
-import { Queue } from "../outbox/queue.js";
-import { Registry } from "../room/registry.js";
-import { RoomState } from "../room/state.js";
-import { Searches } from "../sync/search.js";
-import { SUMMARY_VIEW, Summaries } from "../sync/summaries.js";
-import type { News } from "../outbox/news.js";
-import { Tabs } from "../outbox/tabs.js";
-import { within } from "../base/time.js";
-import type { Client } from "../api/client.js";
 import type { ClientOptions } from "../types/options.js";
 import type { RoomOptions } from "../types/room.js";
-import type { Storage } from "../types/storage.js";
-import { uuid } from "../base/uuid.js";
-import { Vault } from "../storage/vault.js";
+import type { Unsubscribe } from "../types/values.js";
+import type { LifecycleEvent, Platform } from "../platform/platform.js";
+import { within } from "../base/time.js";
+import { setRandomSource, uuid } from "../base/uuid.js";
 import type { Push } from "../wire/protocol.js";
 import { isNoGrant, isUnknown, READER } from "../wire/protocol.js";
+import { Connection } from "../connection/connection.js";
+import { SocketPool } from "../connection/pool.js";
+import { updateOf } from "../storage/atomic.js";
+import { Vault } from "../storage/vault.js";
+import { UnsentBytes } from "../outbox/bytes.js";
+import { Delivery } from "../outbox/delivery.js";
+import type { News } from "../outbox/news.js";
+import { Queue } from "../outbox/queue.js";
+import { Tabs } from "../outbox/tabs.js";
+import { Account } from "../device/account.js";
+import { RoomCache } from "../device/cache.js";
+import { Expiry } from "../device/expiry.js";
+import { KnownRooms } from "../device/known.js";
+import { ENDED, ROWS } from "../device/meta.js";
+import { Attachments } from "../files/attachments.js";
+import { Downloads } from "../files/downloads.js";
+import { toInputs } from "../files/inputs.js";
+import type { Client } from "../api/client.js";
+import { ClosedRooms } from "../sync/closed.js";
+import { listRooms } from "../sync/listing.js";
+import { Searches } from "../sync/search.js";
+import { SUMMARY_VIEW, Summaries } from "../sync/summaries.js";
+import { ThreadMarks } from "../sync/threads.js";
+import { askUnread, createRoom } from "../room/conversation.js";
+import { Notices } from "../room/notices.js";
+import { Registry } from "../room/registry.js";
+import { RoomState } from "../room/state.js";
+import { Inbox } from "../inbox/inbox.js";
+import type { Extras } from "./extras.js";
 
 /** How long `close` and `wipe` wait for a token callback that is running, if they need to know the user. */
 const IDENTIFY_MS = 3_000;
@@ -44,12 +43,13 @@ const IDENTIFY_MS = 3_000;
 const RECENT_ROOMS = 10;
 const RECENT_ROOMS_DURABLE = 1_000;
 
-export function openClient(options: ClientOptions, extrasFor: (connection: Connection) => Extras): Client {
+export function openClient(options: ClientOptions, platform: Platform, extrasFor: (connection: Connection) => Extras): Client {
   if (options.token && typeof options.token !== "function") {
     throw new TypeError("token: expected a function that returns the token, for example () => token");
   }
   if (options.log && typeof options.log !== "function") throw new TypeError("log: expected a function, for example console.log");
-  const client = new ClientState(options, extrasFor);
+  setRandomSource(platform.random);
+  const client = new ClientState(options, platform, extrasFor);
   return client.api;
 }
 
@@ -74,6 +74,7 @@ class ClientState {
   readonly #pool: SocketPool;
   readonly #threads: ThreadMarks;
   readonly #searches: Searches;
+  readonly #stopListening: Unsubscribe | undefined;
   #device: Promise<string> | undefined;
   /** The user whose data the rooms have, and the state of the account for which the queue was loaded. */
   #shownFor: string | undefined;
@@ -82,11 +83,13 @@ class ClientState {
 
   constructor(
     private readonly options: ClientOptions,
+    platform: Platform,
     extrasFor: (connection: Connection) => Extras,
   ) {
-    const storage = options.storage ?? defaultStorage(options.profile ?? options.user ?? "default");
-    const isBrowser = globalThis.document !== undefined || storage.sharedAs !== undefined;
-    const { recentRooms = isBrowser ? Number.POSITIVE_INFINITY : storage.durable ? RECENT_ROOMS_DURABLE : RECENT_ROOMS } = options;
+    const storage = options.storage ?? platform.storage(`roomkeeper-${options.profile ?? options.user ?? "default"}`);
+    const { lifecycle } = platform;
+    const isApp = lifecycle !== undefined || storage.sharedAs !== undefined;
+    const { recentRooms = isApp ? Number.POSITIVE_INFINITY : storage.durable ? RECENT_ROOMS_DURABLE : RECENT_ROOMS } = options;
     this.#rooms = new Registry(recentRooms, {
       createCache: (name) => new RoomCache(name, this.#account, this.#vault, this.#expiry),
       createRoom: (name) => this.#createRoom(name),
@@ -109,7 +112,7 @@ class ClientState {
     this.#expiry = new Expiry(!options.keepExpired, this.#vault);
     this.#shownFor = this.#account.user;
     this.#loadedFor = this.#account.id;
-    this.#tabs = new Tabs(storage.sharedAs, updateOf(storage) !== undefined, {
+    this.#tabs = new Tabs(storage.sharedAs, updateOf(storage) !== undefined, platform, {
       hear: (news) => this.#hear(news),
       outdated: (keepsContent) => this.#queue.outdated(keepsContent),
       load: () => this.#queue.load(),
@@ -122,7 +125,7 @@ class ClientState {
       hasFiles: () => !this.#extras.lacksFiles?.() && this.#queue.view.withFiles().some((group) => !group.ended),
     });
     const device = () => (this.#device ??= this.#loadDevice());
-    this.#connection = new Connection(options, {
+    this.#connection = new Connection(options, platform, {
       device,
       // An answer that arrives after a wipe must not be stored.
       token: (token) => this.#isEnded || this.#account.token(token),
@@ -146,7 +149,7 @@ class ClientState {
     });
     this.#extras = extrasFor(this.#connection);
     const { files } = this.#extras;
-    this.#queue = new Queue(this.#vault, this.#tabs, this.#account, new UnsentBytes(storage, this.#vault), {
+    this.#queue = new Queue(this.#vault, this.#tabs, this.#account, new UnsentBytes(storage, this.#vault, platform.files), {
       changed: (room) => {
         this.#rooms.get(room)?.changed();
         this.#delivery.pump(room);
@@ -224,7 +227,7 @@ class ClientState {
     this.#pool = new SocketPool(options, this.#connection, device);
     this.#searches = new Searches(this.#connection, this.#account);
     this.api = this.#makeApi();
-    this.#listen(true);
+    this.#stopListening = lifecycle?.listen((event) => this.#wake(event, lifecycle.isHidden()));
     void this.#queue.loaded;
     void this.#expiry.sweep();
     this.#tabs.open(this.#account.writer);
@@ -235,6 +238,7 @@ class ClientState {
   }
 
   #makeApi(): Client {
+    const { files } = this.#connection.platform;
     const settleMarks = () => Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
     return {
       connection: this.#connection.state,
@@ -277,7 +281,7 @@ class ClientState {
       setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
       close: () => this.#close(),
       wipe: () => this.#wipe(),
-      mayKeepLocation: async (file) => this.#extras.files.mayKeepLocation(toInputs({ files: [file] })[0]!),
+      mayKeepLocation: async (file) => this.#extras.files.mayKeepLocation(toInputs({ files: [file] }, files)[0]!, files),
     };
   }
 
@@ -505,39 +509,31 @@ class ClientState {
     // Connecting waits for this, so no command is sent before the known rooms are read.
     await Promise.all([this.#account.read(), this.#known.loaded()]);
     if (this.options.device !== undefined) return this.options.device;
-    const [entry] = (await this.#vault.read("device", "device\0")) ?? [];
+    const [entry] = (await this.#vault.read("device", "device\x01")) ?? [];
     if (entry?.[1]) return String(entry[1]);
     const name = uuid();
     await this.#vault.write([["device", name]]);
     return name;
   }
 
-  /** Checks the connection when the page becomes visible again or the network changes, and saves when the page is hidden. */
-  #listen(on: boolean): void {
-    if (globalThis.document === undefined) return;
-    for (const event of ["online", "offline", "pageshow", "pagehide", "storage", "visibilitychange"]) {
-      if (on) globalThis.addEventListener(event, this.#wake, true);
-      else globalThis.removeEventListener(event, this.#wake, true);
-    }
-  }
-
-  readonly #wake = (event: Event) => {
+  /** Checks the connection when the application returns or the network changes, and saves when it is hidden. */
+  #wake(event: LifecycleEvent, isHidden: boolean): void {
     const { type } = event;
     if (this.#isEnded) return;
     if (type === "pagehide" || type === "pageshow") this.#queue.setUnloading(type === "pagehide");
     if (type === "pagehide" || this.#connection.isClosed) return;
     if (type === "storage") {
       // A page's last broadcast may arrive before its journal.
-      if (this.#queue.disk.journal.local?.isWrittenBy(event as StorageEvent)) void this.#queue.load();
+      if (this.#queue.disk.journal.local?.isWrittenBy(event)) void this.#queue.load();
       return;
     }
     if (type === "online") this.#connection.transports.networkChanged();
     this.#expiry.check();
-    if (document.visibilityState !== "hidden") return this.#connection.wake();
+    if (!isHidden) return this.#connection.wake();
     this.#flushMarks();
     this.#inbox.park();
     void this.#vault.flush();
-  };
+  }
 
   #flushMarks(): void {
     for (const room of this.#rooms.values()) room.subscription.marks.flush();
@@ -585,19 +581,10 @@ class ClientState {
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
     await this.#queue.disk.close();
-    this.#listen(false);
+    this.#stopListening?.();
     this.#downloads.reset();
     this.#isEnded = true;
     this.#tabs.close();
     await this.#vault.close();
   }
-}
-
-function defaultStorage(profile: string): Storage {
-  try {
-    if (globalThis.indexedDB === undefined) return memoryStorage();
-  } catch {
-    // Where site data is blocked, some browsers throw here. The storage throws the same error, which the outbox reports.
-  }
-  return indexedDbStorage(`roomkeeper-${profile}`);
 }

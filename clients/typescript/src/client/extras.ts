@@ -1,6 +1,6 @@
 /** The code that a text chat does not need at its start. The client gets it from its entry point: `index.ts`, or `lazy.ts`. */
 
-import type * as files from "../files/index.js";
+import type { FileCode } from "../files/index.js";
 import type { Consume } from "../sync/consumer.js";
 
 export interface Extras {
@@ -8,6 +8,6 @@ export interface Extras {
   readonly preload?: () => void;
   /** Whether the last try to load `files` has failed. */
   readonly lacksFiles?: () => boolean;
-  readonly files: typeof files;
+  readonly files: FileCode;
   readonly consume: Consume;
 }

@@ -1,3 +1,5 @@
+import type { Fetch } from "../platform/http.js";
+
 /** A frozen node still accepts connections, so each attempt costs a whole timeout. It is tried last for this long. */
 const AVOID_MS = 300_000;
 /** Time limit for the list of nodes. */
@@ -7,6 +9,7 @@ const LEARN_FAILURES_MAX = 3;
 
 /** Chooses the node to dial. Fallbacks are random, so that the clients of a failed node spread over the survivors. */
 export class Addresses {
+  readonly #fetch: Fetch;
   #current: string;
   readonly #all: Set<string>;
   /** Those that have failed in this round. A round tries each address once. */
@@ -17,9 +20,10 @@ export class Addresses {
   /** Whether the last call of `learn` got no answer, and is worth repeating. */
   shouldLearnAgain = false;
 
-  constructor(urls: readonly string[], startsAtRandom: boolean) {
+  constructor(urls: readonly string[], startsAtRandom: boolean, fetch: Fetch) {
     if (urls.length === 0) throw new TypeError("url: expected at least one address");
     const all = urls.map((url) => new URL(url).href.replace(/\/$/, ""));
+    this.#fetch = fetch;
     this.#all = new Set(all);
     this.#current = startsAtRandom ? pick(all)! : all[0]!;
   }
@@ -38,7 +42,7 @@ export class Addresses {
     if (this.#hasLearned) return;
     try {
       const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-      const answer = await fetch(`${url}/v1/cluster`, { headers, signal: AbortSignal.timeout?.(LEARN_MS) });
+      const answer = await this.#fetch(`${url}/v1/cluster`, { headers, timeoutMs: LEARN_MS });
       if (answer.status >= 400 && answer.status < 500) return;
       const { nodes } = (await answer.json()) as { nodes: { url: string }[] };
       const others = nodes.map((node) => node.url.replace(/\/$/, ""));

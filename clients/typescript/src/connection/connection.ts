@@ -15,6 +15,8 @@ import type { ConnectionSnapshot } from "../types/connection.js";
 import { PROBE_MS, SilenceLimit, Watchdog } from "./watchdog.js";
 import { NO_LIFE, ServerError, tokenRefused } from "../wire/protocol.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "../wire/protocol.js";
+import type { Platform } from "../platform/platform.js";
+import { byteLength } from "../base/json.js";
 
 /** What every `hello` says about this client. */
 const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
@@ -128,13 +130,14 @@ export class Connection {
 
   constructor(
     private readonly options: ClientOptions,
+    readonly platform: Platform,
     private readonly host: Host,
     /** For a consumer's connection: the client's own, which finds out what the network allows. */
     private readonly main?: Connection,
   ) {
-    const urls = options.url ?? globalThis.location?.origin;
+    const urls = options.url ?? platform.origin;
     if (urls === undefined) throw new TypeError("url: expected the address of a node, such as http://127.0.0.1:7700");
-    this.#addresses = new Addresses(typeof urls === "string" ? [urls] : [...urls], options.spread ?? false);
+    this.#addresses = new Addresses(typeof urls === "string" ? [urls] : [...urls], options.spread ?? false, platform.fetch);
     this.transports = new TransportSelector(options);
   }
 
@@ -302,7 +305,7 @@ export class Connection {
     const id = this.#nextId++;
     const text = JSON.stringify({ id, [command]: fields });
     // The server would close the connection for this.
-    if (text.length * 3 > this.limits.max_frame && new TextEncoder().encode(text).length > this.limits.max_frame) {
+    if (text.length * 3 > this.limits.max_frame && byteLength(text) > this.limits.max_frame) {
       return Promise.reject(new RoomkeeperError("too_large", `${command}: a command has at most ${this.limits.max_frame} bytes`, false));
     }
     return new Promise((resolve, reject) => {
@@ -371,7 +374,7 @@ export class Connection {
     const { user } = this.options;
     const id = this.#nextId++;
     const hello = JSON.stringify({ id, hello: { ...CLIENT, device, ...(token && { token }), ...(user && { user }) } });
-    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: (this.main ?? this).transports.pollLimit };
+    const endpoint = { url, hello, platform: this.platform, WebSocket: this.options.WebSocket ?? this.platform.webSocket(), maxFrame: () => this.limits.max_frame, pollLimit: (this.main ?? this).transports.pollLimit };
     const transports = this.transports.candidates(endpoint);
     if (transports.length === 0) {
       const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
@@ -536,7 +539,7 @@ export class Connection {
       this.#retryTimer = background(() => this.#open(), RETRY_MS_MAX / 4 + delay);
       return;
     }
-    const status = globalThis.navigator?.onLine === false ? "offline" : "waiting";
+    const status = this.platform.isOffline() ? "offline" : "waiting";
     this.#show({ status, error, retryAt: Date.now() + delay });
     this.#retryTimer = later(() => this.#open(), delay);
   }

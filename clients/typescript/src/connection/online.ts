@@ -1,3 +1,4 @@
+import type { Unsubscribe } from "../types/values.js";
 import type { Connection } from "./connection.js";
 
 /** Resolves when the connection is online, or will not recover by itself, or the signal is aborted. */
@@ -12,5 +13,13 @@ export function whenSettled(connection: Connection, signal?: AbortSignal): Promi
     const stop = connection.state.subscribe(look);
     signal?.addEventListener("abort", look);
     look();
+  });
+}
+
+export function onReconnect(connection: Connection, listener: () => void): Unsubscribe {
+  let wasOnline = connection.isOnline;
+  return connection.state.subscribe(() => {
+    if (connection.isOnline && !wasOnline) listener();
+    wasOnline = connection.isOnline;
   });
 }

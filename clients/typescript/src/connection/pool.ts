@@ -79,7 +79,7 @@ export class SocketPool {
       push: (push) => subscribers.get((push.messages ?? push.moved ?? push.deleted)?.room ?? "")?.push(push),
       beat: () => ({}),
     };
-    const connection = new Connection(this.options, host, this.main);
+    const connection = new Connection(this.options, this.main.platform, host, this.main);
     connection.state.subscribe(() => {
       for (const subscriber of [...subscribers.values()]) subscriber.changed();
     });

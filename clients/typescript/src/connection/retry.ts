@@ -54,6 +54,18 @@ export class Retry {
     return attempt;
   }
 
+  /** Repeats an attempt as long as it fails with an error that may pass and that `mayRepeat` accepts. */
+  async run<T>(attempt: () => Promise<T>, mayRepeat: (error: RoomkeeperError) => boolean): Promise<T> {
+    for (;;) {
+      try {
+        return await this.track(attempt());
+      } catch (error) {
+        if (!(error instanceof RoomkeeperError && error.retry && mayRepeat(error))) throw error;
+        await this.wait(error);
+      }
+    }
+  }
+
   /** Resolves when the request may be repeated after this error, or the connection is lost. */
   wait(error: unknown): Promise<void> {
     const { code, retryAfterMs = 0 }: Partial<RoomkeeperError> = error instanceof RoomkeeperError ? error : {};

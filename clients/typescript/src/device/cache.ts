@@ -45,7 +45,7 @@ export class RoomCache {
     const prefix = this.#prefix;
     const { metaKey } = this;
     await this.#deleting;
-    const metas = await this.vault.list(metaKey, `${metaKey}\0`);
+    const metas = await this.vault.list(metaKey, `${metaKey}\x01`);
     const entries = metas && (await this.vault.list(prefix));
     if (!metas || !entries) return undefined;
     const meta = (metas[0]?.[1] ?? undefined) as Meta | undefined;

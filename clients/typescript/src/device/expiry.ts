@@ -74,7 +74,7 @@ export class Expiry {
   async sweep(metaKey?: string): Promise<void> {
     if (!this.isEnabled) return;
     await this.loaded();
-    const metas = await (metaKey === undefined ? this.vault.list(METAS) : this.vault.list(metaKey, `${metaKey}\0`));
+    const metas = await (metaKey === undefined ? this.vault.list(METAS) : this.vault.list(metaKey, `${metaKey}\x01`));
     for (const [key, meta] of metas ?? []) {
       const retainMs = (meta as Meta | null)?.retainMs;
       if (retainMs === undefined) continue;

@@ -8,7 +8,7 @@ import type { Draft, Queue } from "../outbox/queue.js";
 import type { Tabs } from "../outbox/tabs.js";
 import { checkSizes, waitForDisk } from "../outbox/uploads.js";
 import { RoomkeeperError } from "../types/errors.js";
-import type * as fileCode from "./index.js";
+import type { FileCode } from "./index.js";
 import type { Input } from "./inputs.js";
 
 /** How many later pages may begin to prepare a message. Decoding a picture can crash the tab. */
@@ -26,7 +26,7 @@ export class Attachments {
     private readonly delivery: Delivery,
     private readonly connection: Connection,
     private readonly tabs: Tabs,
-    private readonly files: typeof fileCode,
+    private readonly files: FileCode,
   ) {
     queue.store.subscribe(() => this.update());
   }
@@ -86,7 +86,12 @@ export class Attachments {
       return !isRestart || (await this.#save(id, (current) => ({ ...current, restarts: restarts + 1 }))) ? original : undefined;
     };
     try {
-      const prepared = await this.files.preparePictures(group, isElsewhere || restarts < RESTARTS_MAX, read);
+      const prepared = await this.files.preparePictures(
+        group,
+        isElsewhere || restarts < RESTARTS_MAX,
+        read,
+        this.connection.platform.files,
+      );
       if (!prepared) return;
       const { files, bytes, extraSize, drawn } = prepared;
       for (const [key, blob] of drawn) queue.bytes.add(key, blob);

@@ -2,18 +2,18 @@
 
 import { background } from "../base/time.js";
 import { type Connection, closed } from "../connection/connection.js";
-import { whenSettled } from "../connection/online.js";
+import { onReconnect, whenSettled } from "../connection/online.js";
 import type { RoomCache } from "../device/cache.js";
 import { filesOf, type Group } from "../outbox/group.js";
 import type { Queue } from "../outbox/queue.js";
+import type { FileData, Files } from "../platform/files.js";
 import { fromBase64, toBase64 } from "../storage/blobs.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { FileElement, ShowOptions } from "../types/files.js";
 import type { Target } from "../wire/protocol.js";
 import type { Received } from "./http.js";
-import type * as fileCode from "./index.js";
+import type { FileCode } from "./index.js";
 import { OCTET_STREAM } from "./inputs.js";
-import { showFile } from "./show.js";
 
 /** A `blob:` URL has the page's origin, so it must not have a type that can run a script. */
 const INLINE = /^(image\/(png|jpeg|gif|webp|avif)|audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)|video\/(mp4|webm|ogg|quicktime))$/;
@@ -39,7 +39,7 @@ interface Link {
 interface Preview {
   readonly room: string;
   readonly message: string;
-  readonly blob: Promise<Blob>;
+  readonly blob: Promise<FileData>;
   readonly url: Promise<string>;
   isStored: boolean;
 }
@@ -58,13 +58,15 @@ export class Downloads {
   readonly #previews = new Map<string, Preview>();
   /** The node that links name. It changes with the connection. */
   #base = "";
+  readonly #platform: Files;
 
   constructor(
     private readonly connection: Connection,
     private readonly queue: Queue,
-    private readonly files: typeof fileCode,
+    private readonly files: FileCode,
     private readonly cache: (room: string) => RoomCache,
   ) {
+    this.#platform = connection.platform.files;
     queue.store.subscribe(() => this.#revoke((preview, id) => !preview.isStored && !this.#unsent(preview.room, id)));
   }
 
@@ -82,22 +84,22 @@ export class Downloads {
     if (typeof element?.src !== "string") throw new TypeError("element: expected an <img>, a <video> or an <audio>");
     // After a failure a link is used: the saved copy may be damaged, or the page may forbid `blob:` URLs.
     let needsLink = "play" in element;
-    const find = async (signal: AbortSignal): Promise<string | Blob> =>
+    const find = async (signal: AbortSignal): Promise<string | FileData> =>
       (needsLink ? undefined : await this.#thumbnail(target(), id, signal)) ?? this.url(target(), id);
     const forget = (): void => {
       needsLink = true;
       this.#links.delete(`${target().room}/${id}`);
     };
-    return showFile(element, { find, forget }, this.connection, options);
+    return this.#platform.show(element, { find, forget, onReconnect: (listener) => onReconnect(this.connection, listener) }, options);
   }
 
-  async download(target: Target, id: string, signal: AbortSignal | undefined): Promise<Blob> {
+  async download(target: Target, id: string, signal: AbortSignal | undefined): Promise<FileData> {
     await this.queue.loaded;
-    signal?.throwIfAborted();
+    throwIfAborted(signal);
     const group = this.#unsent(target.room, id);
     if (group) return this.#read(group, id);
     const retrying = () => this.connection.retrying({ kind: "read", room: target.room });
-    const received: Received = { blob: new Blob([]), etag: null };
+    const received: Received = { blob: this.#platform.create([]), etag: null };
     let retry = retrying();
     let furthest = 0;
     for (let tries = 1; ; tries++) {
@@ -106,7 +108,7 @@ export class Downloads {
         await retry.track(this.files.download(this.connection, target, id, received, signal));
         return withSafeType(received.blob, received.blob.type);
       } catch (error) {
-        signal?.throwIfAborted();
+        throwIfAborted(signal);
         if (received.blob.size > furthest) {
           furthest = received.blob.size;
           tries = 0;
@@ -142,18 +144,18 @@ export class Downloads {
   }
 
   /** Reads the thumbnail of a saved message from the device, or else downloads and saves it. `undefined` for any other file. */
-  async #thumbnail(target: Target, id: string, signal: AbortSignal): Promise<Blob | undefined> {
+  async #thumbnail(target: Target, id: string, signal: AbortSignal): Promise<FileData | undefined> {
     await this.queue.loaded;
     if (this.connection.isClosed) throw closed();
     const found = await this.cache(target.room).thumbnail(id);
     if (!found) return undefined;
-    if (found.saved) return withSafeType(fromBase64(found.saved.base64), found.saved.type);
+    if (found.saved) return withSafeType(this.#platform.create([fromBase64(found.saved.base64)]), found.saved.type);
     const blob = this.download(target, id, signal);
     this.#keep(target.room, id, blob);
     return blob;
   }
 
-  #keep(room: string, id: string, blob: Promise<Blob>): void {
+  #keep(room: string, id: string, blob: Promise<FileData>): void {
     const encoded = blob.then(async (bytes) => ({ type: bytes.type, base64: toBase64(await bytes.arrayBuffer()) }));
     encoded.then(
       (thumbnail) => this.connection.isClosed || this.cache(room).keepThumbnail(id, thumbnail),
@@ -167,7 +169,7 @@ export class Downloads {
     return this.queue.uploads().find((group) => group.room === room && group.bytes![id] !== undefined);
   }
 
-  async #read(group: Group, id: string): Promise<Blob> {
+  async #read(group: Group, id: string): Promise<FileData> {
     const blob = await this.queue.bytes.read(group.bytes![id]!);
     return withSafeType(blob, filesOf(group).find((file) => file.id === id)?.type ?? blob.type);
   }
@@ -176,7 +178,7 @@ export class Downloads {
     const known = this.#previews.get(id);
     if (known) return known.url;
     const blob = this.#read(group, id);
-    const url = blob.then((bytes) => URL.createObjectURL(bytes));
+    const url = blob.then(this.#platform.createUrl);
     this.#previews.set(id, { room: group.room, message: group.id, blob, url, isStored: false });
     url.catch(() => this.#previews.delete(id));
     return url;
@@ -186,7 +188,7 @@ export class Downloads {
     for (const [id, preview] of this.#previews) {
       if (!isOver(preview, id)) continue;
       this.#previews.delete(id);
-      preview.url.then(URL.revokeObjectURL, () => {
+      preview.url.then(this.#platform.revokeUrl, () => {
         // There is no URL, and the caller of `url` has the error.
       });
     }
@@ -245,13 +247,18 @@ export class Downloads {
   async #online(signal?: AbortSignal): Promise<void> {
     const { connection } = this;
     await whenSettled(connection, signal);
-    signal?.throwIfAborted();
+    throwIfAborted(signal);
     if (connection.isClosed) throw closed();
     if (connection.failure) throw connection.failure;
     connection.require("files");
   }
 }
 
-function withSafeType(blob: Blob, type: string): Blob {
+/** React Native's signals lack this method. */
+function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw signal.reason;
+}
+
+function withSafeType(blob: FileData, type: string): FileData {
   return blob.slice(0, blob.size, INLINE.test(type) ? type : OCTET_STREAM);
 }

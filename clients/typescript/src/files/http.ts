@@ -1,5 +1,7 @@
 /** HTTP requests about a room's files. They go to the node of the connection, with its newest token. */
 import type { Connection } from "../connection/connection.js";
+import type { FileData } from "../platform/files.js";
+import type { Fetch, HttpRequest, HttpResponse } from "../platform/http.js";
 import { RoomkeeperError } from "../types/errors.js";
 import { type Frame, ServerError, type Target } from "../wire/protocol.js";
 
@@ -11,40 +13,33 @@ const SILENT_NODE_MS = 1_000;
 const QUEUED_MS = 600_000;
 const PROBE_MS = 30_000;
 
-export interface FileRequest extends Omit<RequestInit, "headers" | "signal"> {
-  readonly headers?: Record<string, string>;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface Answer {
-  readonly ok: boolean;
-  readonly status: number;
-  readonly headers: Headers;
-  readonly body: Blob;
+export interface Answer extends Pick<HttpResponse, "ok" | "status" | "headers"> {
+  readonly body: FileData;
   /** Set if `body` is only the start. */
   readonly interruption: RoomkeeperError | undefined;
 }
 
 /** What the requests of one download have brought so far. */
 export interface Received {
-  blob: Blob;
+  blob: FileData;
   etag: string | null;
 }
 
 /** Returns any answer. Rejects with `client_offline` if there is none, or if it breaks off. */
-export async function request(connection: Connection, target: Target, path: string, init: FileRequest): Promise<Answer> {
+export async function request(connection: Connection, target: Target, path: string, init: HttpRequest): Promise<Answer> {
   const answer = await exchange(connection, target, path, init);
   if (answer.interruption) throw answer.interruption;
   return answer;
 }
 
 /** Like `request`, but also returns an answer that breaks off. */
-async function exchange(connection: Connection, { room, life }: Target, path: string, init: FileRequest): Promise<Answer> {
+async function exchange(connection: Connection, { room, life }: Target, path: string, init: HttpRequest): Promise<Answer> {
   const { credentials } = connection;
   if (!credentials) throw interrupted();
   const { url, token, user, onSilence } = credentials;
   const query = String(new URLSearchParams({ ...(life !== undefined && { life }), ...(user !== undefined && { user }) }));
-  const { signal, ...rest } = init;
+  const { fetch, files } = connection.platform;
+  const { signal } = init;
   const headers = { ...init.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const attempt = new AbortController();
   const abort = () => attempt.abort();
@@ -57,7 +52,7 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
     probes++;
     if (probes * PROBE_MS >= (mayQueue && isSameSocket ? QUEUED_MS : ANSWER_MS)) return abort();
     timer = setTimeout(waitWhileAlive, PROBE_MS);
-    if ((await hasFrozenNode(url, performance.now() - sent)) && isWaiting) abort();
+    if ((await hasFrozenNode(fetch, url, performance.now() - sent)) && isWaiting) abort();
   };
   let timer = setTimeout(waitWhileAlive, PROBE_MS);
   const abortIn = (ms: number) => {
@@ -70,11 +65,16 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
   if (signal?.aborted) abort();
   try {
     // A redirect would pass the token to another host, and the browser's cache would keep a file after its redaction.
-    const options = { ...rest, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
+    const options = { ...init, headers, signal: attempt.signal, redirect: "error", cache: "no-store" } as const;
     const response = await fetch(`${url}/v1/rooms/${encodeURIComponent(room)}/${path}${query && `?${query}`}`, options);
     isWaiting = false;
-    const content = await readBody(response, () => abortIn(ANSWER_MS));
-    return { ok: response.ok, status: response.status, headers: response.headers, ...content };
+    let interruption: RoomkeeperError | undefined;
+    const advanced = () => abortIn(ANSWER_MS);
+    advanced();
+    const body = await files.receive(response, advanced, (cause) => {
+      interruption = interrupted(cause);
+    });
+    return { ok: response.ok, status: response.status, headers: response.headers, body, interruption };
   } catch (cause) {
     throw interrupted(cause);
   } finally {
@@ -85,8 +85,8 @@ async function exchange(connection: Connection, { room, life }: Target, path: st
 }
 
 /** Whether a balancer may have sent a request of this age to a node that has frozen. The connection watches only its own node. */
-async function hasFrozenNode(url: string, waitedMs: number): Promise<boolean> {
-  const options = { method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(PROBE_MS) } as const;
+async function hasFrozenNode(fetch: Fetch, url: string, waitedMs: number): Promise<boolean> {
+  const options = { method: "HEAD", cache: "no-store", timeoutMs: PROBE_MS } as const;
   try {
     return (await fetch(`${url}/healthz?waited_ms=${Math.round(waitedMs)}`, options)).status === 409;
   } catch {
@@ -95,30 +95,11 @@ async function hasFrozenNode(url: string, waitedMs: number): Promise<boolean> {
   }
 }
 
-/** Calls `advanced` at the start and for each chunk. */
-async function readBody(response: Response, advanced: () => void): Promise<Pick<Answer, "body" | "interruption">> {
-  advanced();
-  const reader = response.body?.getReader();
-  if (!reader) return { body: await response.blob(), interruption: undefined };
-  let interruption: RoomkeeperError | undefined;
-  const pull = async (stream: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    const chunk = await reader.read().catch((cause: unknown): undefined => {
-      interruption = interrupted(cause);
-    });
-    if (!chunk || chunk.done) return stream.close();
-    advanced();
-    stream.enqueue(chunk.value);
-  };
-  // A browser can keep this `Blob` on its disk, unlike an array of chunks.
-  const body = await new Response(new ReadableStream({ pull }), { headers: response.headers }).blob();
-  return { body, interruption };
-}
-
 /** The error of an answer that is not `ok`. One without a node's JSON comes from a proxy. */
 export async function refusalOf({ status, body }: Answer): Promise<RoomkeeperError> {
   const frame = (await body
-    .text()
-    .then(JSON.parse)
+    .arrayBuffer()
+    .then((bytes) => JSON.parse(new TextDecoder().decode(new Uint8Array(bytes))))
     .catch(() => undefined)) as Frame | undefined;
   // The connection renews an expired token, or signs the user out.
   if (typeof frame?.error?.code === "string") return new ServerError({ ...frame.error, ...(status === 401 && { retry: true }) });
@@ -150,7 +131,7 @@ export async function download(
   if (isRest && !range?.startsWith(`bytes ${blob.size}-`)) {
     throw new RoomkeeperError("client_protocol", "a request for a file was answered with the wrong range: check the proxy", false);
   }
-  received.blob = isRest ? new Blob([blob, answer.body], { type: blob.type }) : answer.body;
+  received.blob = isRest ? connection.platform.files.create([blob, answer.body], blob.type) : answer.body;
   received.etag = answer.headers.get("ETag");
   if (answer.interruption) throw answer.interruption;
   if (isRest && received.blob.size < Number(range?.split("/")[1])) throw interrupted();

@@ -1,5 +1,8 @@
 /** The code for files that can wait for a connection. Attaching, saving and showing an unsent file must not need it. */
-export { download } from "./http.js";
-export { mayKeepLocation } from "./metadata/index.js";
-export { preparePictures } from "./pictures.js";
-export { terminate, uploadFiles } from "./tus.js";
+import { download } from "./http.js";
+import { mayKeepLocation } from "./metadata/index.js";
+import { preparePictures } from "./pictures.js";
+import { terminate, uploadFiles } from "./tus.js";
+
+export const fileCode = { download, mayKeepLocation, preparePictures, terminate, uploadFiles };
+export type FileCode = typeof fileCode;

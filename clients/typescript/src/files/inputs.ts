@@ -1,7 +1,8 @@
 /** Checks the files that the application sends, and describes them as the server requires. */
 
 import { uuid } from "../base/uuid.js";
-import type { MessageFile, NamedFile, NewFile } from "../types/files.js";
+import type { FileData, Files } from "../platform/files.js";
+import type { MessageFile, NewFile } from "../types/files.js";
 import type { SendOptions } from "../types/messages.js";
 
 const FILES_MAX = 10;
@@ -11,26 +12,20 @@ export const OCTET_STREAM = "application/octet-stream";
 
 export interface Input {
   readonly file: MessageFile;
-  readonly blob: Blob;
+  readonly blob: FileData;
   /** Whether a picture keeps its metadata. */
   readonly isOriginal: boolean;
 }
 
-export function toInputs(options: SendOptions | undefined): Input[] {
+export function toInputs(options: SendOptions | undefined, { open }: Files): Input[] {
   const files = options?.files ?? [];
   const original = options?.original ?? false;
   if (typeof files.length !== "number") throw new TypeError("files: expected an array of files");
   if (files.length > FILES_MAX) throw new TypeError(`files: a message has at most ${FILES_MAX}`);
   return Array.from(files, (one: NewFile, at): Input => {
-    const named: Partial<NamedFile> = one instanceof Blob ? { data: one, name: (one as Partial<File>).name ?? "" } : { ...one };
-    const { data, name } = named;
-    if (!(data instanceof Blob || ArrayBuffer.isView(data)) || typeof name !== "string") {
-      throw new TypeError(`files[${at}]: expected a File, a Blob, or { data, name } with a Blob or a Uint8Array`);
-    }
-    // Copies an array, which the application may change.
-    const blob = data instanceof Blob ? data : new Blob([data as BlobPart]);
-    const file = { id: uuid(), name: cleanName(name), type: cleanType(named.type ?? blob.type), size: blob.size };
-    return { file, blob, isOriginal: named.original ?? original };
+    const { data: blob, name, type, original: own } = open(one, `files[${at}]`);
+    const file = { id: uuid(), name: cleanName(name), type: cleanType(type ?? blob.type), size: blob.size };
+    return { file, blob, isOriginal: own ?? original };
   });
 }
 

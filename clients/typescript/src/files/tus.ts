@@ -4,10 +4,12 @@ import { contentOf } from "../outbox/bytes.js";
 import { filesOf, type Group } from "../outbox/group.js";
 import type { Queue } from "../outbox/queue.js";
 import type { Transfer } from "../outbox/uploads.js";
+import type { FileData } from "../platform/files.js";
+import type { HttpRequest } from "../platform/http.js";
 import { RoomkeeperError } from "../types/errors.js";
 import { explain } from "../wire/lineage.js";
 import { isUnknown, type Target } from "../wire/protocol.js";
-import { type Answer, type FileRequest, refusalOf, request } from "./http.js";
+import { type Answer, refusalOf, request } from "./http.js";
 
 /** `fetch` reports no progress within a request, so pieces start small, and double while one takes less than `QUICK_MS`. */
 const PIECE_BYTES_MIN = 256 * 1024;
@@ -38,8 +40,8 @@ export async function uploadFiles(group: Group, queue: Queue, transfer: Transfer
 }
 
 /** Creates or resumes an upload, and resolves when the server has all of it. Rejects after a refusal or an abort. */
-async function upload(id: string, blob: Blob, { connection, target, signal, inTurn, advanced, delayed }: FileTransfer): Promise<void> {
-  const ask = (path: string, init: FileRequest) => tus(connection, target, path, { ...init, signal });
+async function upload(id: string, blob: FileData, { connection, target, signal, inTurn, advanced, delayed }: FileTransfer): Promise<void> {
+  const ask = (path: string, init: HttpRequest) => tus(connection, target, path, { ...init, signal });
   const retry = connection.retrying({ kind: "write", room: target.room, isOver: () => signal.aborted });
   let mayExist = false;
   let pieceMax = PIECE_BYTES_MAX;
@@ -52,7 +54,7 @@ async function upload(id: string, blob: Blob, { connection, target, signal, inTu
     const headers = { "Upload-Length": String(blob.size), "Upload-Metadata": `id ${btoa(id)}` };
     const created = await ask("uploads", { method: "POST", headers });
     if (!created.ok) return explain(connection, target, await refusalOf(created));
-    return created.headers.has("Upload-Offset") ? offsetOf(created, 0, blob.size) : 0;
+    return created.headers.get("Upload-Offset") === null ? 0 : offsetOf(created, 0, blob.size);
   };
 
   const attempt = async (): Promise<void> => {
@@ -93,7 +95,7 @@ export async function terminate(connection: Connection, room: string, id: string
   await tus(connection, { room }, `uploads/${id}`, { method: "DELETE" });
 }
 
-function tus(connection: Connection, target: Target, path: string, init: FileRequest): Promise<Answer> {
+function tus(connection: Connection, target: Target, path: string, init: HttpRequest): Promise<Answer> {
   return request(connection, target, path, { ...init, headers: { ...init.headers, "Tus-Resumable": "1.0.0" } });
 }
 

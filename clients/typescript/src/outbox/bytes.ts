@@ -1,5 +1,6 @@
 /** The bytes of unsent files and thumbnails. Each has one entry in the storage. */
 
+import { type FileData, type Files, isFileData } from "../platform/files.js";
 import { blobWriters, fromBase64 } from "../storage/blobs.js";
 import type { Vault } from "../storage/vault.js";
 import { RoomkeeperError } from "../types/errors.js";
@@ -13,23 +14,24 @@ const TEXT_BYTES_MAX = 100 * 2 ** 20;
 
 /** It has the shape and the author of a group, because every release's wipe decides by these whose entry it is. */
 interface StoredBytes extends Pick<Group, "id" | "room" | "messages"> {
-  /** A `Blob`, or else base64. Missing if the file could not be read. */
+  /** A `FileData`, or else base64. Missing if the file could not be read. */
   readonly content: unknown;
 }
 
 export class UnsentBytes {
   readonly max: number;
   /** By key. They outlast a disk that fails or loses them. */
-  readonly #kept = new Map<string, Blob>();
+  readonly #kept = new Map<string, FileData>();
 
   constructor(
     storage: Storage,
     private readonly vault: Vault,
+    private readonly files: Files,
   ) {
     this.max = blobWriters.has(storage.write) ? BLOB_BYTES_MAX : TEXT_BYTES_MAX;
   }
 
-  add(key: string, blob: Blob): void {
+  add(key: string, blob: FileData): void {
     this.#kept.set(key, blob);
   }
 
@@ -68,16 +70,16 @@ export class UnsentBytes {
     }
   }
 
-  async read(key: string): Promise<Blob> {
+  async read(key: string): Promise<FileData> {
     const kept = this.#kept.get(key);
     const entries = await this.vault.list(key);
     if (!entries && !kept) throw new RoomkeeperError("client_storage", "what is stored on this device cannot be read", true);
     // The disk has a copy, while the user may change or delete the `File` that is in memory.
     const value = (entries?.[0]?.[1] as StoredBytes | undefined)?.content ?? kept;
-    if (value instanceof Blob) return value;
+    if (isFileData(value)) return value;
     if (typeof value !== "string") throw lost();
     try {
-      return fromBase64(value);
+      return this.files.create([fromBase64(value)]);
     } catch (cause) {
       throw lost(cause);
     }
@@ -98,7 +100,7 @@ function toEntry(key: string, { id, room, user, login, candidates }: Group, cont
 }
 
 /** A `File` cannot be read once it was changed or deleted. */
-export function contentOf(blob: Blob): Promise<ArrayBuffer> {
+export function contentOf(blob: FileData): Promise<ArrayBuffer> {
   return blob.arrayBuffer().catch((cause: unknown) => Promise.reject(lost(cause)));
 }
 

@@ -20,6 +20,7 @@ import type { Json } from "../types/values.js";
 import type { Outbox } from "../types/outbox.js";
 import { successorOf } from "../base/uuid.js";
 import { type Commands, isNoGrant, isUnknown, type Life, type NewMessage, ServerError } from "../wire/protocol.js";
+import { byteLength } from "../base/json.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
 const PUBLISH_BYTES_MAX = 65_536;
@@ -351,7 +352,7 @@ export class Delivery {
     let bytes = 0;
     for (const group of withLastEdits(this.#sendable(outbox, room))) {
       count += group.messages.length;
-      bytes += new TextEncoder().encode(JSON.stringify(group.messages)).length;
+      bytes += byteLength(JSON.stringify(group.messages));
       const isOther = batch[0]?.tried !== group.tried || differ("life", batch, group) || differ("user", batch, group);
       const isFull = !group.together && (count > max_batch || bytes > PUBLISH_BYTES_MAX);
       // A change goes alone, as does a message with files: `forbidden` and `not_found` then concern only its own target or uploads.
@@ -499,16 +500,9 @@ export class Delivery {
   }
 
   /** A busy node refuses reads but accepts publishes, so giving up here could store a message twice. */
-  async #readOldest(room: string): Promise<Commands["history"][1]> {
-    const retry = this.connection.retrying({ kind: "read", room });
-    for (;;) {
-      try {
-        return await retry.track(this.connection.request("history", { room, from: "beginning", limit: 1_000 }));
-      } catch (error) {
-        if (!(error instanceof ServerError) || !error.retry) throw error;
-        await retry.wait(error);
-      }
-    }
+  #readOldest(room: string): Promise<Commands["history"][1]> {
+    const read = () => this.connection.request("history", { room, from: "beginning", limit: 1_000 });
+    return this.connection.retrying({ kind: "read", room }).run(read, (error) => error instanceof ServerError);
   }
 
   async #end(groups: readonly Group[], state: "refused" | "uncertain", error: RoomkeeperError): Promise<void> {

@@ -109,7 +109,7 @@ export class Disk {
     private readonly unrecorded: RecentIds,
     private readonly host: DiskHost,
   ) {
-    this.journal = new Journal(tabs.hasTransactions ? tabs.sharedAs : undefined);
+    this.journal = new Journal(tabs.hasTransactions ? tabs.localArea(JOURNAL) : undefined);
     this.view = this.#preview();
   }
 

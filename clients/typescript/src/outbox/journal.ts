@@ -8,7 +8,7 @@
 import { uuid } from "../base/uuid.js";
 import type { Entry } from "../types/storage.js";
 import { type Group, isGroup } from "./group.js";
-import { LocalArea } from "./local.js";
+import type { LocalArea } from "./local.js";
 
 /** Prefix of the checkpoints, and of the records that `localStorage` has not taken. */
 export const JOURNAL = "journal/";
@@ -26,7 +26,6 @@ export type Checkpoints = ReadonlyMap<string, string>;
 
 export class Journal {
   readonly #page = uuid();
-  readonly local: LocalArea | undefined;
   #checkpoints: Checkpoints = new Map();
   /** By id: the page of each uncommitted operation that this tab has logged or replayed. */
   readonly #open = new Map<string, string>();
@@ -34,10 +33,8 @@ export class Journal {
   #keys: readonly string[] = [];
   #lastKey = "";
 
-  /** @param name missing if content must stay out of `localStorage`: an application's own storage may encrypt it */
-  constructor(name: string | undefined) {
-    if (name !== undefined) this.local = new LocalArea(`${name}:${JOURNAL}`);
-  }
+  /** @param local missing if content must stay out of `localStorage`: an application's own storage may encrypt it */
+  constructor(readonly local: LocalArea | undefined) {}
 
   get needsCommit(): boolean {
     return this.#open.size + this.#keys.length > 0;

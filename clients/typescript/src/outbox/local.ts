@@ -1,18 +1,22 @@
 /** `localStorage`, which is synchronous and has its own quota. It takes what the disk cannot. Other tabs see a write a moment later. */
+import type { LocalStorage, Sharing } from "../platform/sharing.js";
 
 /** The keys with one prefix. Where the browser blocks `localStorage`, there are none. */
 export class LocalArea {
-  readonly #storage: globalThis.Storage | undefined;
+  readonly #storage: LocalStorage | undefined;
 
-  constructor(private readonly prefix: string) {
+  constructor(
+    private readonly prefix: string,
+    sharing: Sharing,
+  ) {
     try {
-      this.#storage = globalThis.localStorage;
+      this.#storage = sharing.localStorage?.();
     } catch {
       // `set` reports it.
     }
   }
 
-  isWrittenBy({ key, newValue }: StorageEvent): boolean {
+  isWrittenBy({ key, newValue }: { key: string | null; newValue: string | null }): boolean {
     return newValue !== null && key?.startsWith(this.prefix) === true;
   }
 
@@ -52,11 +56,10 @@ export class RecentIds {
   #unsaved: readonly unknown[] = [];
 
   constructor(
-    sharedAs: string | undefined,
-    name: string,
+    area: LocalArea | undefined,
     private readonly user: () => string | undefined,
   ) {
-    if (sharedAs !== undefined) this.#area = new LocalArea(`${sharedAs}:${name}/`);
+    this.#area = area;
   }
 
   read(): Set<unknown> {

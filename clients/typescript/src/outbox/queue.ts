@@ -101,8 +101,8 @@ export class Queue {
     readonly bytes: UnsentBytes,
     private readonly host: QueueHost,
   ) {
-    this.#deleted = new RecentIds(tabs.sharedAs, "deleted", () => this.user);
-    this.#unrecorded = new RecentIds(tabs.sharedAs, "tried", () => this.user);
+    this.#deleted = new RecentIds(tabs.localArea("deleted/"), () => this.user);
+    this.#unrecorded = new RecentIds(tabs.localArea("tried/"), () => this.user);
     this.disk = new Disk(vault, tabs, bytes, this.#unrecorded, {
       amend: (outbox, room) => this.amend(outbox, room),
       admit: (group) => this.#admit(group),

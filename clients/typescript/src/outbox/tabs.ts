@@ -2,7 +2,9 @@
 
 import { within } from "../base/time.js";
 import { follow, uuid } from "../base/uuid.js";
+import type { Channel, LockRequest, Sharing } from "../platform/sharing.js";
 import type { Group } from "./group.js";
+import { LocalArea } from "./local.js";
 import type { News } from "./news.js";
 
 /** Another tab takes over if the sending one does not answer within this time. Phones freeze tabs that hold a lock. */
@@ -59,9 +61,10 @@ export class Tabs {
   #hasCompany = false;
   /** Of the lock and the channel. */
   #name: string | undefined;
-  #channel: BroadcastChannel | undefined;
+  #channel: Channel | undefined;
   /** False if Web Locks are missing or refused. */
-  #hasLocks: boolean = globalThis.navigator?.locks !== undefined;
+  #hasLocks: boolean;
+  readonly #sharing: Sharing;
   /** Whether the previous sender has released the lock. One that has lost it may not know that yet. */
   #isGranted = false;
   #claim = "";
@@ -76,8 +79,17 @@ export class Tabs {
   constructor(
     readonly sharedAs: string | undefined,
     readonly hasTransactions: boolean,
+    sharing: Sharing,
     private readonly host: TabsHost,
-  ) {}
+  ) {
+    this.#sharing = sharing;
+    this.#hasLocks = sharing.locks !== undefined;
+  }
+
+  /** The part of `localStorage` with this prefix that belongs to the shared storage. */
+  localArea(prefix: string): LocalArea | undefined {
+    return this.isShared ? new LocalArea(`${this.sharedAs}:${prefix}`, this.#sharing) : undefined;
+  }
 
   get isShared(): boolean {
     return this.sharedAs !== undefined;
@@ -97,8 +109,8 @@ export class Tabs {
     this.#name = name;
     if (name === undefined) return;
     try {
-      this.#channel = new BroadcastChannel(name);
-      this.#channel.onmessage = ({ data }: MessageEvent<Broadcast>) => this.#hear(data);
+      this.#channel = this.#sharing.channel?.(name);
+      if (this.#channel) this.#channel.onmessage = ({ data }) => this.#hear(data as Broadcast);
     } catch {
       // Without a channel, this tab sends whatever it finds on disk.
     }
@@ -125,7 +137,7 @@ export class Tabs {
   async identifySender(): Promise<void> {
     if (!this.#channel || !this.#hasLocks || this.#isGranted) return;
     const query = async () => {
-      const { held = [] } = await navigator.locks.query();
+      const { held = [] } = await this.#sharing.locks!.query();
       const sender = held.find(({ name }) => name === this.#name);
       if (!sender || held.some(({ name, clientId }) => clientId === sender.clientId && name?.startsWith(TRANSACTS))) return;
       this.hasRelease = true;
@@ -237,7 +249,7 @@ export class Tabs {
     }
     let isStolen = false;
     try {
-      await navigator.locks.request(this.#name!, steal ? { steal } : { signal }, hold);
+      await this.#sharing.locks!.request(this.#name!, steal ? { steal } : { signal }, hold);
     } catch (error) {
       isStolen = (error as Error).name === "AbortError";
     }
@@ -251,11 +263,11 @@ export class Tabs {
   }
 
   /** The task gets `undefined` if there are no locks. */
-  async #locked(name: string, options: LockOptions, task: (lock?: Lock | null) => Promise<void>): Promise<void> {
+  async #locked(name: string, options: LockRequest, task: (lock?: object | null) => Promise<void>): Promise<void> {
     if (!this.isShared || !this.#hasLocks) return task();
     let result: Promise<void> | undefined;
     try {
-      await navigator.locks.request(name, options, (lock) => (result = task(lock)));
+      await this.#sharing.locks!.request(name, options, (lock) => (result = task(lock)));
     } catch (error) {
       if (!result && (error as Error).name !== "AbortError") this.#hasLocks = false;
     }

@@ -3,7 +3,7 @@
 import type { Room } from "../api/room.js";
 import { toJson } from "../base/json.js";
 import { guard, Store } from "../base/store.js";
-import { type Input, toInputs } from "../files/inputs.js";
+import { toInputs } from "../files/inputs.js";
 import { toChange, toId, toMessages } from "../outbox/drafts.js";
 import type { Group } from "../outbox/group.js";
 import { withChanges } from "../outbox/pending.js";
@@ -104,7 +104,7 @@ export class RoomState<T> {
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
-      stream: (data, options) => writer(this.#queue([toOpening(data, options)], options?.allowGaps, toInputs(options))[0]!, options),
+      stream: (data, options) => writer(this.#queue([toOpening(data, options)], options?.allowGaps, options)[0]!, options),
       claim: async (id, data, options) => claim(id, toMessages([data], options)[0]!, options),
       claimStream: async (id, data, options) =>
         (await claim(id, toOpening(data, options), options)) ? writer(toId(id, "id"), options) : undefined,
@@ -358,10 +358,11 @@ export class RoomState<T> {
 
   #send(data: readonly T[], options: SendOptions | undefined): readonly string[] {
     const messages = toMessages(data, options);
-    return messages.length === 0 ? [] : this.#queue(messages, undefined, toInputs(options));
+    return messages.length === 0 ? [] : this.#queue(messages, undefined, options);
   }
 
-  #queue(messages: Draft["messages"], allowGaps?: boolean, files: readonly Input[] = []): readonly string[] {
+  #queue(messages: Draft["messages"], allowGaps?: boolean, options?: SendOptions): readonly string[] {
+    const files = toInputs(options, this.host.connection.platform.files);
     const together = this.options.together ?? false;
     return this.host.attachments.send(this.name, { messages, life: this.subscription.life, together, allowGaps }, files);
   }

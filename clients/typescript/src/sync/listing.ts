@@ -2,7 +2,7 @@
 
 import type { Client } from "../api/client.js";
 import type { Connection } from "../connection/connection.js";
-import { RoomkeeperError } from "../types/errors.js";
+import type { RoomkeeperError } from "../types/errors.js";
 import type { RoomInfo } from "../types/inbox.js";
 import type { Item } from "../types/messages.js";
 import type { Json } from "../types/values.js";
@@ -57,17 +57,10 @@ export function toPreview<T = Json>(
   return { ...toItem(message, undefined, { parse, isOwn: (from) => from === user }), ...(progress && { parts, progress }) };
 }
 
-async function ask(connection: Connection, query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {
-  const retry = connection.retrying({ kind: "list" });
-  for (;;) {
-    try {
-      return await retry.track(connection.request("rooms", query));
-    } catch (error) {
-      // Some rooms have no owner for a moment when a node has failed.
-      if (!(error instanceof RoomkeeperError) || !error.retry || !connection.isOnline) throw error;
-      await retry.wait(error);
-    }
-  }
+function ask(connection: Connection, query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {
+  const list = () => connection.request("rooms", query);
+  // Some rooms have no owner for a moment when a node has failed.
+  return connection.retrying({ kind: "list" }).run(list, () => connection.isOnline);
 }
 
 async function toInfo(connection: Connection, entry: RoomEntry): Promise<RoomInfo> {

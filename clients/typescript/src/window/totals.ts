@@ -1,5 +1,6 @@
 /** Keeps the totals of a message's reactions current, from the reactions that the client knows. */
 
+import { byteLength } from "../base/json.js";
 import type { Json } from "../types/values.js";
 import type { ReactionTotal } from "../types/window.js";
 import type { Current, Item, Total } from "../wire/protocol.js";
@@ -72,7 +73,7 @@ export function presentTotals<T>(totals: readonly Total[], { parse }: Reader<T>)
 function kindOf(reaction: Reaction): string | undefined {
   if (!kinds.has(reaction) && reaction.data !== undefined) {
     const text = canonical(reaction.data);
-    kinds.set(reaction, new TextEncoder().encode(text).length <= KIND_BYTES_MAX ? text : undefined);
+    kinds.set(reaction, byteLength(text) <= KIND_BYTES_MAX ? text : undefined);
   }
   return kinds.get(reaction);
 }

@@ -1,4 +1,5 @@
 /** Parses the server-sent events that nodes write: each field has one line. `EventSource` cannot send a body or headers. */
+import type { ByteStream } from "../../platform/http.js";
 
 /** Far above any frame. */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;
@@ -11,7 +12,7 @@ export interface ServerEvent {
 }
 
 /** Yields complete events only: a cut stream loses its last part. */
-export async function* readEvents(body: ReadableStream<Uint8Array>): AsyncGenerator<ServerEvent> {
+export async function* readEvents(body: ByteStream): AsyncGenerator<ServerEvent> {
   const reader = body.getReader();
   const decoder = new TextDecoder();
   let partial = "";

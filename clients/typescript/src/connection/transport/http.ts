@@ -1,9 +1,10 @@
 /** A socket made of HTTP requests (docs/events.md). No request is repeated: any failure closes it, and the client resumes on a new one. */
 import { within } from "../../base/time.js";
+import type { HttpRequest, HttpResponse, Slot } from "../../platform/http.js";
+import type { Unsubscribe } from "../../types/values.js";
 import type { Frame } from "../../wire/protocol.js";
 import { readEvents } from "./events.js";
 import { SendQueue } from "./send-queue.js";
-import { Slot } from "./slot.js";
 import { BROKEN, type Endpoint, type Listener, type Socket } from "./socket.js";
 
 /** The pause between polls that do not wait. It is short after traffic, when more is likely. */
@@ -18,6 +19,7 @@ export class HttpSocket implements Socket {
   readonly #abort = new AbortController();
   readonly #queue = new SendQueue();
   readonly #slot: Slot;
+  readonly #stopListening: Unsubscribe | undefined;
   /** Until the socket closes. */
   #listener: Listener | undefined;
   /** While the node has the connection. */
@@ -34,10 +36,13 @@ export class HttpSocket implements Socket {
   constructor(transport: "sse" | "poll", endpoint: Endpoint, listener: Listener) {
     this.#endpoint = endpoint;
     this.#listener = listener;
-    const { signal } = this.#abort;
-    this.#slot = new Slot(endpoint.url, signal);
-    // The node cannot see that a polling page has gone, and would keep its user present.
-    globalThis.addEventListener?.("pagehide", () => this.#end(GOING_AWAY, "the page was closed"), { signal });
+    const { url, platform } = endpoint;
+    this.#slot = platform.slot?.(url, this.#abort.signal) ?? { acquire: async () => true };
+    this.#stopListening = platform.lifecycle?.listen(({ type }) => {
+      // The node cannot see that a polling page has gone, and would keep its user present.
+      if (type === "pagehide") this.#end(GOING_AWAY, "the page was closed");
+      if (type === "visibilitychange" && transport === "sse") void this.#requireSlot();
+    });
     (transport === "sse" ? this.#stream() : this.#poll()).catch(this.#fail);
   }
 
@@ -63,12 +68,12 @@ export class HttpSocket implements Socket {
     this.#end(BROKEN, "");
   }
 
+  async #requireSlot(): Promise<void> {
+    if (!(await this.#slot.acquire())) this.#end(GOING_AWAY, "other tabs need the browser's connections to this host");
+  }
+
   async #stream(): Promise<void> {
-    const requireSlot = async () => {
-      if (!(await this.#slot.acquire())) this.#end(GOING_AWAY, "other tabs need the browser's connections to this host");
-    };
-    await requireSlot();
-    globalThis.document?.addEventListener("visibilitychange", requireSlot, { signal: this.#abort.signal });
+    await this.#requireSlot();
     await this.#connect("");
     this.#end(BROKEN, "the event stream ended");
   }
@@ -107,7 +112,7 @@ export class HttpSocket implements Socket {
       this.#listener?.opened();
       return this.#read(response);
     }
-    const { error }: Frame = response.headers.get("Content-Type")?.includes("json") ? await response.json() : {};
+    const { error }: Frame = response.headers.get("Content-Type")?.includes("json") ? ((await response.json()) as Frame) : {};
     // Other errors come from a proxy, or from a node that lacks this route.
     if (!error?.retry && error?.code !== "forbidden" && error?.code !== "bad_request") throw unexpected(response);
     // A node refuses a page's WebSocket in the same way.
@@ -115,7 +120,7 @@ export class HttpSocket implements Socket {
     this.#end(error.retry ? 4300 : 4501, error.message);
   }
 
-  async #read(response: Response): Promise<void> {
+  async #read(response: HttpResponse): Promise<void> {
     if (!response.ok || !response.body || !response.headers.get("Content-Type")?.includes("text/event-stream")) throw unexpected(response);
     for await (const { event, id, data } of readEvents(response.body)) {
       if (event === undefined) {
@@ -153,20 +158,20 @@ export class HttpSocket implements Socket {
 
   async #delete(): Promise<void> {
     if (this.#key === undefined) return;
-    this.#deleting ??= this.#fetch("", { method: "DELETE", keepalive: true, signal: AbortSignal.timeout(CLOSE_MS) }).catch(() => {
+    this.#deleting ??= this.#fetch("", { method: "DELETE", keepalive: true, timeoutMs: CLOSE_MS }).catch(() => {
       // The node drops the connection after 30 s without a request.
     });
     await this.#deleting;
   }
 
-  #post(path: string, body = ""): Promise<Response> {
+  #post(path: string, body = ""): Promise<HttpResponse> {
     return this.#fetch(path, { method: "POST", body, signal: this.#abort.signal });
   }
 
-  #fetch(path: string, request: RequestInit): Promise<Response> {
+  #fetch(path: string, request: HttpRequest): Promise<HttpResponse> {
     const headers = this.#key === undefined ? {} : { "Roomkeeper-Connection": this.#key };
     // A redirect would pass the token or the key to another host.
-    return fetch(`${this.#endpoint.url}/v1/connection${path}`, { ...request, headers, redirect: "error" });
+    return this.#endpoint.platform.fetch(`${this.#endpoint.url}/v1/connection${path}`, { ...request, headers, redirect: "error" });
   }
 
   /** Node.js puts the useful message into `cause`. */
@@ -175,6 +180,7 @@ export class HttpSocket implements Socket {
   #end(code: number, reason: string): void {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
+    this.#stopListening?.();
     this.#endPause();
     void this.#delete();
     const listener = this.#listener;
@@ -184,6 +190,6 @@ export class HttpSocket implements Socket {
   }
 }
 
-function unexpected({ status, headers }: Response): Error {
+function unexpected({ status, headers }: HttpResponse): Error {
   return new Error(`/v1/connection answered with status ${status} (${headers.get("Content-Type") ?? "no content"})`);
 }

@@ -95,8 +95,8 @@ export class TransportSelector {
     this.#probe = undefined;
   }
 
-  #available({ WebSocket }: Endpoint): Transport[] {
-    return this.#allowed.filter((name) => name !== "websocket" || WebSocket);
+  #available({ WebSocket, platform }: Endpoint): Transport[] {
+    return this.#allowed.filter((name) => (name === "websocket" ? WebSocket : name === "poll" || !platform.buffersResponses));
   }
 
   #probeAfter(ms: number): void {

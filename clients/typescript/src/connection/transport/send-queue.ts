@@ -1,3 +1,4 @@
+import { byteLength } from "../../base/json.js";
 import { RoomkeeperError } from "../../types/errors.js";
 
 /** As much as a node accepts in flight. */
@@ -14,7 +15,7 @@ export class SendQueue {
 
   /** Throws a retryable error if the queue is full. Reconnecting instead would repeat the same burst. */
   push(text: string): void {
-    const bytes = new TextEncoder().encode(text).length + "\n".length;
+    const bytes = byteLength(text) + "\n".length;
     if (this.bytes >= QUEUE_BYTES_MAX * (bytes <= SMALL_BYTES ? 2 : 1)) {
       throw new RoomkeeperError("rate_limited", `${this.bytes} bytes are waiting to be sent: try again later`, true, { retryAfterMs: 250 });
     }

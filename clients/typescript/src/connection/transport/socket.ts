@@ -1,4 +1,6 @@
 /** The interface that all transports share, and its implementation with a WebSocket. */
+
+import type { Platform } from "../../platform/platform.js";
 import type { WebSocketConstructor } from "../../types/connection.js";
 import type { PollLimit } from "./poll-limit.js";
 
@@ -10,7 +12,8 @@ export interface Endpoint {
   readonly url: string;
   /** The first frame, which a socket sends by itself. */
   readonly hello: string;
-  readonly WebSocket: WebSocketConstructor;
+  readonly platform: Platform;
+  readonly WebSocket: WebSocketConstructor | undefined;
   /** The node's `max_frame`, which the reply to `hello` announces. */
   readonly maxFrame: () => number;
   readonly pollLimit: PollLimit;
@@ -35,9 +38,19 @@ export interface Listener {
   closed(code: number, reason: string): void;
 }
 
+/** The part of the standard `WebSocket` that the client uses, and `terminate` of the package `ws`. */
+interface StandardSocket extends Omit<Socket, "close" | "abort"> {
+  onopen: () => void;
+  onmessage: (event: { data: unknown }) => void;
+  onerror: (event?: { message?: string }) => void;
+  onclose: (event: { code: number; reason: string }) => void;
+  close(code?: number): void;
+  terminate?: () => void;
+}
+
 /** Throws what the class's constructor throws. */
 export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Listener): Socket {
-  const socket = new WebSocket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket & { terminate?: () => void };
+  const socket = new WebSocket!(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as StandardSocket;
   let isClosed = false;
   socket.onopen = () => {
     if (isClosed) return;
@@ -50,7 +63,7 @@ export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Lis
   };
   socket.onmessage = ({ data }) => listener.frame(data);
   // Only Node.js tells the cause, and some of its versions send no `close` after it.
-  socket.onerror = (event) => listener.closed(BROKEN, (event as ErrorEvent | undefined)?.message ?? "");
+  socket.onerror = (event) => listener.closed(BROKEN, event?.message ?? "");
   socket.onclose = ({ code, reason }) => listener.closed(code, reason);
   const end = (close: () => void) => {
     isClosed = true;

@@ -1,5 +1,6 @@
 /** Recognises media by their first bytes, and removes the metadata of pictures without decoding them. */
 import { contentOf } from "../../outbox/bytes.js";
+import type { FileData, Files } from "../../platform/files.js";
 import type { Input } from "../inputs.js";
 import { type Bytes, textAt } from "./binary.js";
 import { cleanHeif } from "./heif.js";
@@ -39,12 +40,12 @@ export interface Inspected {
   /** Set if the bytes are a picture of a known format. */
   readonly type?: string;
   /** What to send. It is the same object if nothing was removed. */
-  readonly blob: Blob;
+  readonly blob: FileData;
   /** `unknown`: the bytes are no picture or video of a known format. */
   readonly location: "none" | "possible" | "unknown";
 }
 
-export async function inspect(blob: Blob, isOriginal: boolean): Promise<Inspected> {
+export async function inspect(blob: FileData, isOriginal: boolean, files: Files): Promise<Inspected> {
   const start = textAt(new Uint8Array(await contentOf(blob.slice(0, SIGNATURE_BYTES))), 0, SIGNATURE_BYTES);
   const format = FORMATS.find(({ signature }) => signature.test(start));
   if (!format) return { blob, location: OTHER_MEDIA.test(start) ? "possible" : "unknown" };
@@ -54,11 +55,11 @@ export async function inspect(blob: Blob, isOriginal: boolean): Promise<Inspecte
   const cleaned = tryToClean(format, bytes);
   if (!cleaned) return { type, blob, location: "possible" };
   const isSame = cleaned.length === bytes.length && cleaned.every((byte, at) => byte === bytes[at]);
-  return { type, blob: isSame ? blob : new Blob([cleaned], { type }), location: "none" };
+  return { type, blob: isSame ? blob : files.create([cleaned], type), location: "none" };
 }
 
-export async function mayKeepLocation({ file, blob, isOriginal }: Input): Promise<boolean> {
-  const { location } = await inspect(blob, isOriginal);
+export async function mayKeepLocation({ file, blob, isOriginal }: Input, files: Files): Promise<boolean> {
+  const { location } = await inspect(blob, isOriginal, files);
   return location === "unknown" ? /^(image\/(?!svg|bmp)|video\/)/.test(file.type) : location === "possible";
 }
 

@@ -1,5 +1,6 @@
 /** Gives a picture or a player a file. A new `src` loads the file again, so the link is replaced only when the element lacks bytes. */
-import type { Connection } from "../connection/connection.js";
+
+import type { FileSource } from "../platform/files.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { FileElement, ShowOptions } from "../types/files.js";
 
@@ -8,14 +9,7 @@ const RETRY_MS = [0, 2_000, 10_000, 60_000];
 /** Chromium repeats a refused request for half a minute before it reports an error, so a player cannot wait for that. */
 const NEEDS_BYTES = ["waiting", "seeking", "stalled"];
 
-export interface Source {
-  /** A link, or the bytes of a thumbnail. */
-  readonly find: (signal: AbortSignal) => Promise<string | Blob>;
-  /** Drops the cached link, whose token may have been revoked. */
-  readonly forget: () => void;
-}
-
-export function showFile(target: FileElement, source: Source, connection: Connection, { onError }: ShowOptions = {}): () => void {
+export function show(target: FileElement, source: FileSource, { onError }: ShowOptions = {}): () => void {
   const element = target as HTMLImageElement | HTMLMediaElement;
   const player = "play" in element ? element : undefined;
   const listening = new AbortController();
@@ -56,7 +50,7 @@ export function showFile(target: FileElement, source: Source, connection: Connec
     if (found instanceof Error) return fail(found);
     URL.revokeObjectURL(objectUrl);
     if (found instanceof Blob) objectUrl = URL.createObjectURL(found);
-    const url = found instanceof Blob ? objectUrl : found;
+    const url = typeof found === "string" ? found : objectUrl;
     shown = url;
     if (player?.src) continueAt(player, url, player.error ? !isPlaying : player.paused);
     else element.src = url;
@@ -69,12 +63,10 @@ export function showFile(target: FileElement, source: Source, connection: Connec
   element.addEventListener("error", () => fail(new RoomkeeperError("unavailable", "the browser could not load or decode the file", true)), {
     signal,
   });
-  let wasOnline = connection.isOnline;
-  const unsubscribe = connection.state.subscribe(() => {
+  const unsubscribe = source.onReconnect(() => {
     // A player may be waiting for the node that the connection has left.
     const isStuck = shown === undefined || (player && !player.paused && player.readyState < player.HAVE_FUTURE_DATA);
-    if (connection.isOnline && !wasOnline && isStuck) void renew();
-    wasOnline = connection.isOnline;
+    if (isStuck) void renew();
   });
   void renew();
   return () => {
