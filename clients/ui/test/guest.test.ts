@@ -16,7 +16,7 @@ const ABSENCES = {
   offscreen: [
     () => {
       const main = document.querySelector("main");
-      main.style.cssText = "position: fixed; inset: 0; translate: 100%";
+      main.style.cssText = "position: fixed; inset: 0 0 0 auto; width: 400px; translate: 100%";
       return new Promise((resolve) => new IntersectionObserver(() => setTimeout(resolve)).observe(main));
     },
     () => document.querySelector("main").removeAttribute("style"),

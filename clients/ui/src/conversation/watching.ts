@@ -6,11 +6,11 @@ import { useLatest } from "../latest.js";
 /** Without any input for this long, the user has probably walked away. */
 const IDLE_MS = 120_000;
 const INPUT_EVENTS = ["focus", "keydown", "input", "pointerdown", "pointermove", "wheel"];
-const THRESHOLDS = [0, 0.1, 0.2, 0.3, 0.4, 0.5];
+const THRESHOLDS = [0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6];
 
-/** An element that is much higher than the window only needs to fill half of that. */
-function isHalfOnScreen({ intersectionRatio, intersectionRect }: IntersectionObserverEntry): boolean {
-  return intersectionRatio >= 0.5 || intersectionRect.height >= innerHeight / 2;
+/** An element that is higher than the window only needs to fill half of that height. */
+function isHalfOnScreen({ intersectionRect: shown, boundingClientRect: whole }: IntersectionObserverEntry): boolean {
+  return shown.width * shown.height > (whole.width * Math.min(whole.height, innerHeight)) / 2;
 }
 
 /**
