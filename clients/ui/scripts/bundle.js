@@ -3,11 +3,13 @@ import { gzipSync } from "node:zlib";
 import { build } from "vite";
 
 const PEERS = /^(react|react-dom|@roomkeeper)(\/|$)/;
+const EMOJI_DATA = /\.emoji\.js$/;
 
 const BUNDLES = [
-  { name: "index", input: "dist/index.js", limit: 110_000, external: PEERS, write: false },
-  { name: "standalone", input: "dist/mount.js", limit: 260_000, license: { fileName: "standalone.licenses.md" } },
-  { name: "style", input: "src/styles/index.css", limit: 6_000 },
+  { name: "index", input: "dist/index.js", limit: 110_000, external: [PEERS, /\/picker\.js$/, EMOJI_DATA], write: false },
+  // This includes the picker's code. A chunk would import `standalone.js` again, with a second React, on a page that adds `?v=2` to it.
+  { name: "standalone", input: "dist/mount.js", limit: 280_000, external: EMOJI_DATA, license: { fileName: "standalone.licenses.md" } },
+  { name: "style", input: "src/styles/index.css", limit: 8_000 },
 ];
 
 for (const { name, input, limit, external, ...options } of BUNDLES) {
@@ -26,7 +28,7 @@ for (const { name, input, limit, external, ...options } of BUNDLES) {
         preserveEntrySignatures: "strict",
         // "use client" means nothing in a page without server components.
         checks: { moduleLevelDirective: false },
-        output: { entryFileNames: "[name].js", assetFileNames: "[name][extname]" },
+        output: { entryFileNames: "[name].js", assetFileNames: "[name][extname]", codeSplitting: false },
       },
     },
   });

@@ -3,10 +3,10 @@ import { type ReactNode, useState } from "react";
 import { usePeople } from "./people.js";
 import type { Person } from "./types.js";
 
-/** Ids that differ by one in their last character are this many degrees apart. The golden angle also spreads a longer run evenly. */
-const HUE_STEP = 137;
+/** Dark colours between these would be hard to tell apart. Consecutive ids get consecutive entries. */
+const HUES = [25, 145, 295, 62, 255, 345, 200];
 
-export const hueOf = (seed: string): number => [...seed].reduce((hue, letter) => (hue * 31 + letter.charCodeAt(0) * HUE_STEP) % 360, 0);
+export const hueOf = (seed: string): number => HUES[[...seed].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % HUES.length, 0)]!;
 
 /** A picture, or else a first letter on a colour that follows from `seed`. */
 export function Portrait({ seed, name, avatar }: Person & { seed: string }) {
@@ -15,7 +15,7 @@ export function Portrait({ seed, name, avatar }: Person & { seed: string }) {
     return <img className="rk-avatar" src={avatar} alt="" referrerPolicy="no-referrer" onError={() => setBroken(avatar)} />;
   }
   return (
-    <span className="rk-avatar" style={{ background: `oklch(0.5 0.13 ${hueOf(seed)})` }} aria-hidden="true">
+    <span className="rk-avatar" style={{ background: `oklch(0.52 0.15 ${hueOf(seed)})` }} aria-hidden="true">
       {/[\p{L}\p{N}\p{Extended_Pictographic}]/u.exec(name)?.[0]}
     </span>
   );

@@ -10,6 +10,7 @@ import type { ChatOptions, Place } from "./types.js";
 export interface ChatState {
   options: ChatOptions;
   user: string;
+  hasBubbles: boolean;
   texts: AllTexts;
   formats: Formats;
   device: Device;

@@ -7,6 +7,8 @@ interface Tables {
   drafts: string;
   /** The suggestions that the user chose, by draft. */
   picks: readonly Candidate[];
+  /** The id of the message that a draft quotes, by room. */
+  quotes: string;
   /** By room. */
   members: readonly string[];
   /** By user. */
@@ -23,7 +25,7 @@ export interface ChosenFile {
 type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
 
 /** A table keeps the rows that were written last. */
-const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, members: 50, people: 1000, nodes: 10 };
+const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, quotes: 100, members: 50, people: 1000, nodes: 10 };
 
 /** The chat also works if the browser denies storage, or it is full. */
 function withStorage<Result>(use: (storage: Storage) => Result): Result | undefined {
@@ -115,7 +117,7 @@ export class Device {
     for (const rows of [this.#files, this.#edits]) {
       for (const key of [...rows.keys()].filter(isLost)) rows.delete(key);
     }
-    for (const table of ["drafts", "picks", "members"] as const) {
+    for (const table of ["drafts", "picks", "quotes", "members"] as const) {
       const keys = [...this.read(table).keys()].filter(isLost);
       this.write(table, new Map(keys.map((key) => [key, undefined])));
     }

@@ -9,9 +9,12 @@ const toDate = (time: number): Date => new Date(Math.min(time, TIME_MAX));
 export const isSameDay = (one: number, other: number): boolean => toDate(one).toDateString() === toDate(other).toDateString();
 
 export interface Formats {
+  /** Without a region, such as `de`. */
+  language: string;
+  /** "Today", "Yesterday", or the full date. */
   day: (time: number) => string;
   clock: (time: number) => string;
-  /** The time of day, or the date if that is not today. Another year is named. */
+  /** The time of day, or the day if that is not today. Another year is named. */
   briefly: (time: number) => string;
   /** The time of day, with the date if that is not today. */
   exactly: (time: number) => string;
@@ -39,12 +42,22 @@ export function formatsFor(language: string | undefined): Formats {
   const moment = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short" });
   const number = new Intl.NumberFormat(locale, { maximumFractionDigits: 1, useGrouping: false });
   const list = new Intl.ListFormat(locale, { style: "narrow" });
+  const relative = new Intl.RelativeTimeFormat(locale, { numeric: "auto" });
+
+  function nameOfDay(time: number): string | undefined {
+    const daysAgo = [0, 1].find((days) => isSameDay(time, new Date().setDate(new Date().getDate() - days)));
+    if (daysAgo === undefined) return undefined;
+    return relative.format(-daysAgo, "day").replace(/^./u, (letter) => letter.toLocaleUpperCase(locale));
+  }
+
   return {
-    day: (time) => day.format(toDate(time)),
+    language: new Intl.Locale(day.resolvedOptions().locale).language,
+    day: (time) => nameOfDay(time) ?? day.format(toDate(time)),
     clock: (time) => clock.format(toDate(time)),
     briefly(time) {
       if (isSameDay(time, Date.now())) return clock.format(time);
-      return (toDate(time).getFullYear() === new Date().getFullYear() ? date : dateWithYear).format(toDate(time));
+      const isThisYear = toDate(time).getFullYear() === new Date().getFullYear();
+      return nameOfDay(time) ?? (isThisYear ? date : dateWithYear).format(toDate(time));
     },
     exactly: (time) => (isSameDay(time, Date.now()) ? clock : moment).format(toDate(time)),
     size(bytes) {

@@ -17,6 +17,8 @@ const ICONS = {
   attach: "m20 11-8 8a5 5 0 0 1-7-7l8-8a3.3 3.3 0 0 1 4.7 4.7l-8 8a1.6 1.6 0 0 1-2.3-2.3L15 7",
   download: "M12 4v11M7 10l5 5 5-5M5 20h14",
   thread: "M4 5h16v11H10l-4 4v-4H4z",
+  reply: "M10 5 3 12l7 7v-4c5 0 8 1 11 4-1-6-4-9.5-11-10z",
+  plus: "M12 5v14M5 12h14",
   link: "M10 7H7a5 5 0 0 0 0 10h3M14 7h3a5 5 0 0 1 0 10h-3M8 12h8",
   muted: "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4M3 3l18 18",
   more: "M5 11.5v1M12 11.5v1M19 11.5v1",
@@ -60,7 +62,7 @@ export function Frame({ kind, className = "", style, children }: Styled & { kind
   const { options, texts } = useChat();
   const client = useClient();
   return (
-    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme}>
+    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme} data-rk-layout={options.layout}>
       <Boundary texts={texts}>{client ? children : <Loading />}</Boundary>
     </div>
   );

@@ -10,6 +10,7 @@ import { useLatest } from "./latest.js";
 import { Directory } from "./people.js";
 import { useNavigation } from "./place.js";
 import { ENGLISH } from "./texts.js";
+import { useToday } from "./today.js";
 import type { ChatOptions } from "./types.js";
 
 type ProviderProps = ChatOptions & { children?: ReactNode };
@@ -30,10 +31,12 @@ function Session({ children, ...options }: ProviderProps) {
   const client = useChatClient(options, device);
   const formats = useMemo(() => formatsFor(locale), [locale]);
   const navigation = useNavigation(options);
+  const hasBubbles = options.layout === "bubbles";
+  useToday();
   const texts = { ...ENGLISH, ...options.texts };
   return (
     <RoomkeeperProvider client={client}>
-      <ChatContext.Provider value={{ options, user, texts, formats, device, directory, ...navigation }}>
+      <ChatContext.Provider value={{ options, user, hasBubbles, texts, formats, device, directory, ...navigation }}>
         {children}
         {client && <LeaveWarning />}
         <ForgetLostRooms device={device} />

@@ -128,8 +128,14 @@ const REQUIRED = {
 /** Texts that were added later. */
 const OPTIONAL = {
   // The look with bubbles
-  today: "Today",
-  yesterday: "Yesterday",
+  originalMissing: "The original message is not available",
+  cancelReply: "Cancel reply",
+  emoji: "Emoji",
+  moreEmoji: "More emoji",
+  skinTone: "Change skin tone",
+  noEmojiMatches: "No emoji matches.",
+  emojiUnavailable: "The emoji could not be loaded.",
+  emojiCategories: ["Smileys", "People", "Animals and nature", "Food and drink", "Travel", "Activities", "Objects", "Symbols", "Flags"],
 };
 
 export const ENGLISH = { ...REQUIRED, ...OPTIONAL };

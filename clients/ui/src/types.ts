@@ -71,6 +71,8 @@ export interface ChatOptions {
   onNavigate?: ((place: Place) => void) | undefined;
   /** Default: `system`. */
   theme?: "light" | "dark" | "system" | undefined;
+  /** `bubbles` looks like a phone's messenger, where a reply quotes its original. Default: `list`, where a reply opens a thread. */
+  layout?: "list" | "bubbles" | undefined;
   /** The language of dates and sizes. Default: the browser's. */
   locale?: string | undefined;
   texts?: Partial<Texts> | undefined;

@@ -213,17 +213,19 @@ test("a message is seen although its answer came from elsewhere, and the convers
   await ann.getByRole("heading", { name: "Only you" }).waitFor();
 });
 
-test("a room opens at an unread reply to an old message, after many own messages", async () => {
+test("a room opens at an unread quoted reply to an old message, after many own messages", async () => {
   await create("class:news", { title: "Announcements" });
   const messages = Array.from({ length: 250 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
   await call("ann", "POST", "class:news/messages", { messages });
   await post(BOB, "class:news", "A late answer", { ref: messages[0].id });
   const ann = await open("ann", "class:news");
-  const line = ann.getByRole("link", { name: "Bob Ray replied to an earlier message: A late answer" });
+  await message(ann, "A late answer").getByText("Note 0.").waitFor();
+  await post(BOB, "class:news", "Look, @ann", { ref: messages[0].id, thread: true, mentions: { users: ["ann"] } });
+  const line = ann.getByRole("link", { name: "Bob Ray mentioned you in a thread: Look, @ann" });
   await line.waitFor();
   await inspect(ann, "reply-line");
   await line.click();
-  await message(thread(ann), "A late answer").waitFor();
+  await message(thread(ann), "Look").waitFor();
 });
 
 test("offline, a conversation that the device lacks shows what the user sends", async () => {

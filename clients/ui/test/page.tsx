@@ -9,6 +9,7 @@ const PEOPLE = {
   ann: { name: "Ann Lee" },
   "auth|bob": { name: "Bob Ray" },
   eve: { name: "<b>*Eve*</b>" },
+  mia: { name: "Mia Costa" },
   ray: { name: "Bob Ray" },
   noor: { name: "نور حسن" },
 };

@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { basename, extname } from "node:path";
+import { extname } from "node:path";
 import { renderToString } from "react-dom/server";
 import { build } from "rolldown";
 
@@ -35,7 +35,7 @@ export async function serveSite() {
   const server = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url, "http://127.0.0.1");
     const type = TYPES[extname(pathname)];
-    const file = `${import.meta.dirname}/../dist/${basename(pathname)}`;
+    const file = `${import.meta.dirname}/../dist${pathname}`;
     if (type && !scripts.has(pathname) && !existsSync(file)) return response.writeHead(404).end();
     if (type) return response.setHeader("content-type", type).end(scripts.get(pathname) ?? readFileSync(file));
     const options = JSON.parse(searchParams.get("options"));

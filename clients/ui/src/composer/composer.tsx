@@ -5,11 +5,13 @@ import { type ClipboardEvent, type ReactNode, type RefObject, useEffect, useRef,
 
 import { useChat } from "../context.js";
 import type { ChosenFile } from "../device.js";
+import { EmojiButton } from "../emoji/button.js";
 import { explain } from "../errors.js";
 import { isTouchScreen } from "../input.js";
 import { messageData } from "../message/content.js";
 import { isPicture } from "../message/files.js";
 import { mentionsIn } from "../message/mentions.js";
+import { Quote, type Quoted } from "../message/quote.js";
 import { ConnectionNotice, Frame, Icon, IconButton, Problem } from "../parts.js";
 import { canWriteIn, useHeading, useRoomInfo } from "../rooms.js";
 import type { Styled } from "../types.js";
@@ -66,6 +68,8 @@ interface ComposerProps {
   info: RoomInfo;
   thread: string | undefined;
   field: RefObject<HTMLTextAreaElement | null>;
+  quoted?: Quoted | undefined;
+  onUnquote?: () => void;
   onSent?: () => void;
   onUp?: () => void;
 }
@@ -85,7 +89,7 @@ export function RoomComposer(props: ComposerProps) {
   );
 }
 
-function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
+function Draft({ info, thread, field, quoted, onUnquote, onSent, onUp }: ComposerProps) {
   const chat = useChat();
   const { texts } = chat;
   const { send } = useClient()!.room(info.name);
@@ -130,10 +134,22 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
     signalTyping(text !== "");
   }
 
+  function insert(emoji: string): void {
+    const { selectionStart, selectionEnd } = field.current!;
+    field.current!.setRangeText(emoji, selectionStart, selectionEnd, "end");
+    keepDraft(field.current!.value);
+  }
+
+  function unquote(): void {
+    onUnquote?.();
+    focusField();
+  }
+
   function submit(text: string): void {
     const files = chosen.map(({ file }) => file);
+    const reply = thread ? { ref: thread, thread: true } : quoted && { ref: quoted.id };
     try {
-      send(messageData(text), { files, mentions: mentionsIn(text, candidates, picked), ...(thread && { ref: thread, thread: true }) });
+      send(messageData(text), { files, mentions: mentionsIn(text, candidates, picked), ...reply });
     } catch (error) {
       if (!(error instanceof RoomkeeperError)) throw error;
       setProblem(texts.notSent(explain(error, chat, files)));
@@ -142,6 +158,7 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
     setChosen([]);
     setProblem("");
     keepDraft("");
+    if (quoted) onUnquote?.();
     onSent?.();
   }
 
@@ -151,6 +168,12 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
       <Problem>{problem}</Problem>
       <UnsavedNotice />
       <div aria-live="polite">
+        {quoted && (
+          <div className="rk-quote rk-replying">
+            <Quote room={info.name} {...quoted} />
+            <IconButton icon="close" label={texts.cancelReply} onClick={unquote} />
+          </div>
+        )}
         {chosen.length > 0 && (
           <ul className="rk-chosen" aria-label={texts.filesToSend}>
             {chosen.map((one) => (
@@ -166,11 +189,13 @@ function Draft({ info, thread, field, onSent, onUp }: ComposerProps) {
         candidates={candidates}
         onInput={keepDraft}
         onUp={onUp}
+        onEscape={quoted && unquote}
         mayBeEmpty={chosen.length > 0}
         onSubmit={submit}
         onPick={pick}
         onPaste={onPaste}
       >
+        {chat.hasBubbles && <EmojiButton onPick={insert} onClose={focusField} />}
         <IconButton icon="attach" label={texts.attach} onClick={() => picker.current!.click()} />
       </Editor>
       <input

@@ -1,5 +1,5 @@
 /** What the user has prepared in a conversation or a thread. It outlasts the composer. */
-import { useEffect, useState } from "react";
+import { useCallback, useEffect, useState } from "react";
 
 import { useChat } from "../context.js";
 import type { ChosenFile } from "../device.js";
@@ -45,4 +45,19 @@ export function useDraft(room: string, thread: string | undefined): Draft {
       showChosen(next);
     },
   };
+}
+
+/** The id of the message that a conversation's draft quotes, and a function that changes it. */
+export function useQuotedId(room: string): [string | undefined, (id: string | undefined) => void] {
+  const { device } = useChat();
+  const [id, showId] = useState(() => device.read("quotes").get(room));
+  useEffect(() => device.watch("quotes", (quotes) => showId(quotes.get(room))), [device, room]);
+  const setId = useCallback(
+    (next: string | undefined) => {
+      device.write("quotes", [[room, next]]);
+      showId(next);
+    },
+    [device, room],
+  );
+  return [id, setId];
 }

@@ -21,6 +21,8 @@ interface EditorProps {
   onPaste?: (event: ClipboardEvent) => void;
   onInput: (text: string) => void;
   onCancel?: () => void;
+  /** Default: `onCancel`. */
+  onEscape?: (() => void) | undefined;
   /** Called for the up arrow in an empty field. */
   onUp?: (() => void) | undefined;
   /** Further buttons. */
@@ -49,6 +51,7 @@ export function Editor({
   onPaste,
   onInput,
   onCancel,
+  onEscape = onCancel,
   onUp,
   children,
 }: EditorProps) {
@@ -94,7 +97,7 @@ export function Editor({
           ArrowDown: () => setChosen((chosen + 1) % suggestions.length),
           ArrowUp: () => setChosen((chosen || suggestions.length) - 1),
         }
-      : { Enter: doesEnterSend ? submit : undefined, Escape: onCancel, ArrowUp: text ? undefined : onUp };
+      : { Enter: doesEnterSend ? submit : undefined, Escape: onEscape, ArrowUp: text ? undefined : onUp };
     const action = actions[event.key];
     if (!action) return;
     event.preventDefault();

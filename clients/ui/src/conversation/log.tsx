@@ -1,14 +1,27 @@
 /** The messages of a window. It renders only those near the screen, loads pages as the user scrolls, and marks what was seen as read. */
 import { firstUnread, type Json, type WindowItem } from "@roomkeeper/client";
 import { useConnection, type WindowMessages } from "@roomkeeper/react";
-import { type FocusEvent, forwardRef, type KeyboardEvent, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState } from "react";
+import {
+  type FocusEvent,
+  forwardRef,
+  type KeyboardEvent,
+  useCallback,
+  useImperativeHandle,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+} from "react";
 import { Virtualizer } from "virtua";
 
 import { useChat } from "../context.js";
 import { useAction } from "../errors.js";
+import { isTouchScreen } from "../input.js";
+import { useLatest } from "../latest.js";
 import { isMentioned } from "../message/mentions.js";
 import { Row, type Scope } from "../message/message.js";
 import { Icon } from "../parts.js";
+import { rowsOfConversation, threadCountsOf } from "./rows.js";
 import { useScroll } from "./scroll.js";
 
 /** The next page is loaded when the screen is this close to an end of the list. */
@@ -34,28 +47,16 @@ interface LogProps {
 /** 0 for an unsent message. */
 const offsetOf = (item: WindowItem) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
 
-/**
- * Replies stay in their threads. Some count in the inbox until the conversation is seen, so they also get a line there: mentions of the
- * user, and replies without `thread` that do not directly follow their first message, which may be off the screen.
- */
-function rowsOfConversation(user: string, items: readonly WindowItem[]): WindowItem[] {
-  const rows: WindowItem[] = [];
-  for (const item of items) {
-    const countsHere = item.kind === "message" && !item.own && !item.thread && item.unread !== false;
-    const followsRoot = rows.at(-1)?.id === item.ref;
-    if (!item.ref || isMentioned(user, item) || (countsHere && !followsRoot)) rows.push(item);
-  }
-  return rows;
-}
-
 export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, start, onJumpToLatest }, ref) {
-  const { user, texts } = useChat();
+  const { user, texts, hasBubbles, goTo } = useChat();
   const { items, root, hasOlder, hasNewer, read } = view;
-  const rows = useMemo(() => (scope.thread ? items : rowsOfConversation(user, items)), [scope.thread, items, user]);
+  const rows = useMemo(() => (scope.thread ? items : rowsOfConversation(user, items, hasBubbles)), [scope.thread, items, user, hasBubbles]);
+  const itemsById = useMemo(() => new Map(items.map((item) => [item.id, item])), [items]);
   const unread = scope.thread ? (root?.unreadReplies ?? 0) : view.unread;
   const lastOwn = scope.hasReceipts && !hasNewer ? rows.findLast((row) => row.kind === "message" && row.own) : undefined;
   const { viewport, virtualizer, isFollowing, isWatched, scrollTo } = useScroll(rows, hasNewer, onSeen);
   const [lineId, setLineId] = useState<string>();
+  const [linkedId, setLinkedId] = useState(start.around);
   const [activeId, setActiveId] = useState<string>();
   const [editedId, setEditedId] = useState<string>();
   const lastSeenId = useRef<string>(undefined);
@@ -87,7 +88,7 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
 
   function onSeen(first: number, last: number): void {
     lastSeenId.current = rows[last]?.id;
-    if (!viewport.current?.querySelector(":focus, textarea, [aria-expanded=true]"))
+    if (!viewport.current?.querySelector(":focus, textarea, [aria-expanded=true], [data-open]"))
       setActiveId(isFollowing ? undefined : lastSeenId.current);
     // The first page is about to replace the device's copy.
     if (openedAs.current !== "live" && connection.status === "online") return;
@@ -132,6 +133,15 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
     scrollTo({ id: row.id, align: "nearest", shouldFocus: true });
   }
 
+  const latestShowOriginal = useLatest((id: string) => {
+    if (!rows.some((row) => row.id === id)) return goTo({ room: scope.room, message: id });
+    setLinkedId(id);
+    setActiveId(id);
+    // On a touch screen, the focus would show the message's actions.
+    scrollTo({ id, align: "center", shouldFocus: !isTouchScreen() });
+  });
+  const showOriginal = useCallback((id: string) => latestShowOriginal.current(id), [latestShowOriginal]);
+
   useImperativeHandle(ref, () => ({
     scrollToEnd: () => scrollTo("end"),
     focus: () => focusRow(indexOf(isFollowing ? undefined : lastSeenId.current)),
@@ -164,7 +174,9 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
   });
 
   function onKeyDown(event: KeyboardEvent): void {
-    if (event.defaultPrevented || (event.target as Element).matches("input, select, :read-write")) return;
+    // The keys of a row's picker pass here too.
+    if (event.defaultPrevented || !viewport.current!.contains(event.target as Node)) return;
+    if ((event.target as Element).matches("input, select, :read-write")) return;
     const step = ROWS_BY_KEY[event.key];
     if (event.key === "Escape") scope.focusComposer();
     else if (step && !(event.target instanceof HTMLMediaElement)) focusRow(active + step);
@@ -206,9 +218,12 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
                 item={item}
                 previous={rows[index - 1] ?? (hasOlder ? undefined : root)}
                 isActive={index === active}
-                isLinked={item.id === start.around}
+                isLinked={item.id === linkedId}
                 isFirstUnread={item.id === lineId && !isFirstReply(index)}
                 hasReceipt={item === lastOwn}
+                original={item.ref ? itemsById.get(item.ref) : undefined}
+                onShowOriginal={showOriginal}
+                {...threadCountsOf(item, view.messages, hasBubbles)}
               />
             </div>
           )}

@@ -4,6 +4,7 @@ import { useWindow } from "@roomkeeper/react";
 import { useEffect, useMemo, useRef, useState } from "react";
 
 import { RoomComposer } from "../composer/composer.js";
+import { useQuotedId } from "../composer/draft.js";
 import { Typing } from "../composer/typing.js";
 import { useChat } from "../context.js";
 import { explain } from "../errors.js";
@@ -35,9 +36,12 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
   const isManager = isManagerOf(info);
   const hasReceipts = info.receipts === true && !thread;
   const isGroup = (info.memberCount ?? 0) > 2;
+  const isPair = info.meta?.["direct"] === true;
+  const [quotedId, quote] = useQuotedId(room);
+  const quoted = quotedId && !thread ? { id: quotedId, original: view.items.findLast(({ id }) => id === quotedId) } : undefined;
   const scope = useMemo(
-    () => ({ room, thread, isManager, canWrite, hasReceipts, isGroup, focusComposer: () => field.current?.focus() }),
-    [room, thread, isManager, canWrite, hasReceipts, isGroup],
+    () => ({ room, thread, isManager, canWrite, hasReceipts, isGroup, isPair, quote, focusComposer: () => field.current?.focus() }),
+    [room, thread, isManager, canWrite, hasReceipts, isGroup, isPair, quote],
   );
   // Offline, a conversation that the device lacks keeps loading, but has the user's unsent messages.
   const isShown = view.status === "live" || view.status === "stale" || (view.status === "loading" && view.items.length > 0);
@@ -84,7 +88,15 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
             </button>
           </p>
         )}
-        <RoomComposer info={info} thread={thread} field={field} onSent={showLatest} onUp={() => log.current?.focus()} />
+        <RoomComposer
+          info={info}
+          thread={thread}
+          field={field}
+          quoted={quoted}
+          onUnquote={() => quote(undefined)}
+          onSent={showLatest}
+          onUp={() => log.current?.focus()}
+        />
         <Typing room={room} />
       </footer>
     </>

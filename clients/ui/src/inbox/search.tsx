@@ -5,6 +5,7 @@ import { type ReactNode, useState } from "react";
 
 import { useChat } from "../context.js";
 import { explain } from "../errors.js";
+import { threadOf } from "../message/content.js";
 import { excerptOf } from "../message/files.js";
 import { Frame, PlaceLink, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
@@ -36,7 +37,7 @@ function Hit({ hit: { room, message, snippet }, info }: { hit: SearchHit; info: 
   const { name } = usePeople([message.from])(message.from);
   const { parts, files } = excerptOf(snippet, message.files);
   return (
-    <PlaceLink className="rk-hit" to={{ room, thread: message.ref, message: message.id }}>
+    <PlaceLink className="rk-hit" to={{ room, thread: threadOf(message), message: message.id }}>
       <small>
         <b dir="auto">{name}</b> {title !== name && <span>{texts.foundIn(title)}</span>}
       </small>

@@ -1,18 +1,19 @@
 /** What the user can do with a message. */
 import type { WindowMessage } from "@roomkeeper/client";
 import { useClient } from "@roomkeeper/react";
-import { useState } from "react";
+import { useRef, useState } from "react";
 import { flushSync } from "react-dom";
 
 import { useChat } from "../context.js";
 import { Dialog } from "../dialog.js";
+import { useEmojiPicker } from "../emoji/load.js";
 import { useAction } from "../errors.js";
 import { Icon, IconButton, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
 import { addressOf } from "../place.js";
 import { previewOf } from "../preview.js";
 import type { ChatAction } from "../types.js";
-import { REACTIONS, reactionData, reactionsOf, textOf } from "./content.js";
+import { BUBBLE_REACTIONS, REACTIONS, reactionData, reactionsOf, textOf, threadOf } from "./content.js";
 import { Menu } from "./menu.js";
 import type { Scope } from "./message.js";
 
@@ -62,15 +63,17 @@ export function Reactions(props: ControlProps) {
 export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: () => void; onReply: (() => void) | undefined }) {
   const { scope, message, tabIndex, keepFocus } = props;
   const { room, canWrite } = scope;
-  const { texts, options } = useChat();
+  const { texts, options, hasBubbles } = useChat();
   const { redact } = useClient()!.room(room);
   const toggle = useReactionToggle(props);
   const [isCopied, setCopied] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
   const { error, run } = useAction();
+  const toolbar = useRef<HTMLDivElement>(null);
+  const picker = useEmojiPicker();
 
   async function copyLink(): Promise<void> {
-    const address = addressOf({ room, thread: message.ref, message: message.id });
+    const address = addressOf({ room, thread: threadOf(message), message: message.id });
     try {
       await navigator.clipboard.writeText(address);
     } catch (cause) {
@@ -93,9 +96,17 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
     if (chosen) run(chosen.run);
   }
 
+  function closePicker(): void {
+    picker.close();
+    keepFocus();
+  }
+
   const canEdit = message.own && canWrite && !message.stream && textOf(message) !== undefined;
   const canDelete = (message.own || scope.isManager) && message.progress !== "streaming";
-  const reactions = REACTIONS.map((emoji) => ({ label: emoji, run: () => toggle(emoji) }));
+  const reactions: ChatAction[] = [
+    ...(hasBubbles ? BUBBLE_REACTIONS : REACTIONS).map((emoji) => ({ label: emoji, run: () => toggle(emoji) })),
+    ...(hasBubbles ? [{ label: texts.moreEmoji, icon: <Icon name="plus" />, run: picker.open }] : []),
+  ];
   const items: ChatAction[] = [
     // An application that controls the place has its own addresses.
     ...(options.place ? [] : [{ label: texts.copyLink, icon: <Icon name="link" />, run: copyLink }]),
@@ -104,18 +115,26 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
   ];
   return (
     <>
-      <Problem>{error}</Problem>
+      <Problem>{error || picker.error}</Problem>
       {isCopied && (
         <small className="rk-note" role="status">
           {texts.linkCopied}
         </small>
       )}
-      <div className="rk-actions">
+      <div ref={toolbar} className="rk-actions" data-open={picker.shown && ""}>
         {canEdit && <IconButton icon="edit" label={texts.edit} tabIndex={tabIndex} onClick={onEdit} />}
         {canWrite && <Menu icon="react" label={texts.react} items={reactions} tabIndex={tabIndex} onClosed={onClosed} />}
-        {onReply && <IconButton icon="thread" label={texts.replyInThread} tabIndex={tabIndex} onClick={onReply} />}
+        {onReply && (
+          <IconButton
+            icon={hasBubbles ? "reply" : "thread"}
+            label={hasBubbles ? texts.reply : texts.replyInThread}
+            tabIndex={tabIndex}
+            onClick={onReply}
+          />
+        )}
         {items.length > 0 && <Menu icon="more" label={texts.moreActions} items={items} tabIndex={tabIndex} onClosed={onClosed} />}
       </div>
+      {picker.shown && <picker.shown.Picker rows={picker.shown.rows} anchor={toolbar.current!} onPick={toggle} onClose={closePicker} />}
       {isDeleting && (
         <Dialog title={texts.confirmDelete} onClose={() => setDeleting(false)}>
           <p dir="auto">{previewOf(message)}</p>

@@ -19,24 +19,26 @@ export function Notice({ text }: { text: "messageDeleted" | "messageUnreadable" 
 }
 
 function Content({ room, message, tabIndex }: BodyProps) {
-  const { texts, options } = useChat();
+  const { texts, options, hasBubbles } = useChat();
   const { files, mentions, edited, stream } = message;
   const text = textOf(message);
+  const attachments = files && <Attachments room={room} files={files} tabIndex={tabIndex} />;
   const body =
     text === undefined && !files && !stream ? (
       <Notice text="messageUnreadable" />
     ) : (
       <>
+        {hasBubbles && attachments}
         <div className="rk-body" dir="auto">
           <Text text={text ?? ""} mentions={mentions} tabIndex={tabIndex} />
           {edited !== undefined && <small>{` ${texts.edited}`}</small>}
         </div>
-        {files && <Attachments room={room} files={files} tabIndex={tabIndex} />}
+        {!hasBubbles && attachments}
       </>
     );
   if (options.renderMessage)
     return (
-      <div>
+      <div className="rk-custom">
         <Slot content={options.renderMessage({ room, message, body })} input={message} />
       </div>
     );

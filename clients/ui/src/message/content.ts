@@ -2,6 +2,8 @@
 import { answerOf, type Item, type Json, type ReactionTally, type Relations, tallyReactions, type WindowMessage } from "@roomkeeper/client";
 
 export const REACTIONS: readonly string[] = ["👍", "❤️", "🚀", "🎉", "👀"];
+/** Beside bubbles, the picker has all others. */
+export const BUBBLE_REACTIONS: readonly string[] = ["👍", "❤️", "😂", "😮", "😢", "🙏"];
 
 /** A reaction shows no words, which a check of messages would not expect there. */
 const EMOJI = /^(?=.*\P{ASCII})[\p{Extended_Pictographic}\p{Emoji_Component}]{1,10}$/u;
@@ -37,6 +39,17 @@ export function textOf({ data, via = "", parts = [] }: Readable): string | undef
 /** Whether a stream was abandoned, or is the answer of a call that failed. */
 export function isIncomplete(message: Pick<WindowMessage, "data" | "via" | "parts" | "progress">): boolean {
   return message.progress === "abandoned" || answerOf(message)?.result?.ok === false;
+}
+
+/** The thread in which a link opens a message. A reply that quotes its original opens in the conversation. */
+export const threadOf = ({ ref, thread, via }: Pick<WindowMessage, "ref" | "thread" | "via">): string | undefined =>
+  thread || via ? ref : undefined;
+
+/** Whether a text is one to three emoji, and nothing else. */
+export function isOnlyEmoji(text: string): boolean {
+  if (text.length > 50) return false;
+  const graphemes = [...new Intl.Segmenter().segment(text)];
+  return graphemes.length > 0 && graphemes.length <= 3 && graphemes.every(({ segment }) => EMOJI.test(segment));
 }
 
 /** Unknown for a message that cannot be read. */

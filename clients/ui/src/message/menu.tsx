@@ -4,6 +4,10 @@ import { type KeyboardEvent, useRef, useState } from "react";
 import { IconButton } from "../parts.js";
 import { Slot } from "../slot.js";
 import type { ChatAction } from "../types.js";
+import { type Placement, placementFor } from "./placement.js";
+
+/** An item's height on a touch screen, with its share of the padding. */
+const ITEM_PX = 50;
 
 interface MenuProps {
   icon: "react" | "more";
@@ -16,10 +20,13 @@ interface MenuProps {
 
 export function Menu({ icon, label, items, tabIndex, onClosed }: MenuProps) {
   const [trigger, setTrigger] = useState<HTMLButtonElement | null>(null);
+  const [placement, setPlacement] = useState<Placement>();
   const chosen = useRef<ChatAction>(undefined);
   // The list would cut the menu off, and outside the frame it would lack the theme.
   const frame = trigger?.closest(".rk") ?? null;
   const isRightToLeft = trigger?.closest("[dir]")?.getAttribute("dir") === "rtl";
+
+  const heightPx = ITEM_PX * (icon === "react" ? 1 : items.length);
 
   function onKeyDown(event: KeyboardEvent): void {
     event.stopPropagation();
@@ -38,7 +45,11 @@ export function Menu({ icon, label, items, tabIndex, onClosed }: MenuProps) {
 
   return (
     // A modal menu would restyle the host page's body.
-    <Root modal={false} dir={isRightToLeft ? "rtl" : "ltr"}>
+    <Root
+      modal={false}
+      dir={isRightToLeft ? "rtl" : "ltr"}
+      onOpenChange={(isOpen) => isOpen && setPlacement(placementFor(trigger, heightPx))}
+    >
       <Trigger asChild>
         <IconButton ref={setTrigger} icon={icon} label={label} tabIndex={tabIndex} />
       </Trigger>
@@ -46,7 +57,7 @@ export function Menu({ icon, label, items, tabIndex, onClosed }: MenuProps) {
         <Content
           className={`rk-menu rk-menu-${icon}`}
           align="end"
-          sideOffset={6}
+          {...placement}
           collisionBoundary={frame}
           collisionPadding={8}
           loop
@@ -56,16 +67,17 @@ export function Menu({ icon, label, items, tabIndex, onClosed }: MenuProps) {
           {items.map((item) => (
             <Item
               key={item.label}
+              title={icon === "react" && item.icon ? item.label : undefined}
               onSelect={() => {
                 chosen.current = item;
               }}
             >
-              {icon === "more" && (
+              {(icon === "more" || item.icon) && (
                 <span className="rk-icon">
                   <Slot content={item.icon} />
                 </span>
               )}
-              <span>{item.label}</span>
+              <span className={icon === "react" && item.icon ? "rk-unseen" : undefined}>{item.label}</span>
             </Item>
           ))}
         </Content>

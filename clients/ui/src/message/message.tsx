@@ -1,11 +1,12 @@
 /** A row of a conversation or a thread. */
 import type { WindowItem, WindowMessage } from "@roomkeeper/client";
 import { useClient, useSeen } from "@roomkeeper/react";
-import { type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
+import { type CSSProperties, type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
 
-import { Portrait } from "../avatar.js";
+import { hueOf, Portrait } from "../avatar.js";
 import { Editor } from "../composer/editor.js";
 import { useChat } from "../context.js";
+import { isQuoting, type ThreadCounts } from "../conversation/rows.js";
 import { isSameDay } from "../formats.js";
 import { focusAtEnd } from "../input.js";
 import { Icon, PlaceLink } from "../parts.js";
@@ -13,9 +14,10 @@ import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
 import { Actions, Reactions } from "./actions.js";
 import { Body, Notice } from "./body.js";
-import { originOf, textOf, withText } from "./content.js";
+import { isOnlyEmoji, originOf, textOf, withText } from "./content.js";
 import { Delivery } from "./delivery.js";
 import { isMentioned } from "./mentions.js";
+import { Quote } from "./quote.js";
 
 /** One author's messages share a heading while they are less than this far apart. */
 const GROUP_MS = 5 * 60_000;
@@ -30,10 +32,14 @@ export interface Scope {
   /** Whether the list shows what the others have seen. */
   hasReceipts: boolean;
   isGroup: boolean;
+  /** Whether this is a direct conversation. */
+  isPair: boolean;
   focusComposer: () => void;
+  /** Makes the conversation's draft a reply to the message with this id. */
+  quote: (id: string) => void;
 }
 
-interface RowProps {
+interface RowProps extends Partial<ThreadCounts> {
   scope: Scope;
   item: WindowItem;
   previous?: WindowItem | undefined;
@@ -42,6 +48,9 @@ interface RowProps {
   isLinked?: boolean;
   isFirstUnread?: boolean;
   hasReceipt?: boolean;
+  /** The message that this one quotes, if the window has it. */
+  original?: WindowItem | undefined;
+  onShowOriginal?: (id: string) => void;
 }
 
 function Receipt({ scope, offset }: { scope: Scope; offset: number }) {
@@ -73,12 +82,17 @@ function ReplyLine({ scope, message, isActive }: RowProps & { message: WindowMes
 }
 
 function Heading({ from, time, isShown }: { from: string; time: number; isShown: boolean }) {
-  const { formats } = useChat();
+  const { formats, hasBubbles } = useChat();
   const person = usePeople([from])(from);
   return (
     <header className={isShown ? "rk-heading" : "rk-unseen"}>
       {isShown && <Portrait seed={from} {...person} />}
-      <b dir="auto">{person.name}</b> <time dir="auto">{formats.clock(time)}</time>
+      <b dir="auto" style={{ "--_rk-hue": hueOf(from) } as CSSProperties}>
+        {person.name}
+      </b>{" "}
+      <time dir="auto" className={hasBubbles ? "rk-unseen" : undefined}>
+        {formats.clock(time)}
+      </time>
     </header>
   );
 }
@@ -121,19 +135,27 @@ function Correction({ room, message, editKey, onDone }: CorrectionProps) {
   );
 }
 
-function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps & { hasHeading: boolean }) {
-  const { user, texts, device, goTo } = useChat();
+function FullMessage(props: RowProps & { hasHeading: boolean }) {
+  const { scope, item, isActive, isLinked, hasHeading, original, onShowOriginal, replies = 0, unreadReplies = 0 } = props;
+  const { user, texts, formats, device, hasBubbles, goTo } = useChat();
   const article = useRef<HTMLElement>(null);
   const editKey = `${scope.room} ${scope.thread ?? ""} ${item.id}`;
   const [isEditing, setEditing] = useState(() => device.editOf(editKey) !== undefined);
   // Most messages are only read, and never render their actions.
   const [isVisited, setVisited] = useState(false);
 
-  const { id, replies, unreadReplies } = item;
+  const { id } = item;
   const origin = originOf(item);
   const message = item.kind === "message" ? item : undefined;
+  const isOwn = origin?.from === user;
+  // Between two people, a bubble's side says who wrote it.
+  const isNamed = hasHeading && (!hasBubbles || (!isOwn && !scope.isPair));
+  const quotedId = scope.thread ? undefined : message?.ref;
+  const isLarge = hasBubbles && message && !quotedId && !message.files && isOnlyEmoji(textOf(message) ?? "");
   const tabIndex = isActive ? 0 : -1;
   const openThread = scope.thread ? undefined : () => goTo({ room: scope.room, thread: id });
+  const canQuote = message && scope.canWrite && !scope.thread;
+  const reply = !hasBubbles ? openThread : canQuote ? quote : undefined;
   const keepFocus = () => article.current?.focus({ preventScroll: true });
   const controls = message && { scope, message, tabIndex, keepFocus };
 
@@ -143,10 +165,15 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
     keepFocus();
   }
 
+  function quote(): void {
+    scope.quote(id);
+    scope.focusComposer();
+  }
+
   function onKeyDown(event: KeyboardEvent): void {
-    if (event.key !== "Enter" || event.target !== article.current || !openThread) return;
+    if (event.key !== "Enter" || event.target !== article.current || !reply) return;
     event.preventDefault();
-    openThread();
+    reply();
   }
 
   return (
@@ -155,6 +182,8 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
       ref={article}
       className={isMentioned(user, item) ? "rk-message rk-mentioned" : "rk-message"}
       data-id={id}
+      data-side={isOwn ? "own" : scope.isPair ? "partner" : "member"}
+      data-first={hasHeading ? "" : undefined}
       tabIndex={tabIndex}
       aria-current={isLinked}
       aria-busy={message?.progress === "streaming"}
@@ -162,10 +191,22 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
       onFocus={() => setVisited(true)}
       onPointerMove={() => setVisited(true)}
     >
-      {origin && <Heading from={origin.from} time={origin.time} isShown={hasHeading} />}
-      {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
-      {message && isEditing && <Correction room={scope.room} message={message} editKey={editKey} onDone={finishEditing} />}
-      {message && !isEditing && <Body room={scope.room} message={message} tabIndex={tabIndex} />}
+      <div className={isEditing ? "rk-editing" : isLarge ? "rk-bubble rk-emoji" : "rk-bubble"}>
+        {origin && <Heading from={origin.from} time={origin.time} isShown={isNamed} />}
+        {quotedId && (
+          <button type="button" className="rk-quote" tabIndex={tabIndex} onClick={() => onShowOriginal?.(quotedId)}>
+            <Quote room={scope.room} id={quotedId} original={original} />
+          </button>
+        )}
+        {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
+        {message && isEditing && <Correction room={scope.room} message={message} editKey={editKey} onDone={finishEditing} />}
+        {message && !isEditing && <Body room={scope.room} message={message} tabIndex={tabIndex} />}
+        {hasBubbles && origin && !isEditing && (
+          <span className="rk-time" aria-hidden="true">
+            <bdi>{formats.clock(origin.time)}</bdi>
+          </span>
+        )}
+      </div>
       {controls && item.reactions > 0 && <Reactions {...controls} />}
       {replies > 0 && openThread && (
         <button type="button" className="rk-chip rk-replies" tabIndex={tabIndex} onClick={openThread}>
@@ -173,7 +214,7 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
         </button>
       )}
       {message && <Delivery message={message.state === "stored" ? (message.change ?? message) : message} onCancel={scope.focusComposer} />}
-      {controls && isVisited && !isEditing && <Actions {...controls} onEdit={() => setEditing(true)} onReply={openThread} />}
+      {controls && isVisited && !isEditing && <Actions {...controls} onEdit={() => setEditing(true)} onReply={reply} />}
     </article>
   );
 }
@@ -181,20 +222,21 @@ function FullMessage({ scope, item, isActive, isLinked, hasHeading }: RowProps &
 /** The SDK keeps the identity of unchanged messages, so their rows do not render again. */
 export const Row = memo(function Row(props: RowProps) {
   const { scope, item, previous, isLinked = false, isFirstUnread = false, hasReceipt } = props;
-  const { texts, formats } = useChat();
+  const { texts, formats, hasBubbles } = useChat();
   const { from, time = 0 } = originOf(item) ?? {};
   const { from: previousFrom, time: previousTime = 0 } = originOf(previous) ?? {};
   const isNewDay = time > 0 && !isSameDay(time, previousTime);
-  const isContinued = from === previousFrom && time - previousTime < GROUP_MS && item.ref === previous?.ref;
+  const isInThread = (row: WindowItem | undefined) => row?.ref !== undefined && (scope.thread !== undefined || !isQuoting(row, hasBubbles));
+  const isContinued = from === previousFrom && time - previousTime < GROUP_MS && isInThread(item) === isInThread(previous);
   const message = item.kind === "message" ? item : undefined;
   return (
     <>
       {isNewDay && <h3 className="rk-line">{formats.day(time)}</h3>}
       {isFirstUnread && <h3 className="rk-line rk-new">{texts.newMessages}</h3>}
-      {message?.ref && !scope.thread ? (
+      {message && isInThread(message) && !scope.thread ? (
         <ReplyLine {...props} message={message} />
       ) : (
-        <FullMessage {...props} hasHeading={!isContinued || isNewDay || isFirstUnread || isLinked} />
+        <FullMessage {...props} hasHeading={!isContinued || isNewDay || isFirstUnread || (isLinked && !hasBubbles)} />
       )}
       {hasReceipt && message?.offset && !message.change && <Receipt scope={scope} offset={message.offset} />}
     </>

@@ -1,0 +1,147 @@
+/** Arabic. Translated by a language model; no native speaker has reviewed it. */
+import type { AllTexts } from "../texts.js";
+
+const PLURALS = new Intl.PluralRules("ar");
+
+/** The singular and the dual need no number. `few` follows 3 to 10, `many` 11 to 99, and `other` the hundreds. */
+function counted(count: number, forms: Record<"one" | "two" | "few" | "many" | "other", string>): string {
+  const category = PLURALS.select(count);
+  if (category === "one" || category === "two") return forms[category];
+  return `${count} ${forms[category === "zero" ? "other" : category]}`;
+}
+
+/** A Latin name keeps its own direction, and does not decide that of the sentence. */
+const isolated = (text: string): string => `\u2068${text}\u2069`;
+
+export const ar: AllTexts = {
+  cancel: "إلغاء",
+  close: "إغلاق",
+  discard: "تجاهل",
+  loading: "جارٍ التحميل…",
+  retry: "إعادة المحاولة",
+
+  inbox: "المحادثات",
+  noConversations: "ليست لديك محادثات بعد.",
+  noConversationMatches: "لا توجد محادثة مطابقة.",
+  moreConversations: "عرض المزيد",
+  unreadOnly: "غير المقروءة",
+  unreadMessages: "رسائل غير مقروءة",
+  unreadMentions: "إشارات غير مقروءة",
+  unreadReplies: (count) =>
+    counted(count, {
+      one: "رد واحد غير مقروء",
+      two: "ردّان غير مقروءين",
+      few: "ردود غير مقروءة",
+      many: "ردًا غير مقروء",
+      other: "رد غير مقروء",
+    }),
+  muted: "مكتومة",
+  you: "أنت",
+  onlyYou: "أنت فقط",
+  search: "بحث",
+  searching: "جارٍ البحث…",
+  searchOffline: "يتطلب البحث اتصالًا.",
+  searchIncomplete: "تعذّر البحث في بعض المحادثات.",
+  searchOlder: "البحث في الرسائل الأقدم",
+  foundMessages: "الرسائل المطابقة",
+  foundIn: (title) => `في ${isolated(title)}`,
+  noMessageMatches: "لا توجد رسالة مطابقة.",
+
+  conversation: "المحادثة",
+  chooseConversation: "اختر محادثة",
+  back: "كل المحادثات",
+  messages: "الرسائل",
+  start: "هذه بداية المحادثة.",
+  newMessages: "رسائل جديدة",
+  newMessageCount: (count) =>
+    counted(count, { one: "رسالة جديدة واحدة", two: "رسالتان جديدتان", few: "رسائل جديدة", many: "رسالة جديدة", other: "رسالة جديدة" }),
+  jumpToLatest: "الانتقال إلى الأحدث",
+  typing: (names) => `يكتب ${names.length > 2 ? "عدة أشخاص" : names.map(isolated).join(" و")} الآن…`,
+  notMember: "لست عضوًا في هذه المحادثة",
+  conversationDeleted: "حُذفت هذه المحادثة",
+  openSuccessor: "فتح المحادثة الجديدة بهذا الاسم",
+  restored: "استُعيدت هذه المحادثة من نسخة احتياطية، وفُقدت بعض الرسائل الحديثة.",
+  thread: "سلسلة الردود",
+  closeThread: "إغلاق سلسلة الردود",
+  showInConversation: "عرض في المحادثة",
+  threadStartMissing: "الرسالة الأولى في هذه السلسلة غير متاحة.",
+  replies: "الردود",
+  replyCount: (count) =>
+    count > 0 ? counted(count, { one: "رد واحد", two: "ردّان", few: "ردود", many: "ردًا", other: "رد" }) : "لا ردود بعد",
+  newReplyCount: (count) => `الجديد: ${count > 99 ? "99+" : count}`,
+  mentionedInThread: (name) => `إشارة إليك من ${isolated(name)} في سلسلة ردود:`,
+  repliedInThread: (name) => `رد من ${isolated(name)} على رسالة سابقة:`,
+
+  edited: "(معدّلة)",
+  messageDeleted: "حُذفت هذه الرسالة",
+  messageUnreadable: "يتعذّر عرض هذه الرسالة",
+  messageIncomplete: "هذه الرسالة غير مكتملة",
+  messageMissing: "هذه الرسالة غير موجودة، أو لا يمكنك قراءتها.",
+  sent: "أُرسلت",
+  seen: "قُرئت",
+  seenBy: (count) => `قرأها ${counted(count, { one: "شخص واحد", two: "شخصان", few: "أشخاص", many: "شخصًا", other: "شخص" })}`,
+  waiting: "بانتظار الإرسال",
+  notSent: (detail) => `لم تُرسل: ${isolated(detail)}`,
+  possiblyNotSent: "ربما لم تُرسل هذه الرسالة.",
+  unsentChange: "تعديل",
+  react: "تفاعل",
+  replyInThread: "الرد في سلسلة",
+  moreActions: "إجراءات أخرى",
+  copyLink: "نسخ الرابط",
+  linkCopied: "نُسخ الرابط.",
+  linkNotCopied: (address) => `تعذّر نسخ الرابط: ${address}`,
+  edit: "تعديل",
+  editMessage: "تعديل الرسالة",
+  save: "حفظ",
+  delete: "حذف",
+  confirmDelete: "هل تريد حذف هذه الرسالة لدى الجميع؟",
+
+  writeTo: (title) => `رسالة إلى ${isolated(title)}`,
+  reply: "رد",
+  send: "إرسال",
+  suggestions: "أشخاص يمكن الإشارة إليهم",
+  everybody: "الجميع هنا",
+  tooLong: (excess, length) => `هذه الرسالة طويلة جدًا: احذف ${excess} من أحرفها البالغ عددها ${length}.`,
+  readOnly: "يمكنك قراءة هذه المحادثة، لكن لا يمكنك الكتابة فيها.",
+  restricted: (until) => `لا يمكنك الكتابة هنا حتى ${isolated(until)}.`,
+  saving: "أبقِ هذه الصفحة مفتوحة: جارٍ الحفظ على هذا الجهاز…",
+  unsaved: "أبقِ هذه الصفحة مفتوحة: تعذّر على هذا الجهاز حفظ كل الرسائل غير المرسلة، وقد تُفقد عند الإغلاق أو إعادة التحميل.",
+
+  attach: "إرفاق ملفات",
+  dropFiles: "أفلت الملفات لإرفاقها",
+  filesToSend: "الملفات المراد إرسالها",
+  removeFile: (name) => `إزالة ${isolated(name)}`,
+  mayKeepLocation: "قد يكشف عن الموقع",
+  noFolders: "لا يمكن إرفاق مجلد. اختر ملفاته بدلًا من ذلك.",
+  tooManyFiles: (limit) => `الحد الأقصى لعدد الملفات في الرسالة هو ${limit}. استُبعدت الملفات الأخرى.`,
+  fileTooLarge: (name, limit) => `حجم ${isolated(name)} أكبر من ${isolated(limit)}.`,
+  uploading: "جارٍ الرفع…",
+  uploadRetrying: "جارٍ إعادة المحاولة…",
+  cancelUpload: "إلغاء الرفع",
+  tooLateToCancel: "ربما أُرسلت هذه الرسالة بالفعل. احذفها بدلًا من ذلك.",
+  download: "تنزيل",
+  fileUnavailable: "غير متاح",
+  fileOffline: "يتطلب اتصالًا",
+  cannotShow: "يتعذّر عرضه",
+  cannotPlay: "يتعذّر تشغيله",
+
+  offline: "لا يوجد اتصال. ستُرسل رسائلك لاحقًا.",
+  signedOut: "تم تسجيل خروجك. يُرجى تسجيل الدخول مجددًا.",
+  errorOffline: "لا يوجد اتصال. حاول مجددًا عند عودته.",
+  errorForbidden: "لا يُسمح لك بهذا الإجراء.",
+  errorGone: "لم تعد المحادثة أو الرسالة موجودة.",
+  errorTooLarge: "الحجم أكبر من أن يُرسل.",
+  errorNoSpace: "نفدت المساحة المخصصة للرسائل.",
+  errorTooFast: "طلبات كثيرة في وقت واحد. حاول مجددًا بعد قليل.",
+  errorDeviceFull: "لا توجد مساحة على هذا الجهاز لمزيد من الملفات غير المرسلة. انتظر اكتمال الرفع أو ألغِ بعضها.",
+  errorOther: "حدث خطأ ما. يُرجى المحاولة مجددًا.",
+
+  originalMissing: "الرسالة الأصلية غير متاحة",
+  cancelReply: "إلغاء الرد",
+  emoji: "الرموز التعبيرية",
+  moreEmoji: "مزيد من الرموز التعبيرية",
+  skinTone: "تغيير لون البشرة",
+  noEmojiMatches: "لا يوجد رمز مطابق.",
+  emojiUnavailable: "تعذّر تحميل الرموز التعبيرية.",
+  emojiCategories: ["الوجوه", "الأشخاص", "الحيوانات والطبيعة", "الطعام والشراب", "السفر", "الأنشطة", "الأشياء", "الرموز", "الأعلام"],
+};

@@ -1,0 +1,27 @@
+/** Where a menu or a picker opens. */
+import { isTouchScreen } from "../input.js";
+
+const GAP_PX = 6;
+/** A message that leaves less room than this on both sides has to be covered. */
+const ROOM_MIN_PX = 150;
+
+export interface Placement {
+  side: "top" | "bottom";
+  sideOffset: number;
+}
+
+/** On a touch screen, a popup keeps clear of the message that its control belongs to. It opens above the actions if it fits there. */
+export function placementFor(control: Element | null, heightPx: number): Placement {
+  const usual: Placement = { side: "bottom", sideOffset: GAP_PX };
+  const message = control?.closest(".rk-message")?.getBoundingClientRect();
+  if (!control || !message || !isTouchScreen()) return usual;
+  const own = control.getBoundingClientRect();
+  const frame = control.closest(".rk")!.getBoundingClientRect();
+  const top = Math.min(own.top, message.top);
+  const bottom = Math.max(own.bottom, message.bottom);
+  const roomAbove = top - frame.top;
+  const roomBelow = frame.bottom - bottom;
+  if (Math.max(roomAbove, roomBelow) < Math.min(heightPx, ROOM_MIN_PX)) return usual;
+  if (roomAbove >= Math.min(heightPx + 3 * GAP_PX, roomBelow)) return { side: "top", sideOffset: own.top - top + GAP_PX };
+  return { side: "bottom", sideOffset: bottom - own.bottom + GAP_PX };
+}
