@@ -5,7 +5,7 @@ import { inspect } from "../src/files/metadata/index.js";
 import { createClient } from "../src/index.js";
 import { blobFiles } from "../src/web/files.js";
 import { measure } from "../src/web/pictures.js";
-import { frame, HEIC, hex, JPEG, MOVIE, MULTI_PICTURE, PLACE, PNG, WEBP, WITH_PLACE } from "./support/photos.js";
+import { frame, HEIC, hex, JPEG, MOVIE, MULTI_PICTURE, OFFSET_HEIC, PLACE, PNG, WEBP, WITH_PLACE } from "./support/photos.js";
 
 const FILES = blobFiles(measure);
 
@@ -13,6 +13,10 @@ async function send(bytes: Uint8Array<ArrayBuffer>) {
   const { blob, ...rest } = await inspect(new Blob([bytes]), false, FILES);
   return { ...rest, bytes: Buffer.from(await blob.arrayBuffer()) };
 }
+
+it("finds a HEIC's EXIF at the offset that its item states", async () => {
+  expect((await send(OFFSET_HEIC.taken)).bytes).toEqual(OFFSET_HEIC.cleaned);
+});
 
 describe.each(Object.entries({ jpeg: JPEG, png: PNG, webp: WEBP, heic: HEIC }))("%s", (format, { taken, cleaned }) => {
   it("keeps only pixels, colours and orientation", async () => {

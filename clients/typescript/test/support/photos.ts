@@ -71,8 +71,8 @@ export const WEBP = {
   cleaned: webp("\x28", riff("EXIF", ORIENTATION)),
 };
 
-function heic(exif: Part, xmp: Part, unused: Part) {
-  const items = Object.entries({ Exif: join(big(6), "Exif\0\0", exif), hvc1: "pixels", mime: xmp });
+function heic(exif: Part, xmp: Part, unused: Part, prefix = "Exif\0\0") {
+  const items = Object.entries({ Exif: join(big(prefix.length), prefix, exif), hvc1: "pixels", mime: xmp });
   const contents = items.map(([, content]) => content);
   const types = items.map(([type], id) => box("infe", hex("02000000"), big(id, 2), big(0, 2), type));
   const head = (base: number) => {
@@ -86,11 +86,14 @@ function heic(exif: Part, xmp: Part, unused: Part) {
   };
   return join(head(head(0).length + 8), box("mdat", ...contents, unused));
 }
+const EMPTY_XMP = '<x:xmpmeta xmlns:x="adobe:ns:meta/"/>';
+/** Xiaomi's phones begin the item with the header of a JPEG's segment. */
+const SEGMENT_HEADER = "\xff\xe1\0\0Exif\0\0";
+export const OFFSET_HEIC = {
+  taken: heic(EXIF, EMPTY_XMP, "", SEGMENT_HEADER),
+  cleaned: heic(Buffer.concat([ORIENTATION], SEGMENT_HEADER.length + EXIF.length - 6), EMPTY_XMP, ""),
+};
 export const HEIC = {
   taken: join(heic(EXIF, XMP, PLACE), box("mpvd", MOVIE)),
-  cleaned: heic(
-    Buffer.concat([ORIENTATION], EXIF.length),
-    '<x:xmpmeta xmlns:x="adobe:ns:meta/"/>'.padEnd(XMP.length),
-    Buffer.alloc(PLACE.length),
-  ),
+  cleaned: heic(Buffer.concat([ORIENTATION], EXIF.length), EMPTY_XMP.padEnd(XMP.length), Buffer.alloc(PLACE.length)),
 };

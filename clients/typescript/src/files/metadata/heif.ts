@@ -59,9 +59,13 @@ export function cleanHeif(bytes: Bytes): Bytes | undefined {
   return output;
 }
 
-/** An item of EXIF begins with the offset of its TIFF header. */
+/** An item of EXIF begins with the offset of its TIFF header. Of the bytes before that header, only `EXIF_PREFIX` stays. */
 function reduceItem(item: Bytes): number[] {
-  const exif = reduceExif(item.subarray(4));
+  const offset = item.length < 4 ? 0 : viewOf(item).getUint32(0);
+  const rest = item.subarray(4);
+  const prefixAt = Math.max(0, offset - EXIF_PREFIX.length);
+  // Some editors state a wrong offset.
+  const exif = reduceExif(rest.subarray(prefixAt)) ?? reduceExif(rest.subarray(offset)) ?? reduceExif(rest);
   return exif ? [0, 0, 0, textAt(exif, 0) === "Exif" ? EXIF_PREFIX.length : 0, ...exif] : [];
 }
 
