@@ -92,7 +92,8 @@ impl Verifier {
             let differing = findings.differing.len();
             let next = findings.add(&step.answers);
             if findings.differing.len() > differing {
-                let (shard, from_table) = (ownership.shard(), from.first());
+                let shard = ownership.shard();
+                let from_table = from.first();
                 tracing::error!(%shard, at = %step.barrier, from_table, "the replicas' rows differ");
             }
             let Some(next) = next else {
