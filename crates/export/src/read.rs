@@ -261,16 +261,20 @@ fn check_version(text: &[u8]) -> Result<(), String> {
     }
     #[derive(Deserialize)]
     struct Versioned {
-        version: u64,
+        version: serde_json::Value,
     }
-    match serde_json::from_slice(text).map(|first: First| first.export.version) {
-        Ok(1..=VERSION) => Ok(()),
-        Ok(version) if version > VERSION => Err(format!(
+    let Ok(First { export: Versioned { version } }) = serde_json::from_slice(text) else {
+        return Err(
+            "it is not the header of an export: expected the output of `roomkeeper room export`".to_owned()
+        );
+    };
+    match version.as_u64() {
+        Some(1..=VERSION) => Ok(()),
+        Some(0) | None => Err(format!(
+            "version: expected an integer from 1 to {VERSION}, without quotes or a decimal point"
+        )),
+        Some(version) => Err(format!(
             "the export has version {version}, and this release reads versions up to {VERSION}: upgrade the cluster"
         )),
-        _ => {
-            Err("it is not the header of an export: expected the output of `roomkeeper room export`"
-                .to_owned())
-        }
     }
 }

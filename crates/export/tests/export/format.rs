@@ -114,6 +114,7 @@ fn error_names_the_line_and_the_fault() {
     let cursor = "{\"cursor\":{\"user\":\"ann\",\"consumer\":\"phone\",\"offset\":4}}\n";
     for (from, to, expected) in [
         (r#""version":1"#, r#""version":4"#, "line 1: the export has version 4"),
+        (r#""version":1"#, r#""version":1.0"#, "line 1: version: expected an integer from 1 to"),
         (r#"{"export""#, r#"{"room""#, "line 1: it is not the header"),
         (r#""sent":590"#, r#""snet":590"#, "line 4: unknown field `snet`"),
         ("AP8KDQ==", "AP8!", "line 5: data_b64 is not base64"),
