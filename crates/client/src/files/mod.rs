@@ -10,7 +10,7 @@ mod upload;
 use std::time::Duration;
 
 use reqwest::{Response, Url};
-use roomkeeper_protocol::{Cause, Command, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
+use roomkeeper_protocol::{Cause, Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
 use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -58,6 +58,7 @@ impl Room {
     ) -> Result<PublishOk, Error> {
         let provisional = draft.clone().with_files(attachments_of(files));
         self.check_before_upload(id, &provisional).await?;
+        self.check_file_sizes(&attachments_of(files)).await?;
         for (index, file) in files.iter_mut().enumerate() {
             file.derive_id(id, index).await?;
         }
@@ -73,6 +74,19 @@ impl Room {
                 result => return result,
             }
         }
+    }
+
+    /// Compares the files' [sizes](NewFile::attachment) with the cluster's limit, without reading them. [`Room::publish_with_files`] does that too.
+    ///
+    /// # Errors
+    /// `too_large`, [`Error::Deadline`].
+    pub async fn check_file_sizes(&self, files: &[Attachment]) -> Result<(), Error> {
+        let Some(max) = self.greeting().await?.limits.max_file_bytes else { return Ok(()) };
+        let Some(Attachment { name, size, .. }) = files.iter().find(|file| file.size > max) else {
+            return Ok(());
+        };
+        let text = format!("{name} has {size} bytes; a file has at most {max} bytes");
+        Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into())
     }
 
     /// Refuses a message that the server would refuse for its form, before any bytes are sent.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
+use futures::future::try_join_all;
 use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
 use roomkeeper_client::protocol::PublishOk;
 use roomkeeper_client::types::{Attachment, FILES_MAX, MessageId};
@@ -18,11 +19,14 @@ pub(super) async fn publish_files(
     is_original: bool,
 ) -> Result<PublishOk> {
     ensure!(paths.len() <= FILES_MAX, "--file: a message has at most {FILES_MAX} files, not {}", paths.len());
+    let opened = try_join_all(paths.iter().map(NewFile::open)).await?;
+    // The search for a location reads a whole photo.
+    let attachments: Vec<Attachment> = opened.iter().map(|file| file.attachment().clone()).collect();
+    room.check_file_sizes(&attachments).await?;
     let bar = progress_bar();
     let mut files = Vec::new();
     let mut total: u64 = 0;
-    for path in paths {
-        let mut file = NewFile::open(path).await?;
+    for mut file in opened {
         if is_original {
             file = file.original();
         } else if file.may_keep_location().await? {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::Args;
-use roomkeeper_client::protocol::{Data, ErrorCode, From, NewMessage};
+use roomkeeper_client::protocol::{Data, ErrorCode, From, Limits, NewMessage};
 use roomkeeper_client::types::{MessageId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, Draft, Room, message};
 use serde::de::IgnoredAny;
@@ -159,15 +159,24 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
         (Some(text), Some(time)) => hold(&room, vec![new(&text)?], time).await,
         (None, None) if args.stream => publish_stream(&room, &audience, args.data).await,
         (None, None) => publish_lines(client, &room, &audience, args.data).await,
-        (None, Some(time)) => {
-            let mut messages = Vec::new();
-            let mut lines = Stdin::open();
-            while let Some((_, data)) = next_data(&mut lines, args.data).await? {
-                messages.push(message(data));
-            }
-            hold(&room, messages, time).await
-        }
+        (None, Some(time)) => hold(&room, read_hold(&room, args.data).await?, time).await,
     }
+}
+
+/// One message per line. Stops reading as soon as they do not fit into one publish.
+async fn read_hold(room: &Room, is_json: bool) -> Result<Vec<NewMessage>> {
+    let Limits { max_batch, max_frame, .. } = room.connect().await?.limits;
+    let mut lines = Stdin::open();
+    let mut messages = Vec::new();
+    let mut bytes = 0;
+    while let Some((number, data)) = next_data(&mut lines, is_json).await? {
+        bytes += data.bytes().len();
+        if messages.len() == max_batch as usize || bytes > max_frame as usize {
+            bail!("{}: a hold has at most {max_batch} messages and {max_frame} bytes", place(number));
+        }
+        messages.push(message(data));
+    }
+    Ok(messages)
 }
 
 /// One message per line, several on their way at a time, offsets printed in order.
