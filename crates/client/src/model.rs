@@ -44,6 +44,9 @@ pub struct NodeReport {
     pub version: Option<NodeVersion>,
     /// Why it is not ready, if it is not and tells its version.
     pub not_ready: Option<String>,
+    /// Whether the cluster serves nothing until more of its initial nodes have joined. Nodes of 32edbe5 or older do not tell.
+    #[serde(default)]
+    pub awaits_nodes: bool,
     /// The replicas that catch up with it.
     #[serde(default)]
     pub transfers: Vec<roomkeeper_types::Transfer>,

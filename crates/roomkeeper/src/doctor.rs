@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use clap::Args;
-use roomkeeper_cluster::pause;
 use roomkeeper_monitoring::doctor::{Examination, Finding, Latency, ROUTE, Topic, diagnose};
 use roomkeeper_text::duration_text;
 use serde_json::json;
@@ -11,7 +10,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
-use crate::{check, files, settings, token_keys};
+use crate::{check, files, outbound, settings, token_keys};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -31,17 +30,18 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     let picture = Picture::of(&views);
     // A frozen node accepts connections, so asking it would take a whole timeout.
     let admin = args.admin.except(views.iter().filter_map(|view| view.admin_if_silent(&views)));
-    let (examination, of_settings, of_files) = tokio::join!(
+    let (examination, is_paused, of_settings, of_files) = tokio::join!(
         admin.get::<Examination>(&args.connect, ROUTE),
+        outbound::is_paused(&admin, &args.connect),
         settings::diagnose_at(&admin, &args.connect),
         files::diagnose_at(&admin, &args.connect)
     );
     let examination = examination?;
-    let mut findings = diagnose(&examination);
     // The pause has its own finding, and no receiver needs a repair.
-    findings.retain(|finding| !finding.text.contains(pause::NOTICE));
+    let mut findings =
+        if is_paused { diagnose(&examination.without_receivers()) } else { diagnose(&examination) };
     for finding in &mut findings {
-        blame_certificate(finding, &picture);
+        explain_frozen(finding, &picture);
     }
     findings.extend(of_settings?);
     findings.extend(of_files);
@@ -72,15 +72,18 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     Ok(if findings.iter().any(|finding| finding.is_problem) { NO } else { FINE })
 }
 
-/// To the other nodes, one whose certificate they refuse looks frozen. This command has seen the certificate itself.
-fn blame_certificate(finding: &mut Finding, picture: &Picture) {
+/// To the other nodes, one whose certificate they refuse looks frozen. This command has seen its certificate, or got its answer.
+fn explain_frozen(finding: &mut Finding, picture: &Picture) {
     let frozen = picture.nodes.iter().find(|it| finding.topic == Topic::Frozen && finding.nodes == [it.node]);
     let Some(node) = frozen.filter(|node| !node.ready) else { return };
-    if let Some(why) = node.reason.iter().chain(&node.warnings).find(|why| why.contains("certificate")) {
+    let why = node.reason.iter().chain(&node.warnings).map(String::as_str).collect::<Vec<_>>().join("; ");
+    if node.is_insecure {
         let text = format!("{} runs, but its certificate is refused: {why}.", node.node);
         let advice =
             "Check that machine's clock, and renew the certificate there with `roomkeeper cert renew`.";
         *finding = Finding::problem(Topic::SpaceOrCertificate, &[node.node], text, advice);
+    } else if node.answers {
+        finding.text += &format!(" It answers this command, and says: {why}.");
     }
 }
 

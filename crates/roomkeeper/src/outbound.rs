@@ -87,14 +87,23 @@ pub(crate) async fn run(args: OutboundArgs) -> Result<u8> {
     Ok(FINE)
 }
 
+/// Earlier releases lack the route. The other requests of `doctor` report a cluster that does not answer.
+async fn status_at(admin: &AdminArgs, connect: &ConnectArgs) -> Option<Status> {
+    admin.get(connect, PATH).await.ok()
+}
+
+/// Whether a restore has paused webhooks, calls and checks.
+pub(crate) async fn is_paused(admin: &AdminArgs, connect: &ConnectArgs) -> bool {
+    status_at(admin, connect).await.is_some_and(|status| status.paused)
+}
+
 /// `unguarded` are the nodes without `outbound.pause_after_restore`.
 pub(crate) async fn diagnose_at(
     admin: &AdminArgs,
     connect: &ConnectArgs,
     unguarded: &[NodeId],
 ) -> Option<Finding> {
-    // Earlier releases lack the route. The other requests of `doctor` report a cluster that does not answer.
-    let Status { paused, has_receivers } = admin.get(connect, PATH).await.ok()?;
+    let Status { paused, has_receivers } = status_at(admin, connect).await?;
     if paused {
         let text = "Webhooks, calls and checks are paused, because this cluster was restored.".to_owned();
         let advice = "That is right in a drill. If it replaces production, run `roomkeeper outbound resume`.";

@@ -21,6 +21,9 @@ pub struct ClusterMap {
     pub version: Version,
     /// The node that leads meta, if meta has a majority, as far as this node hears now.
     pub meta_leader: Option<NodeId>,
+    /// Whether the cluster serves nothing until more of its initial nodes have joined.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_nodes: bool,
     /// What is wrong with the node that answers, in words.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -74,6 +77,7 @@ impl Shared {
             node: self.identity.node,
             version: self.version(),
             meta_leader: self.contacts.meta_leader(),
+            awaits_nodes: state.awaits_initial_nodes(),
             warnings: self
                 .space
                 .warning()

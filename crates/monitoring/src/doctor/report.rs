@@ -6,7 +6,7 @@ use std::time::Duration;
 use roomkeeper_backup::ScheduleState;
 use roomkeeper_cluster::RoundTrip;
 use roomkeeper_owner::metrics::FailedRequests;
-use roomkeeper_telemetry::{JobStatus, Times};
+use roomkeeper_telemetry::{JobKind, JobStatus, Times};
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +27,18 @@ pub struct Examination {
     pub is_upgrading: bool,
     /// In the order of their ids.
     pub nodes: Vec<NodeReport>,
+}
+
+impl Examination {
+    /// The same without the jobs that post to webhooks and services.
+    #[must_use]
+    pub fn without_receivers(&self) -> Self {
+        let mut rest = self.clone();
+        for report in rest.nodes.iter_mut().filter_map(|node| node.report.as_mut()) {
+            report.jobs.retain(|job| !matches!(job.kind, JobKind::Webhook | JobKind::Call | JobKind::Check));
+        }
+        rest
+    }
 }
 
 /// One node's report, or the reason why there is none.

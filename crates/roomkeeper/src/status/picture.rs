@@ -20,6 +20,9 @@ pub(crate) struct Picture {
     pub(super) cluster: Option<ClusterId>,
     /// Whether a node that answers hears a majority of meta.
     pub(super) meta_has_majority: bool,
+    /// Whether the cluster waits for its initial nodes. A restored one has shards meanwhile.
+    #[serde(skip)]
+    pub(super) awaits_nodes: bool,
     pub(crate) nodes: Vec<NodeState>,
     pub(super) shards: Vec<ShardState>,
     /// What the cluster would survive, unless it is down or its nodes do not tell.
@@ -56,6 +59,9 @@ pub(crate) struct NodeState {
     pub(crate) ready: bool,
     /// Why it does not answer or is not ready.
     pub(crate) reason: Option<String>,
+    /// Whether it does not answer because this command has no secure connection to it.
+    #[serde(skip)]
+    pub(crate) is_insecure: bool,
     /// What it says is wrong with it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
@@ -178,6 +184,7 @@ impl Picture {
             },
             cluster: maps.first().map(|(_, map)| map.cluster),
             meta_has_majority,
+            awaits_nodes: views.iter().any(|view| view.awaits_nodes),
             nodes,
             shards,
             survival: survival.filter(|_| is_served).cloned(),
@@ -279,6 +286,7 @@ fn judge_node(view: &View, maps: &[(NodeId, &ClusterMap)], shards: &[ShardState]
         answers: view.map.is_ok(),
         ready: view.map.is_ok() && view.ready.is_ok(),
         reason: view.map.as_ref().err().or(view.ready.as_ref().err()).cloned(),
+        is_insecure: view.is_insecure && view.map.is_err(),
         warnings: view.map.as_ref().map(|map| map.warnings.clone()).unwrap_or_default(),
         asks_for_token: view.asks_for_token,
         other_cluster: view.other_cluster,

@@ -49,6 +49,8 @@ fn map(alive: [bool; 3], owner: Option<u32>, epoch: u64, lags: [Option<u64>; 3])
 
 fn view(id: u32, map: ClusterMap) -> View {
     View {
+        awaits_nodes: false,
+        is_insecure: false,
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
@@ -64,6 +66,8 @@ fn view(id: u32, map: ClusterMap) -> View {
 
 fn silent(id: u32) -> View {
     View {
+        awaits_nodes: false,
+        is_insecure: false,
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
@@ -400,6 +404,10 @@ fn moved_shard_is_healthy_and_shows_its_newest_move() {
 fn restored_node_that_waits_for_the_others_says_so() {
     let mut waiting = view(1, map(ALL, None, 0, UNKNOWN));
     waiting.ready = Err("1 of 3 nodes have joined".to_owned());
-    let summary = crate::status::summary(&Picture::of(&[waiting]));
-    assert!(summary.contains("1 of 3 nodes have joined") && !summary.contains("peer ports"), "{summary}");
+    // A node of 32edbe5 has only the sentence.
+    for awaits_nodes in [true, false] {
+        let summary = crate::status::summary(&Picture::of(&[View { awaits_nodes, ..waiting.clone() }]));
+        assert!(summary.contains("n1 says: 1 of 3 nodes have joined"), "{summary}");
+        assert_eq!(summary.contains("First start the other nodes"), awaits_nodes, "{summary}");
+    }
 }

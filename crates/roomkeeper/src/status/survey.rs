@@ -25,6 +25,10 @@ pub(crate) struct View {
     pub(super) map: Result<ClusterMap, String>,
     /// Whether it says it is ready, or what it says instead. Only of a node that answers.
     pub(super) ready: Result<(), String>,
+    /// Whether it says that the cluster waits for its initial nodes.
+    pub(super) awaits_nodes: bool,
+    /// Whether this command has no secure connection to it. `map` says why.
+    pub(super) is_insecure: bool,
     /// What it runs. `None`: it did not say.
     pub(super) version: Option<NodeVersion>,
     /// The replicas that catch up with it.
@@ -86,6 +90,7 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
                     View {
                         map,
                         ready,
+                        awaits_nodes: report.awaits_nodes,
                         version: report.version,
                         transfers: report.transfers,
                         moves: report.moves,
@@ -161,12 +166,15 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
     let moves = report.as_ref().map(|report| report.moves.clone()).unwrap_or_default();
     let survival = report.as_ref().ok().and_then(|report| report.survival.clone());
+    let awaits_nodes = report.as_ref().is_ok_and(|report| report.awaits_nodes);
     let map = report.map(|report| report.map);
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
         node: node.clone(),
         other_cluster: map.as_ref().ok().map(|map| map.cluster).filter(|other| *other != cluster),
         map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
+        awaits_nodes,
+        is_insecure: distrust.is_some(),
         version,
         transfers,
         moves,

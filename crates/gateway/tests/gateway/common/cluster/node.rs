@@ -221,6 +221,7 @@ impl Host for FakeNode {
             transfers: Vec::new(),
             moves: Vec::new(),
             survival: None,
+            awaits_nodes: false,
             warnings: vec![],
             version: roomkeeper_cluster::Version::new(String::new(), 0, 0),
             cluster: self.cluster.0.id,
