@@ -97,8 +97,8 @@ pub fn upload(error: UploadError) -> Error {
         | UploadError::TooLarge { .. }
         | UploadError::AboveRetention { .. }
         | UploadError::BeyondEnd { .. }
-        | UploadError::TooManyPieces
-        | UploadError::ShardFull { .. } => ErrorCode::TooLarge,
+        | UploadError::TooManyPieces => ErrorCode::TooLarge,
+        UploadError::ShardFull { .. } => return Error::caused_by(Cause::ShardFull, error.to_string()),
     };
     Error::new(code, error.to_string())
 }
@@ -111,7 +111,7 @@ pub fn no_file(id: FileId) -> Error {
 /// S3 has lost an object of a file, so no retry helps.
 #[must_use]
 pub fn file_lost() -> Error {
-    Error::new(ErrorCode::Gone, "a part of the file is missing or damaged in its storage")
+    Error::caused_by(Cause::FileLost, "a part of the file is missing or damaged in its storage")
 }
 
 pub(crate) fn no_file_store() -> Error {
@@ -130,7 +130,7 @@ pub fn unsubmitted(error: &SubmitError) -> Error {
 
 /// A former owner may have carried out the command, so its result is unknown.
 pub fn revoked_meanwhile() -> Error {
-    Error::new(ErrorCode::Unavailable, "the token was revoked while the command waited: get a new one")
+    Error::caused_by(Cause::RevokedMeanwhile, "the token was revoked while the command waited: get a new one")
 }
 
 /// The room's owner refuses writes for lack of space.

@@ -31,6 +31,18 @@ pub enum Cause {
     FileStorageUnavailable,
     /// A node did not run this attempt, because it does not own the room. An earlier attempt may have run.
     NotOwner,
+    /// A part of the file is missing or damaged in its storage.
+    FileLost,
+    /// The room's shard stores as many bytes of files as it may.
+    ShardFull,
+    /// The node has too many reads in progress, of all its clients together.
+    NodeBusy,
+    /// The user's other uploads take all of the user's share.
+    TooManyUploads,
+    /// The upload's bytes arrive too slowly.
+    UploadStalled,
+    /// The token was revoked while the command waited.
+    RevokedMeanwhile,
 }
 
 impl Cause {
@@ -47,6 +59,12 @@ impl Cause {
         Self::CheckUnavailable,
         Self::FileStorageUnavailable,
         Self::NotOwner,
+        Self::FileLost,
+        Self::ShardFull,
+        Self::NodeBusy,
+        Self::TooManyUploads,
+        Self::UploadStalled,
+        Self::RevokedMeanwhile,
     ];
 
     /// The name on the wire.
@@ -64,6 +82,12 @@ impl Cause {
             Self::CheckUnavailable => "check_unavailable",
             Self::FileStorageUnavailable => "file_storage_unavailable",
             Self::NotOwner => "not_owner",
+            Self::FileLost => "file_lost",
+            Self::ShardFull => "shard_full",
+            Self::NodeBusy => "node_busy",
+            Self::TooManyUploads => "too_many_uploads",
+            Self::UploadStalled => "upload_stalled",
+            Self::RevokedMeanwhile => "revoked_meanwhile",
         }
     }
 
@@ -80,10 +104,16 @@ impl Cause {
             Self::TokenRevoked => ErrorCode::Unauthorized,
             Self::NoGrant | Self::Restricted => ErrorCode::Forbidden,
             Self::NoMessage | Self::NoUpload | Self::NoFile => ErrorCode::NotFound,
-            Self::StorageLimit => ErrorCode::TooLarge,
-            Self::DiskFull | Self::CheckUnavailable | Self::FileStorageUnavailable | Self::NotOwner => {
-                ErrorCode::Unavailable
-            }
+            Self::StorageLimit | Self::ShardFull => ErrorCode::TooLarge,
+            Self::FileLost => ErrorCode::Gone,
+            Self::NodeBusy => ErrorCode::RateLimited,
+            Self::UploadStalled => ErrorCode::Timeout,
+            Self::DiskFull
+            | Self::CheckUnavailable
+            | Self::FileStorageUnavailable
+            | Self::NotOwner
+            | Self::TooManyUploads
+            | Self::RevokedMeanwhile => ErrorCode::Unavailable,
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{Cause, Error};
 const RESTRICTED: &str = "restricted until ";
 
 /// How that release's messages begin.
-const BEGINNINGS: [(Cause, &str); 11] = [
+const BEGINNINGS: [(Cause, &str); 17] = [
     (Cause::TokenRevoked, "the token is not valid: it was revoked"),
     (Cause::TokenRevoked, "the token was revoked"),
     (Cause::NoGrant, "no grant"),
@@ -21,6 +21,12 @@ const BEGINNINGS: [(Cause, &str); 11] = [
     (Cause::DiskFull, "the disk is full"),
     (Cause::CheckUnavailable, "the room's check is unavailable"),
     (Cause::FileStorageUnavailable, "the storage of files "),
+    (Cause::FileLost, "a part of the file is missing"),
+    (Cause::ShardFull, "the room's shard would have"),
+    (Cause::NodeBusy, "the node is busy; "),
+    (Cause::TooManyUploads, "your other uploads come first"),
+    (Cause::UploadStalled, "body: "),
+    (Cause::RevokedMeanwhile, "the token was revoked while the command waited"),
 ];
 
 impl Error {
@@ -29,17 +35,15 @@ impl Error {
         if self.cause.is_some() {
             return self;
         }
-        let cause = cause_of(&self.message).filter(|cause| cause.code() == self.code);
+        let cause = causes_of(&self.message).find(|cause| cause.code() == self.code);
         let until = cause.and_then(|_| end_of_restriction(&self.message));
         Self { cause, until, ..self }
     }
 }
 
-fn cause_of(message: &str) -> Option<Cause> {
-    if is_not_owner(message) {
-        return Some(Cause::NotOwner);
-    }
-    BEGINNINGS.into_iter().find(|(_, beginning)| message.starts_with(beginning)).map(|(cause, _)| cause)
+fn causes_of(message: &str) -> impl Iterator<Item = Cause> {
+    let matching = BEGINNINGS.into_iter().filter(|(_, beginning)| message.starts_with(beginning));
+    matching.map(|(cause, _)| cause).chain(is_not_owner(message).then_some(Cause::NotOwner))
 }
 
 /// Matches whole messages: with advice behind them, they belong to a publish that may be stored.

@@ -44,6 +44,12 @@ export type ErrorCause =
   | "check_unavailable"
   | "file_storage_unavailable"
   | "not_owner"
+  | "file_lost"
+  | "shard_full"
+  | "node_busy"
+  | "too_many_uploads"
+  | "upload_stalled"
+  | "revoked_meanwhile"
   /** This client has refused a file for its size. */
   | "client_file_too_large";
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use roomkeeper_owner::errors;
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_room::{PIECE_BYTES, UploadError};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -95,7 +95,7 @@ where
                     "body: nothing arrived for {} s; ask for the offset, and go on",
                     SILENCE_MAX.as_secs()
                 );
-                Err(Error::new(ErrorCode::Timeout, text))
+                Err(Error::caused_by(Cause::UploadStalled, text))
             }
             None => Err(stopping()),
         }
@@ -111,7 +111,7 @@ fn too_slow() -> Error {
         "body: fewer than {PIECE_BYTES} bytes arrived in {} s; ask for the offset, and go on",
         PIECE_TIME_MAX.as_secs()
     );
-    Error::new(ErrorCode::Timeout, text)
+    Error::caused_by(Cause::UploadStalled, text)
 }
 
 #[cfg(test)]

@@ -43,10 +43,10 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(10);
 
 const READS: Bound =
-    Bound { kind: Limit::ConcurrentReads, what: "the node is busy; joins and reads in progress" };
-const LISTS: Bound = Bound { kind: Limit::ConcurrentLists, what: "the node is busy; lists in progress" };
+    Bound::of_busy_node(Limit::ConcurrentReads, "the node is busy; joins and reads in progress");
+const LISTS: Bound = Bound::of_busy_node(Limit::ConcurrentLists, "the node is busy; lists in progress");
 const MIRROR_JOINS: Bound =
-    Bound { kind: Limit::ConcurrentReads, what: "the node is busy; joins that wait for one shard's owner" };
+    Bound::of_busy_node(Limit::ConcurrentReads, "the node is busy; joins that wait for one shard's owner");
 
 /// Which requests go first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,10 +11,9 @@ use tokio::time::Instant;
 use super::{Bound, Exceeded, Limiter, Meter};
 use crate::metrics::Limit;
 
-const CONNECTION: Bound =
-    Bound { kind: Limit::ConnectionMessages, what: "messages per second of one connection" };
-const USER: Bound = Bound { kind: Limit::UserMessages, what: "messages per second of one user" };
-const ROOM: Bound = Bound { kind: Limit::RoomMessages, what: "messages per second to one room" };
+const CONNECTION: Bound = Bound::new(Limit::ConnectionMessages, "messages per second of one connection");
+const USER: Bound = Bound::new(Limit::UserMessages, "messages per second of one user");
+const ROOM: Bound = Bound::new(Limit::RoomMessages, "messages per second to one room");
 
 /// What the rooms of this owner have used.
 pub(super) struct RoomRates {

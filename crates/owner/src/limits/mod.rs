@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_fair::{Bucket, Buckets, CurrentRate, Mutex, Rate, RunQueues};
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
 
@@ -80,9 +80,19 @@ pub struct Meter {
 pub(crate) struct Bound {
     pub(crate) kind: Limit,
     pub(crate) what: &'static str,
+    cause: Option<Cause>,
 }
 
 impl Bound {
+    pub(crate) const fn new(kind: Limit, what: &'static str) -> Self {
+        Self { kind, what, cause: None }
+    }
+
+    /// A limit that a client reaches through no fault of its own.
+    pub(crate) const fn of_busy_node(kind: Limit, what: &'static str) -> Self {
+        Self { kind, what, cause: Some(Cause::NodeBusy) }
+    }
+
     /// Counts a refusal, after which the client should wait this long.
     pub(crate) fn refuse(self, limited: &Limited, most: u32, wait: Duration) -> Exceeded {
         limited.of(self.kind).inc();
@@ -90,13 +100,10 @@ impl Bound {
     }
 }
 
-const COMMANDS: Bound =
-    Bound { kind: Limit::ConnectionCommands, what: "commands per second of one connection" };
-const BYTES: Bound = Bound { kind: Limit::ConnectionBytes, what: "bytes per second of one connection" };
-const CONNECTIONS: Bound =
-    Bound { kind: Limit::UserConnections, what: "connections of one user to this node" };
-const REPLIES: Bound =
-    Bound { kind: Limit::UnreadBytes, what: "bytes for long replies that are awaited or unread" };
+const COMMANDS: Bound = Bound::new(Limit::ConnectionCommands, "commands per second of one connection");
+const BYTES: Bound = Bound::new(Limit::ConnectionBytes, "bytes per second of one connection");
+const CONNECTIONS: Bound = Bound::new(Limit::UserConnections, "connections of one user to this node");
+const REPLIES: Bound = Bound::new(Limit::UnreadBytes, "bytes for long replies that are awaited or unread");
 /// Without a setting, one user has at most this fraction of the connection slots that a node has for clients.
 const USER_PART: usize = 4;
 /// When to retry a request for a long reply that was refused.
@@ -247,7 +254,7 @@ impl From<Exceeded> for Error {
             None => "close another one first".to_owned(),
         };
         let text = format!("{}: at most {most}; {when}", bound.what);
-        Self { retry_after_ms: ms, ..Self::new(ErrorCode::RateLimited, text) }
+        Self { retry_after_ms: ms, cause: bound.cause, ..Self::new(ErrorCode::RateLimited, text) }
     }
 }
 

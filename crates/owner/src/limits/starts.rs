@@ -15,12 +15,12 @@ use crate::metrics::Limit;
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const MINUTE: Duration = Duration::from_secs(60);
 
-const ADDRESS: Bound = Bound { kind: Limit::AddressSessions, what: "new sessions an hour from one address" };
-const NODE: Bound = Bound { kind: Limit::NodeSessions, what: "new sessions an hour at this node" };
+const ADDRESS: Bound = Bound::new(Limit::AddressSessions, "new sessions an hour from one address");
+const NODE: Bound = Bound::new(Limit::NodeSessions, "new sessions an hour at this node");
 const ADDRESS_SIGN_INS: Bound =
-    Bound { kind: Limit::SignIns, what: "requests to identity providers a minute from one address" };
+    Bound::new(Limit::SignIns, "requests to identity providers a minute from one address");
 const NODE_SIGN_INS: Bound =
-    Bound { kind: Limit::SignIns, what: "requests to identity providers a minute at this node" };
+    Bound::new(Limit::SignIns, "requests to identity providers a minute at this node");
 /// Signing in at a terminal takes twelve a minute, and each open page one whenever its token is about to expire.
 const SIGN_INS_PER_ADDRESS: u32 = 120;
 const SIGN_INS_PER_NODE: u32 = 1_200;

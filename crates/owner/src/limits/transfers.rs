@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_types::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::sleep;
@@ -24,8 +24,7 @@ const USER_PERMITS_MAX: u32 = 512;
 const WAIT_PERIOD: Duration = Duration::from_secs(50);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-const OF_USER: Bound =
-    Bound { kind: Limit::FileTransfers, what: "bytes of memory for the transfers of one user" };
+const OF_USER: Bound = Bound::new(Limit::FileTransfers, "bytes of memory for the transfers of one user");
 
 /// A part of a user's memory and of the node's, until it is dropped.
 pub struct TransferPermit {
@@ -100,8 +99,8 @@ impl Memory {
         };
         let of_user = of_user.ok_or_else(|| match direction {
             // tus clients retry a 503, but no 429.
-            Direction::Up => Error::new(
-                ErrorCode::Unavailable,
+            Direction::Up => Error::caused_by(
+                Cause::TooManyUploads,
                 "your other uploads come first; ask for the offset, and go on",
             ),
             Direction::Down => exceeded(),

@@ -28,7 +28,7 @@ use super::{Bound, Exceeded};
 use crate::host::{Host, Route, View};
 use crate::metrics::{Limit, Limited};
 
-const WORK: Bound = Bound { kind: Limit::UserWork, what: "units of work per second of one user" };
+const WORK: Bound = Bound::new(Limit::UserWork, "units of work per second of one user");
 /// A debt that is paid within this time refuses nothing. So a client that sends one ordinary read at a time is only slowed down.
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// A row of a scan costs at least as much as these bytes.

@@ -10,7 +10,7 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use roomkeeper_fair::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -173,16 +173,16 @@ fn forget_old(reasons: &mut BTreeMap<String, VecDeque<Bucket>>) {
     });
 }
 
-/// The error may come from another node, so only its code and text can tell.
 fn is_clients_fault(error: &Error, waited: Duration) -> bool {
-    let text = error.message.as_str();
     match error.code {
         ErrorCode::Internal => false,
-        ErrorCode::Gone => text != errors::file_lost().message,
-        ErrorCode::Unavailable => text.starts_with("your ") || text == errors::revoked_meanwhile().message,
-        ErrorCode::Timeout => text.starts_with("body:") || waited < TIMEOUT_MIN,
-        ErrorCode::RateLimited => !text.starts_with("the node is busy"),
-        ErrorCode::TooLarge => !text.starts_with("the room's shard"),
+        ErrorCode::Gone => error.cause != Some(Cause::FileLost),
+        ErrorCode::Unavailable => {
+            matches!(error.cause, Some(Cause::TooManyUploads | Cause::RevokedMeanwhile))
+        }
+        ErrorCode::Timeout => error.cause == Some(Cause::UploadStalled) || waited < TIMEOUT_MIN,
+        ErrorCode::RateLimited => error.cause != Some(Cause::NodeBusy),
+        ErrorCode::TooLarge => error.cause != Some(Cause::ShardFull),
         _ => true,
     }
 }

@@ -17,9 +17,9 @@ const SLOTS: u32 = 8;
 /// How long a search waits for its user's turn, and then for a slot.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-const OF_USER: Bound = Bound { kind: Limit::ConcurrentSearches, what: "searches of one user in progress" };
+const OF_USER: Bound = Bound::new(Limit::ConcurrentSearches, "searches of one user in progress");
 const OF_NODE: Bound =
-    Bound { kind: Limit::ConcurrentSearches, what: "the node is busy; searches in progress" };
+    Bound::of_busy_node(Limit::ConcurrentSearches, "the node is busy; searches in progress");
 
 pub(crate) struct SearchQueue {
     slots: Arc<Semaphore>,
