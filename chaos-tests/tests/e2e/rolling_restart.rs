@@ -2,13 +2,16 @@
 //!
 //! The claim: **nobody's publish fails.** Not those of clients that only follow what the protocol tells them
 //! (redirects and `moved`), and everything is stored once, where its ack says, in the order of its sender.
-//! Clients of the SDK see every message once and in order besides.
+//! Clients of the SDK see every message once and in order besides, and none of their grants and revocations fails.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use roomkeeper_bench::read_back::read_log;
-use roomkeeper_client::Client;
+use roomkeeper_client::types::{RoomName, UserId};
+use roomkeeper_client::{Client, NewGrant, NewRoom};
 
 use crate::plain::{Publishers, Ready, Report, Way};
 use crate::trial::{LOAD_LIMIT, Trial};
@@ -23,6 +26,8 @@ async fn every_node_restarted_in_turn_under_load_fails_no_publish() {
     let ready = Ready::watch(trial.cluster.urls());
     let rooms: Vec<String> = (0..4).map(|n| format!("plain-{n}")).collect();
     let plain = Publishers::start(&ready, &rooms);
+    let is_over = Arc::new(AtomicBool::new(false));
+    let granting = tokio::spawn(change_grants(trial.cluster.client().clone(), is_over.clone()));
     trial.load.more_acks(SOME, LOAD_LIMIT).await.unwrap();
 
     for k in 0..3 {
@@ -36,6 +41,8 @@ async fn every_node_restarted_in_turn_under_load_fails_no_publish() {
         trial.load.more_acks(SOME, LOAD_LIMIT).await.unwrap();
     }
 
+    is_over.store(true, Ordering::Relaxed);
+    granting.await.unwrap();
     let reports = plain.finish().await;
     say(&reports);
     for report in &reports {
@@ -43,6 +50,21 @@ async fn every_node_restarted_in_turn_under_load_fails_no_publish() {
     }
     assert_stored(trial.cluster.client(), &reports).await;
     trial.end().await;
+}
+
+/// Grants and revokes without a pause. Each change must succeed, and append exactly one item.
+async fn change_grants(client: Client, is_over: Arc<AtomicBool>) {
+    let room: RoomName = "members".parse().unwrap();
+    let user: UserId = "bob".parse().unwrap();
+    client.room(room.clone()).create_with(NewRoom::granted()).await.unwrap();
+    let mut items = 0;
+    while !is_over.load(Ordering::Relaxed) {
+        let granted = client.grant(&room, NewGrant::to(user.clone())).await.unwrap();
+        let revoked = client.revoke(&room, Some(user.clone())).await.unwrap();
+        assert_eq!([granted.get(), revoked.get()], [items + 1, items + 2]);
+        items += 2;
+    }
+    assert!(items > 0);
 }
 
 /// Prints what each kind of client went through, and fails if one was never redirected.

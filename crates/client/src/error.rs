@@ -273,6 +273,15 @@ impl Error {
         Self::Unreachable { url: url.to_string(), reason: Arc::new(reason) }
     }
 
+    /// The node has accepted no connection, so it has not received the request.
+    pub(crate) fn unsent(url: String, reason: Arc<std::io::Error>) -> Self {
+        Self::unreachable(url, std::io::Error::new(std::io::ErrorKind::NotConnected, reason))
+    }
+
+    pub(crate) fn is_unsent(&self) -> bool {
+        matches!(self, Self::Unreachable { reason, .. } if reason.kind() == std::io::ErrorKind::NotConnected)
+    }
+
     /// For an error that may be one of TLS.
     pub(crate) fn no_connection(url: String, error: impl std::error::Error + Send + Sync + 'static) -> Self {
         match explain(&error, "those that this client trusts") {

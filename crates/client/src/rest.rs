@@ -351,16 +351,25 @@ impl Client {
         .await
     }
 
-    /// Has a command carried out that must not be repeated. It is sent once, to a seed that has just answered.
+    /// Has a command carried out that must not be repeated. It is sent once, to a seed that has just answered and still accepts a
+    /// connection.
     pub(crate) async fn send_once(
         &self,
         method: Method,
         path: &str,
         body: Bytes,
     ) -> Result<(Url, Bytes), Error> {
-        let url = at(&self.live_seed().await?, path, &[]);
-        let body = self.answer(method, &url, Some(body)).await.map_err(Error::into_unknown)?;
-        Ok((url, body))
+        let end = Instant::now() + self.config().deadline;
+        loop {
+            let url = at(&self.live_seed().await?, path, &[]);
+            match self.answer(method.clone(), &url, Some(body.clone())).await {
+                Ok(body) => return Ok((url, body)),
+                Err(error) if error.is_unsent() && Instant::now() < end => {
+                    tracing::debug!(%error, "a seed has stopped since it answered");
+                }
+                Err(error) => return Err(error.into_unknown()),
+            }
+        }
     }
 
     /// A seed that answers, and accepts this client's token.
@@ -541,7 +550,14 @@ pub(crate) fn unreachable(url: &Url, error: reqwest::Error) -> Error {
         let reason = "its URL is http://, and this client uses only nodes with https://".to_owned();
         return Error::Insecure { url: origin(url), reason };
     }
-    if error.is_timeout() { late(url) } else { Error::no_connection(origin(url), error) }
+    if error.is_timeout() {
+        return late(url);
+    }
+    let is_unsent = error.is_connect();
+    match Error::no_connection(origin(url), error) {
+        Error::Unreachable { url, reason } if is_unsent => Error::unsent(url, reason),
+        other => other,
+    }
 }
 
 /// What a refusal's body says: its `reason`, or all of it.

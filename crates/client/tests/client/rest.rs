@@ -7,7 +7,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage, Placement, RoomOptions, Rooms};
 use roomkeeper_client::types::{MessageId, Offset, RoomName, Timestamp};
-use roomkeeper_client::{Client, ClientConfig, Description, Error, SearchQuery, SummaryQuery, TokenSource};
+use roomkeeper_client::{
+    Client, ClientConfig, Description, Error, NewGrant, SearchQuery, SummaryQuery, TokenSource,
+};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -27,6 +29,7 @@ struct Asked {
 /// A node that gives its answers in turn, the last one again and again.
 struct Node {
     url: String,
+    answers: Arc<Mutex<VecDeque<(u16, String)>>>,
     asked: Arc<Mutex<Vec<Asked>>>,
 }
 
@@ -37,13 +40,15 @@ impl Node {
         let asked = Arc::new(Mutex::new(Vec::new()));
         let answers: VecDeque<(u16, String)> =
             answers.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
-        let (answers, seen) = (Arc::new(Mutex::new(answers)), asked.clone());
+        let answers = Arc::new(Mutex::new(answers));
+        let left = answers.clone();
+        let seen = asked.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, answers.clone(), seen.clone()));
+                tokio::spawn(serve(stream, left.clone(), seen.clone()));
             }
         });
-        Self { url, asked }
+        Self { url, answers, asked }
     }
 
     fn client(&self, change: impl FnOnce(&mut ClientConfig)) -> Client {
@@ -281,4 +286,28 @@ async fn refusal_tells_its_reason_or_the_end_of_a_restriction() {
         let error = client.publish(&room(), messages(1)).await.unwrap_err();
         assert_eq!((error.reason(), error.restricted_until()), expected);
     }
+}
+
+#[tokio::test]
+async fn grant_that_a_stopping_node_has_not_received_goes_to_the_next_one() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stopping = format!("http://{}", listener.local_addr().unwrap());
+    // Its errors lead the client to the other node first.
+    let next = Node::start(&[(503, "")]).await;
+    let client = next.client(|config| config.urls.push(stopping));
+    let stop = async {
+        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+        drop(listener);
+        *next.answers.lock() = [(200, r#"{"offset": 7}"#.to_owned())].into();
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.unwrap(), 0);
+        }
+        let response = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}";
+        stream.write_all(response.as_bytes()).await.unwrap();
+    };
+    let room = "a".parse().unwrap();
+    let (granted, ()) = tokio::join!(client.grant(&room, NewGrant::to("bob".parse().unwrap())), stop);
+    assert_eq!(granted.unwrap(), Offset(7));
+    assert_eq!(next.asked().iter().filter(|(line, _)| line.starts_with("POST")).count(), 1);
 }
