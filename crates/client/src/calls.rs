@@ -150,6 +150,15 @@ impl<W> Calls<W> {
         lost.into_iter().filter_map(Outgoing::into_waiter).collect()
     }
 
+    /// The node has run none of the unanswered commands, so a signal may go to the next one. The outbox repeats its own publishes.
+    pub(crate) fn note_not_run(&mut self) {
+        for entry in self.sent.iter_mut().chain(&mut self.outbox).filter(|entry| !entry.is_publish()) {
+            if let Origin::Call { sent_before, .. } = &mut entry.origin {
+                *sent_before = false;
+            }
+        }
+    }
+
     /// Whether all numbers of this connection are used up: after a day at 40,000 commands per second.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.next_id == CommandId::MAX

@@ -381,6 +381,9 @@ impl Driver {
 
     /// The server closed the socket: the code's range says what to do.
     fn closed(&mut self, link: &Link, code: u16, reason: String) -> Outcome {
+        if code == CloseCode::Draining.number() && reason.ends_with(CloseCode::ALL_ANSWERED) {
+            self.session.note_not_run();
+        }
         if let Some(outcome) = self.perform() {
             return outcome;
         }

@@ -10,7 +10,10 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 /// Bounded by the node's client slots, of which each entry holds one.
 #[derive(Default)]
-pub(crate) struct FallbackTable(Mutex<HashMap<u128, Arc<Entry>>>);
+pub(crate) struct FallbackTable {
+    entries: Mutex<HashMap<u128, Arc<Entry>>>,
+    removed: Notify,
+}
 
 pub(crate) struct Entry {
     /// The last `seq`. Locked while its request waits.
@@ -31,19 +34,27 @@ pub(crate) struct Poll {
 
 impl FallbackTable {
     pub(crate) fn insert(&self, id: u128, entry: Entry) {
-        self.0.lock().insert(id, Arc::new(entry));
+        self.entries.lock().insert(id, Arc::new(entry));
     }
 
     /// The entry for a request.
     pub(crate) fn touch(&self, id: u128) -> Option<Arc<Entry>> {
-        self.0.lock().get(&id).cloned().inspect(|entry| entry.used.notify_one())
+        self.entries.lock().get(&id).cloned().inspect(|entry| entry.used.notify_one())
     }
 
     pub(crate) fn has(&self, id: u128) -> bool {
-        self.0.lock().contains_key(&id)
+        self.entries.lock().contains_key(&id)
     }
 
     pub(crate) fn remove(&self, id: u128) {
-        self.0.lock().remove(&id);
+        self.entries.lock().remove(&id);
+        self.removed.notify_one();
+    }
+
+    /// Resolves when no connection is open. For one caller at a time.
+    pub(crate) async fn emptied(&self) {
+        while !self.entries.lock().is_empty() {
+            self.removed.notified().await;
+        }
     }
 }

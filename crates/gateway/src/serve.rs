@@ -259,7 +259,10 @@ impl Drain {
     /// Closes the remaining sockets with 4301 at a steady rate, or faster if that would take more than `longest`.
     /// Returns when all have been told.
     pub async fn dismiss(&self, longest: Duration) {
+        let deadline = tokio::time::Instant::now() + longest;
         self.edge.clients.draining().dismiss(longest).await;
+        // A client that polls needs the open port to fetch its last replies and the close. Its connection ends within seconds anyway.
+        drop(tokio::time::timeout_at(deadline, self.edge.fallbacks.emptied()).await);
     }
 }
 

@@ -234,6 +234,10 @@ pub enum CloseCode {
 }
 
 impl CloseCode {
+    /// Ends the reason of a [`CloseCode::Draining`] if the node has answered every command that it started. It starts no other, so the
+    /// client may send the unanswered ones again.
+    pub const ALL_ANSWERED: &str = "[all_answered]";
+
     /// The number on the wire.
     #[must_use]
     pub const fn number(self) -> u16 {

@@ -22,14 +22,16 @@ import { byteLength } from "../base/json.js";
 const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
-/** How long a call waits for the first connection. That leaves time for a second node if the first is silent. */
-const FIRST_CONNECTION_MS = 15_000;
+/** How long a call waits for the first connection, or the next one after a planned close. That leaves time for a second node if the first is silent. */
+const CALL_WAIT_MS = 15_000;
 /** The token callback is called again if it has not answered within this time. A late answer still counts. */
 const TOKEN_MS = 10_000;
 /** Pauses after refusals of the token. The first token may just have expired. One more refusal signs the user out. */
 const REFUSED_MS = [0, 1_000, 4_000];
 /** The node sends its client to another one. It paces these closes itself. */
 const DISMISSED = 4301;
+/** Ends the reason of such a close if the node has run none of the unanswered commands. */
+const ALL_ANSWERED = "[all_answered]";
 /** After this many dismissals without a stable connection between them, further ones count as failures. */
 const DISMISSALS_MAX = 5;
 /** This close code ends by itself, when other connections of the user close or time out. */
@@ -115,8 +117,11 @@ export class Connection {
   #isWanted = false;
   /** Resolves when the last call of the token callback has been handled. */
   identified: Promise<void> | undefined;
-  #wasOnline = false;
-  /** Resumes the calls that wait for the first connection, oldest first. */
+  /** Calls that are made before this time wait for a connection. */
+  #callsWaitUntil = Infinity;
+  /** The error of the commands that the last planned close has left unanswered. */
+  #notRun: RoomkeeperError | undefined;
+  /** Resumes the calls that wait for a connection, oldest first. */
   readonly #earlyCalls = new Set<() => void>();
   #failures = 0;
   #dismissals = 0;
@@ -268,7 +273,7 @@ export class Connection {
     return "life" in fields ? reply.catch((error) => explain(this, fields as Target, error)) : reply;
   }
 
-  /** Sends a command of the application, which needs these features. Unlike `request`, it waits for the first connection. */
+  /** Sends a command of the application, which needs these features. Unlike `request`, it follows the rules of `afterStart`. */
   call<C extends keyof Commands>(command: C, fields: Commands[C][0], ...features: Feature[]): Promise<Commands[C][1]> {
     return this.afterStart(() => {
       for (const feature of features) this.require(feature);
@@ -276,8 +281,12 @@ export class Connection {
     });
   }
 
-  /** Runs a task at once, unless the first connection is being made: then when that succeeds, fails for good or takes too long. */
+  /**
+   * Runs a task at once, unless the first connection or the one after a planned close is being made: then when that succeeds, fails for
+   * good or takes too long. Repeats the task if a planned close has kept its command from running.
+   */
   async afterStart<T>(task: () => Promise<T>): Promise<T> {
+    const { user } = this.#snapshot;
     if (this.#isStarting) {
       await new Promise<void>((resolve) => {
         const resume = () => {
@@ -285,15 +294,19 @@ export class Connection {
           this.#earlyCalls.delete(resume);
           resolve();
         };
-        const timer = setTimeout(resume, FIRST_CONNECTION_MS);
+        const timer = setTimeout(resume, CALL_WAIT_MS);
         this.#earlyCalls.add(resume);
       });
     }
-    return task();
+    if (user && user !== this.#snapshot.user) throw offline("another user has signed in");
+    return task().catch((error: unknown) => {
+      if (error !== this.#notRun) throw error;
+      return this.afterStart(task);
+    });
   }
 
   get #isStarting(): boolean {
-    return !this.#wasOnline && ["connecting", "waiting"].includes(this.#snapshot.status);
+    return Date.now() < this.#callsWaitUntil && ["connecting", "waiting"].includes(this.#snapshot.status);
   }
 
   /** Paces the retries of a request together with all others on this connection. */
@@ -499,8 +512,13 @@ export class Connection {
       if (link.greetedAt !== undefined) this.transports.lost(code === BROKEN && !isFrozen, Date.now() - link.greetedAt);
       else if (!link.socket.transport) this.transports.failed(link.endpoint);
       this.#addresses.failed();
-      const isPlanned = code === DISMISSED && link.greetedAt !== undefined;
-      if (isPlanned && ++this.#dismissals <= DISMISSALS_MAX) this.#retry(error, 0);
+      const isPlanned = code === DISMISSED && link.greetedAt !== undefined && ++this.#dismissals <= DISMISSALS_MAX;
+      if (isPlanned && reason.endsWith(ALL_ANSWERED)) {
+        this.#callsWaitUntil = Date.now() + CALL_WAIT_MS;
+        this.#notRun = offline(reason);
+        for (const { reject } of link.waiting.values()) reject(this.#notRun);
+      }
+      if (isPlanned) this.#retry(error, 0);
       else this.#retry(error);
     }
     this.#drop(error.message);
@@ -620,7 +638,7 @@ export class Connection {
     const { user, node, status } = this.#snapshot;
     const { failure } = this;
     this.#snapshot = { ...(user !== undefined && { user }), ...(node !== undefined && { node }), ...next };
-    this.#wasOnline ||= this.isOnline;
+    if (this.isOnline) this.#callsWaitUntil = 0;
     if (!this.#isStarting) for (const resume of this.#earlyCalls) resume();
     this.state.changed();
     const { error, url } = next;

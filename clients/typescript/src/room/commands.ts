@@ -50,9 +50,9 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
       return {
         ids,
         expires,
-        confirm: async () => (await connection.request("confirm", { room, ids })).offsets,
+        confirm: async () => (await connection.call("confirm", { room, ids })).offsets,
         rollback: async () => {
-          await connection.request("rollback", { room, ids });
+          await connection.call("rollback", { room, ids });
         },
       };
     },

@@ -13,11 +13,11 @@ export async function killOwner(room: string): Promise<void> {
 }
 
 /** Kills the node with this address; it is started again after a second. */
-export function killNode(address: string, logFile = inject("log")): void {
+export function killNode(address: string, logFile = inject("log"), signal: NodeJS.Signals = "SIGKILL"): void {
   const log = readFileSync(logFile, "utf8");
   const [, node, first] = new RegExp(`│ (\\d) +${address} .* (\\d+) +│`).exec(log) ?? [];
   const [, later] = [...log.matchAll(new RegExp(`node ${node} started again .* pid (\\d+)`, "g"))].at(-1) ?? [];
-  process.kill(Number(later ?? first), "SIGKILL");
+  process.kill(Number(later ?? first), signal);
 }
 
 /** Deploys an app: by default the one of that name in examples/apps. */

@@ -1,6 +1,6 @@
 /** Connections that go silent, slow links and planned closes, with a paused clock. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { type Client, type ClientOptions, createClient } from "../../src/index.js";
+import { type Client, type ClientOptions, createClient, type RoomkeeperError } from "../../src/index.js";
 import { FakeProxy } from "../support/fake-proxy.js";
 
 const URLS = [1, 2, 3].map((node) => `http://127.0.0.1:${node}`);
@@ -63,7 +63,7 @@ afterEach(async () => {
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const state = () => client.connection.getSnapshot();
 const socket = () => sockets.at(-1)!;
-const dismiss = () => socket().onclose({ code: 4301, reason: "the node is stopping" });
+const dismiss = (reason = "the node stops") => socket().onclose({ code: 4301, reason });
 
 async function start(options: ClientOptions = { WebSocket: StandardSocket }): Promise<void> {
   client = createClient({ url: URLS, token: () => "token", ...options });
@@ -175,6 +175,48 @@ describe("a planned close", () => {
       expect(state().status).toBe("online");
       expect(state().url).not.toBe(url);
     }
+  });
+
+  const ALL_ANSWERED = "the node stops [all_answered]";
+  const signal = (data: string) =>
+    client
+      .room("a")
+      .signal(data)
+      .then(
+        () => "sent",
+        (error: RoomkeeperError) => error.code,
+      );
+
+  it.each([
+    [ALL_ANSWERED, "sent"],
+    ["this node does not reach the cluster", "client_offline"],
+  ])("with the reason %s leaves calls %s", async (reason, outcome) => {
+    await start();
+    socket().sends = false;
+    const unanswered = signal("before");
+    dismiss(reason);
+    const later = signal("after");
+    await pass(100);
+    expect(await Promise.all([unanswered, later])).toEqual([outcome, outcome]);
+  });
+
+  it("passes no call to another user", async () => {
+    await start();
+    socket().sends = false;
+    const unanswered = signal("before");
+    proxy.node.nameOf = () => "another";
+    dismiss(ALL_ANSWERED);
+    await pass(100);
+    expect([state().user, await unanswered]).toEqual(["another", "client_offline"]);
+  });
+
+  it("holds calls only briefly if no node answers", async () => {
+    await start();
+    for (const url of URLS) proxy.node.dead.add(new URL(url).host);
+    dismiss(ALL_ANSWERED);
+    const held = signal("first");
+    await pass(15_000);
+    expect([await held, await signal("second")]).toEqual(["client_offline", "client_offline"]);
   });
 
   it("by every node leads to growing pauses", async () => {

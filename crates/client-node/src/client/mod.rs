@@ -38,7 +38,7 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
@@ -188,6 +188,20 @@ pub struct Refusal {
     pub reason: Cow<'static, str>,
 }
 
+/// Why this node ends a connection.
+#[derive(Clone, Copy)]
+struct EndReason {
+    code: CloseCode,
+    text: &'static str,
+    /// Whether the node works well, and only wants the client at another node.
+    is_planned: bool,
+}
+
+impl EndReason {
+    const STOPPING: Self = Self { code: CloseCode::Draining, text: "the node stops", is_planned: true };
+    const CROWDED: Self = Self { text: "other nodes have fewer clients", ..Self::STOPPING };
+}
+
 /// One connected client, whatever its transport.
 pub struct Client {
     pub(crate) node: Arc<ClientNode>,
@@ -217,7 +231,7 @@ pub struct Client {
     /// Notified when a command, a subscription or a line has found no owner.
     unserved: Notify,
     /// Why the connection ends, unless the node stops.
-    end_reason: OnceLock<(CloseCode, &'static str)>,
+    end_reason: OnceLock<EndReason>,
     /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
     out: UnboundedSender<Outgoing>,
     units: Arc<Semaphore>,
@@ -343,11 +357,6 @@ impl Client {
         let window = || (self.user(), self.rooms.host().hash_shard(room));
         let backlog = self.publishes.acquire(units, cost, window).await;
         Claim { units: own, backlog: Some(backlog), ..Claim::default() }
-    }
-
-    /// Waits until every command is answered and its reply written.
-    pub(crate) async fn answered(&self) {
-        drop(self.units.acquire_many(UNITS_MAX).await);
     }
 
     /// Applies a `hello`. The connection ends if the token is not valid, or if the user has too many connections. Calls
@@ -521,8 +530,17 @@ impl Client {
 
     /// Ends the connection for this reason, once everything in flight is answered.
     pub(crate) fn end(&self, code: CloseCode, reason: &'static str) {
+        self.end_for(EndReason { code, text: reason, is_planned: false });
+    }
+
+    /// As [`Client::end`], because other nodes have fewer clients.
+    pub(crate) fn shed(&self) {
+        self.end_for(EndReason::CROWDED);
+    }
+
+    fn end_for(&self, reason: EndReason) {
         // The first reason counts.
-        self.end_reason.get_or_init(|| (code, reason));
+        self.end_reason.get_or_init(|| reason);
         self.stop.cancel();
     }
 
@@ -536,11 +554,17 @@ impl Client {
         self.end_reason.get().is_some()
     }
 
-    /// Ends the deliveries, for the reason that was given to [`Client::end`].
-    pub(crate) fn close(&self) {
-        let (code, reason) =
-            self.end_reason.get().copied().unwrap_or((CloseCode::Draining, "the node stops"));
-        self.close_with(code, reason);
+    /// Ends the deliveries when every reply is written, or else at `deadline`, for the reason that was given to [`Client::end`]. The
+    /// caller must not admit commands any more, because a planned close promises that the unanswered ones have not run.
+    pub(crate) async fn close(&self, deadline: Instant) {
+        // Each admitted command holds units until its reply is written.
+        let has_answered_all = timeout_at(deadline, self.units.acquire_many(UNITS_MAX)).await.is_ok();
+        let EndReason { code, text, is_planned } = *self.end_reason.get().unwrap_or(&EndReason::STOPPING);
+        if is_planned && has_answered_all {
+            self.close_with(code, format!("{text} {}", CloseCode::ALL_ANSWERED));
+        } else {
+            self.close_with(code, text);
+        }
     }
 
     /// Ends the deliveries behind everything that is queued.

@@ -123,7 +123,7 @@ impl Connection {
             tokio::select! {
                 dismissal = client.node.draining.dismissed(mobility) => match dismissal {
                     Dismissal::Stopping => client.stop.cancel(),
-                    Dismissal::Crowded => client.end(CloseCode::Draining, "other nodes have fewer clients"),
+                    Dismissal::Crowded => client.shed(),
                 },
                 () = client.stranded() => client.end(CloseCode::Draining, "this node does not reach the cluster"),
                 // Boxed: a connection's task is as large as its largest future.

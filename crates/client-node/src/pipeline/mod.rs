@@ -385,8 +385,7 @@ impl Pipeline {
         let until = Instant::now() + LAST_OUTCOMES;
         drop(timeout_at(until, self.settle()).await);
         self.window.give_up();
-        drop(timeout_at(until, self.client.answered()).await);
-        self.client.close();
+        self.client.close(until).await;
     }
 
     /// Closes a bound client.

@@ -13,7 +13,7 @@ use roomkeeper_owner::metrics::Limit;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
 use roomkeeper_types::RoomName;
 use tokio::task::coop::cooperative;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use super::admit::Urgent;
@@ -219,8 +219,7 @@ impl Multiplexer {
         self.running.close();
         self.running.wait().await;
         // Other owners may still have to answer.
-        drop(timeout_at(until, self.client.answered()).await);
-        self.client.close();
+        self.client.close(until).await;
     }
 }
 

@@ -9,8 +9,8 @@
 //!   was in flight behind it is open too, and only a new connection restores the order.
 //! - `rate_limited` is a definite no: that command alone is sent again, after a pause. So is a join or a read whose error
 //!   names a delay, because a new socket would add to the load of a busy node.
-//! - A signal is never sent twice: it fails with the connection that it was sent on. So does a publish of the outbox, which
-//!   decides itself whether it may be sent again.
+//! - A signal never runs twice: it fails with the connection that it was sent on, unless the node says that it has not run. A publish
+//!   of the outbox always fails with its connection, because the outbox decides whether it may be sent again.
 //! - The session's own commands are made anew on every connection: `hello`, `join`, views, who is there, heartbeats,
 //!   credit.
 
@@ -186,6 +186,11 @@ impl<W> Session<W> {
         if self.connected {
             self.calls.push(Outgoing::own(Command::Hello(self.hello.clone())));
         }
+    }
+
+    /// The node has closed the connection, and says that it has run none of the unanswered commands.
+    pub(crate) fn note_not_run(&mut self) {
+        self.calls.note_not_run();
     }
 
     /// The connection is gone, or none could be made: what is unanswered goes back to the head of the outbox.

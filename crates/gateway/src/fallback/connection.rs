@@ -32,6 +32,9 @@ use crate::sse;
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long a client has to fetch the last events.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a client that was sent to another node may still `send`. If such a request failed before the client has read the close, it
+/// would not learn which commands have run.
+const LINGER: Duration = Duration::from_millis(500);
 /// Longest `hello`, whose sender is not known yet.
 const HELLO_BYTES: u32 = 32 << 10;
 
@@ -93,7 +96,11 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
     edge.fallbacks.insert(id, Entry { sent: 0.into(), bodies, polls, used: used.clone() });
     edge.rooms.clone().spawn_for_client(async move {
         let _held = (slot, edge.metrics.open(ConnectionKind::Fallback));
-        edge.metrics.closed(run(&mut commands, writing, &used).await);
+        let closed = run(&mut commands, writing, &used).await;
+        edge.metrics.closed(closed);
+        if matches!(closed, Closed::Draining) {
+            sleep(LINGER).await;
+        }
         edge.fallbacks.remove(id);
         // The commands of answered requests still run.
         if !commands.is_finished() && timeout(CLOSE_TIMEOUT, commands).await.is_err() {

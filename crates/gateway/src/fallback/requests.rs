@@ -15,6 +15,7 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::{CONNECTION_HEADER, Destination, Forwarded};
 use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -158,7 +159,11 @@ pub(crate) async fn send(
         let mut sent = sent.ok_or_else(|| {
             gone("seq: a request was lost, repeated, or sent before the last one was answered")
         })?;
-        entry.bodies.send_timeout(request.body, WAIT_MAX).await.map_err(|_| ended())?;
+        match entry.bodies.send_timeout(request.body, WAIT_MAX).await {
+            // A closing connection drops commands, as a socket does. An error would make the client miss its last replies and the close.
+            Ok(()) | Err(SendTimeoutError::Closed(_)) => {}
+            Err(SendTimeoutError::Timeout(_)) => return Err(ended()),
+        }
         *sent = seq;
         Ok::<_, Error>(())
     };

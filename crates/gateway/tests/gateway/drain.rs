@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use http::Method;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::common::{Client, two_nodes, uuid};
+use crate::common::{Client, Events, Fallback, two_nodes, uuid};
 
 #[tokio::test(start_paused = true)]
 async fn draining_node_is_not_ready_and_serves_on() {
@@ -92,6 +93,27 @@ async fn commands_that_wait_when_their_socket_is_closed_are_served() {
     assert!(read["ok"].is_object() || read["error"]["code"] == "not_found", "{read}");
     let offsets: Vec<_> = replies.iter().map(|reply| &reply["ok"]["offsets"][0]).collect();
     assert_eq!((offsets, ended.0), (vec![&json!(1), &json!(2), &json!(3)], Some(4301)), "{replies:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn planned_close_says_that_unanswered_commands_have_not_run() {
+    let (_cluster, first, _second) = two_nodes().await;
+    let mut polling = Fallback::open(&first, &first, json!({}), true).await;
+    first.drain.begin();
+    let dismissal = first.drain.dismiss(Duration::from_secs(5));
+    tokio::pin!(dismissal);
+    assert!(timeout(Duration::from_secs(1), &mut dismissal).await.is_err(), "the client has yet to poll");
+
+    polling.send(r#"{"id": 2, "create": {"room": "late"}}"#).await;
+    let mut events = Events::of(polling.rest.begin(Method::POST, "/v1/connection/poll?after=1", "").await);
+    assert_eq!(
+        events.expect("close").await.data,
+        json!({ "code": 4301, "reason": "the node stops [all_answered]" })
+    );
+    // The client has sent this one before it read the close.
+    polling.send("").await;
+    dismissal.await;
+    assert_eq!(first.rest().get("/v1/rooms/late").await.code(), "not_found");
 }
 
 /// A draining node closes each connection after its response, so a busy client is always connecting.

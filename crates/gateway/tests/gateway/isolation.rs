@@ -79,6 +79,7 @@ async fn isolated_node_disconnects_only_the_clients_that_it_fails() {
         assert_eq!(client.rest().await.2.0, Some(4301));
     }
     assert_eq!(fallback.frame().await["moved"]["room"], "a");
-    assert_eq!(fallback.events.expect("close").await.data["code"], 4301);
+    let close = json!({ "code": 4301, "reason": "this node does not reach the cluster" });
+    assert_eq!(fallback.events.expect("close").await.data, close);
     assert_eq!(served.publish(Some(&own), json!(1)).await, 1);
 }

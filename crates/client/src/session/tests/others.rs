@@ -162,6 +162,20 @@ fn signal_is_sent_once_at_most() {
 }
 
 #[test]
+fn signal_that_a_stopping_node_has_not_run_goes_to_the_next_one() {
+    let mut story = Story::new();
+    story.session.connected(None);
+    signal(&mut story, 1);
+    assert_eq!(story.said(), ["hello", "signal"]);
+    story.session.note_not_run();
+    story.lose();
+    story.session.connected(None);
+    assert_eq!(story.said(), ["hello", "signal"]);
+    story.lose();
+    assert_eq!(story.told(), [Told::Failed(1, "other")]);
+}
+
+#[test]
 fn signal_rate_limited_was_not_heard_and_is_sent_again() {
     let mut story = Story::new();
     story.session.connected(None);
