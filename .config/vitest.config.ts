@@ -14,6 +14,7 @@ const SLOW = [
   "clients/typescript/test/soak.test.ts",
   "clients/ui/test/browser.test.ts",
   "clients/ui/test/bubbles.test.ts",
+  "clients/ui/test/engines.test.ts",
   "clients/ui/test/guest.test.ts",
   "tools/comparison/users/test/run.test.ts",
   "clients/console/test/browser.test.ts",

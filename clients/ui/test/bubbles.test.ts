@@ -90,6 +90,7 @@ test.for(["list", "bubbles"])("in the layout %s, a quote leads to its original, 
   await post(BOB, room, "A lost answer", { ref: crypto.randomUUID() });
   const ann = await open("ann", room, { layout });
   await quoteIn(ann, "A lost answer").getByText("The original message is not available").waitFor();
+  expect(await quoteIn(ann, "A lost answer").isDisabled()).toBe(true);
   await button(ann, "You Note 210.").click();
   await message(ann, "Note 210.").and(ann.locator("[aria-current=true]:focus")).waitFor();
   await button(ann, "Jump to latest").click();

@@ -82,6 +82,13 @@ test.for([18, 19])("a translated page stays current on React %i", async (react) 
     .waitFor();
 });
 
+test("the tests' page reports text that a translation would break", async () => {
+  const ann = await open("ann", "", { expected: /Bare text/ });
+  const reported = ann.waitForEvent("console", (line) => line.type() === "error");
+  await ann.evaluate(`update({ slots: { inboxHeader: ["two", "texts"] } })`);
+  expect((await reported).text()).toContain('put "two" into an element');
+});
+
 test("an error stays within the chat, which starts again", async () => {
   await create("failing:1", { title: "Failing" });
   const ann = await open("ann", "failing:1", { expected: /host's mistake|client_closed|Invalid URL/ });

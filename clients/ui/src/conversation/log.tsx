@@ -18,6 +18,7 @@ import { useChat } from "../context.js";
 import { useAction } from "../errors.js";
 import { isTouchScreen } from "../input.js";
 import { useLatest } from "../latest.js";
+import { threadOf } from "../message/content.js";
 import { isMentioned } from "../message/mentions.js";
 import { Row, type Scope } from "../message/message.js";
 import { Icon } from "../parts.js";
@@ -133,17 +134,21 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
     scrollTo({ id: row.id, align: "nearest", shouldFocus: true });
   }
 
-  const latestShowOriginal = useLatest((id: string) => {
-    if (!rows.some((row) => row.id === id)) return goTo({ room: scope.room, message: id });
+  const latestShowOriginal = useLatest((original: WindowItem) => {
+    const { id } = original;
+    if (!rows.some((row) => row.id === id)) return goTo({ room: scope.room, thread: threadOf(original), message: id });
     setLinkedId(id);
     setActiveId(id);
     // On a touch screen, the focus would show the message's actions.
     scrollTo({ id, align: "center", shouldFocus: !isTouchScreen() });
   });
-  const showOriginal = useCallback((id: string) => latestShowOriginal.current(id), [latestShowOriginal]);
+  const showOriginal = useCallback((original: WindowItem) => latestShowOriginal.current(original), [latestShowOriginal]);
 
   useImperativeHandle(ref, () => ({
-    scrollToEnd: () => scrollTo("end"),
+    scrollToEnd() {
+      setLinkedId(undefined);
+      scrollTo("end");
+    },
     focus: () => focusRow(indexOf(isFollowing ? undefined : lastSeenId.current)),
   }));
 

@@ -50,7 +50,7 @@ interface RowProps extends Partial<ThreadCounts> {
   hasReceipt?: boolean;
   /** The message that this one quotes, if the window has it. */
   original?: WindowItem | undefined;
-  onShowOriginal?: (id: string) => void;
+  onShowOriginal?: (original: WindowItem) => void;
 }
 
 function Receipt({ scope, offset }: { scope: Scope; offset: number }) {
@@ -193,11 +193,7 @@ function FullMessage(props: RowProps & { hasHeading: boolean }) {
     >
       <div className={isEditing ? "rk-editing" : isLarge ? "rk-bubble rk-emoji" : "rk-bubble"}>
         {origin && <Heading from={origin.from} time={origin.time} isShown={isNamed} />}
-        {quotedId && (
-          <button type="button" className="rk-quote" tabIndex={tabIndex} onClick={() => onShowOriginal?.(quotedId)}>
-            <Quote room={scope.room} id={quotedId} original={original} />
-          </button>
-        )}
+        {quotedId && <Quote room={scope.room} id={quotedId} original={original} tabIndex={tabIndex} onShow={onShowOriginal} />}
         {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
         {message && isEditing && <Correction room={scope.room} message={message} editKey={editKey} onDone={finishEditing} />}
         {message && !isEditing && <Body room={scope.room} message={message} tabIndex={tabIndex} />}

@@ -13,8 +13,15 @@ export interface Quoted {
   original: WindowItem | undefined;
 }
 
+interface QuoteProps extends Quoted {
+  room: string;
+  /** Makes the quote a button that leads to its original. */
+  onShow?: ((original: WindowItem) => void) | undefined;
+  tabIndex?: number;
+}
+
 /** Every quote's name and text come from here. It always has two lines, so that the list does not jump when the original arrives. */
-function Excerpt({ original, isLoading = false }: { original: WindowItem | undefined; isLoading?: boolean }) {
+function Excerpt({ original, isLoading = false, onShow, tabIndex }: QuoteProps & { isLoading?: boolean }) {
   const { user, texts } = useChat();
   const from = originOf(original)?.from;
   const personOf = usePeople(from ? [from] : []);
@@ -23,19 +30,25 @@ function Excerpt({ original, isLoading = false }: { original: WindowItem | undef
     if (original.kind === "gap") return from ? texts.messageDeleted : texts.messageUnreadable;
     return previewOf(original) || "…";
   }
-  return (
+  const excerpt = (
     <span className="rk-excerpt">
       <b dir="auto">{!from ? texts.reply : from === user ? texts.you : personOf(from).name}</b> <span dir="auto">{describe()}</span>
     </span>
   );
+  if (!onShow) return excerpt;
+  return (
+    <button type="button" className="rk-quote" tabIndex={tabIndex} disabled={!original} onClick={() => onShow(original!)}>
+      {excerpt}
+    </button>
+  );
 }
 
-function DistantExcerpt({ room, id }: { room: string; id: string }) {
-  const { items, status } = useWindow(room, { around: id, page: 1 });
-  const isOnline = useConnection().status === "online";
-  return <Excerpt original={items.find((item) => item.id === id)} isLoading={isOnline && status !== "live" && status !== "failed"} />;
+function DistantExcerpt(props: QuoteProps) {
+  const { items, status } = useWindow(props.room, { around: props.id, page: 1 });
+  const isLoading = useConnection().status === "online" && status !== "live" && status !== "failed";
+  return <Excerpt {...props} original={items.find(({ id }) => id === props.id)} isLoading={isLoading} />;
 }
 
-export function Quote({ room, id, original }: Quoted & { room: string }) {
-  return original ? <Excerpt original={original} /> : <DistantExcerpt room={room} id={id} />;
+export function Quote(props: QuoteProps) {
+  return props.original ? <Excerpt {...props} /> : <DistantExcerpt {...props} />;
 }
