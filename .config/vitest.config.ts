@@ -7,6 +7,7 @@ import { REACT_18 } from "../tools/react18/aliases.js";
 
 /** Files that only `test:all` runs. Every other file is in both tiers, so its tests must not depend on the machine's speed. */
 const SLOW = [
+  "clients/backend/test/push/load.test.ts",
   "clients/typescript/test/browser.test.ts",
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/players.test.ts",
@@ -25,6 +26,7 @@ const SLOW = [
   "examples/test/manual.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
+  "examples/test/team-chat/firefox.test.ts",
   "examples/test/team-chat/notifications.test.ts",
   "examples/test/team-chat/proxy.test.ts",
   "examples/test/team-chat/reading.test.ts",

@@ -1,0 +1,3 @@
+export { InvalidDeviceError } from "./providers/provider.js";
+export { Push } from "./push.js";
+export type * from "./types.js";

@@ -1,0 +1,41 @@
+/** What the queue stores: neither text nor addresses, so that redaction and erasure need not reach it. */
+import { notificationsOf } from "../hooks.js";
+import type { Recipient, WebhookEvent } from "../types.js";
+
+interface Common {
+  user: string;
+  room: string;
+  life: string;
+  tag: string;
+  offset: number;
+  /** When the event arrived, in milliseconds since 1970. */
+  time: number;
+  /** The key of the one device that is left. Without it, the job is for all devices of the user. */
+  device?: string;
+  /** How often the job has been delayed. */
+  delays?: number;
+  /** The provider has accepted the push for this registration, and will tell its result under this ticket. */
+  receipt?: { ticket: string; registration: string } | undefined;
+}
+
+export interface UnreadJob extends Common {
+  type: "unread";
+  reason: Recipient["reason"];
+  replaces: number | undefined;
+  /** False if the webhook withheld the content, which the push then lacks too. */
+  hasContent: boolean;
+}
+
+export type Job = UnreadJob | (Common & { type: "cleared" });
+
+export function jobsOf(event: WebhookEvent<unknown>): Job[] {
+  const time = Date.now();
+  if (event.type === "room.cleared") {
+    const { room, life, tag, users } = event.data;
+    return users.map(({ user, offset }) => ({ type: "cleared", user, room, life, tag, offset, time }));
+  }
+  return notificationsOf(event).map(({ user, room, life, tag, offset, reason, replaces, message }) => {
+    const hasContent = [message.data, message.data_b64, message.files, message.parts].some((content) => content !== undefined);
+    return { type: "unread", user, room, life, tag, offset, time, reason, replaces, hasContent };
+  });
+}

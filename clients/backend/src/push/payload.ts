@@ -1,0 +1,53 @@
+/** What a push carries, before a provider gives it its form. */
+import type { Notification } from "../types.js";
+import type { Job } from "./job.js";
+import type { PushData, PushText } from "./types.js";
+
+/** In bytes of JSON. The other fields have under 1,000, and the smallest limit of a provider is Web Push's 3,993. */
+const TITLE_BYTES_MAX = 256;
+const BODY_BYTES_MAX = 2048;
+const LIFETIME_MS = 86_400_000;
+
+export interface Payload {
+  data: PushData;
+  /** Absent if the push only clears a notification. */
+  text?: PushText;
+  /** Whether the device makes no sound. */
+  isSilent: boolean;
+  badge: number | undefined;
+  /** How long the provider keeps the push for an offline device. */
+  ttlSeconds: number;
+}
+
+export const expiryOf = (job: Job): number => job.time + LIFETIME_MS;
+
+export function clearingPayload(job: Job, badge: number | undefined): Payload {
+  const { type, user, room, life, tag, offset } = job;
+  const ttlSeconds = Math.max(1, Math.floor((expiryOf(job) - Date.now()) / 1000));
+  return { data: { type, user, room, life, tag, offset }, isSilent: true, badge, ttlSeconds };
+}
+
+export function alertPayload(job: Job, badge: number | undefined, notification: Notification<unknown>, text: PushText): Payload {
+  if (typeof text.title !== "string" || typeof text.body !== "string") throw new TypeError("render: expected { title, body } with strings");
+  const { id, ref } = notification.message;
+  const base = clearingPayload(job, badge);
+  return {
+    ...base,
+    data: { ...base.data, message: id, ...(ref && { thread: ref }) },
+    text: { title: shorten(text.title, TITLE_BYTES_MAX), body: shorten(text.body, BODY_BYTES_MAX) },
+    isSilent: notification.replaces !== undefined,
+  };
+}
+
+const sizeOf = (text: string): number => Buffer.byteLength(JSON.stringify(text)) - 2;
+
+/** Cuts between graphemes, so that every emoji stays whole. */
+function shorten(text: string, bytesMax: number): string {
+  if (sizeOf(text) <= bytesMax) return text;
+  let size = sizeOf("…");
+  for (const { segment, index } of new Intl.Segmenter().segment(text)) {
+    size += sizeOf(segment);
+    if (size > bytesMax) return `${text.slice(0, index)}…`;
+  }
+  return text;
+}

@@ -1,0 +1,241 @@
+/** Devices and the queue, on a real node, with Web Push to a mock. */
+import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+
+import { InvalidDeviceError, type PushOptions } from "../../src/push/index.js";
+import { findService, KNOWN_SERVICES } from "../../src/push/providers/web-push.js";
+import { startPushService } from "./push-service.js";
+import { addressesOf, key, node, signIn, startSite, tagOf, useNode } from "./site.js";
+
+useNode();
+
+const CONTACT = "mailto:test@example.com";
+
+/** Each user has one device, named like the user, and all are in one room. */
+async function start(users: string[], options: Partial<PushOptions> = {}) {
+  const service = await startPushService();
+  const site = await startSite({ webPush: { contact: CONTACT, services: [service.origin] }, ...options });
+  for (const user of users) await site.push.register(user, service.deviceOf(user));
+  const shown = () => service.accepted.map(({ device, content }) => `${device}: ${content.body}`).sort();
+  return { ...site, service, shown, room: await site.createRoom(...users) };
+}
+
+const redact = (room: string, ref: string) =>
+  signIn("ann").request("POST", `/v1/rooms/${room}/redact`, { messages: [{ id: randomUUID(), ref }] });
+const markRead = (user: string, room: string, offset: number, consumer = "read") =>
+  signIn(user).request("POST", `/v1/rooms/${room}/cursors`, { consumer, offset });
+
+test("a push has the text, the badge and the message's place, fits the limit, and is sent once", async () => {
+  const { push, service, room, say, drained, errors } = await start(["bob"]);
+  const question = await say(room, "Soup?", []);
+  const event = await say(room, `"${"🇳🇴".repeat(1000)}`, ["bob"], { ref: question.id });
+  await push.enqueue(event);
+  await push.enqueue(event);
+  await push.enqueue({ ...event, type: "room.cleared" });
+  await drained();
+  const roomkeeper = { user: "bob", room, tag: tagOf(room), offset: event.offset, message: event.id, thread: question.id };
+  expect(service.received).toMatchObject([
+    {
+      content: { title: "ann", body: `"${"🇳🇴".repeat(255)}…`, badge: 2, isSilent: false, roomkeeper },
+      headers: { urgency: "high", topic: tagOf(room), authorization: expect.stringContaining(`k=${await push.publicKey()}`) },
+    },
+  ]);
+  expect(service.received[0]!.bytes).toBeLessThan(4096);
+  expect(errors).toEqual([]);
+});
+
+test("a replacement is silent, and content that the webhook withheld stays out", async () => {
+  const { push, service, room, say, drained } = await start(["cat"]);
+  const event = await say(room, "Secret", ["cat"]);
+  delete event.data.messages[0]!.data;
+  event.data.users[0]!.replaces = 9;
+  await push.enqueue(event);
+  await drained();
+  expect(service.received).toMatchObject([{ content: { body: "New message", isSilent: true } }]);
+});
+
+test("after an outage and a restart, only what is still unread and visible is sent, with its latest text", async () => {
+  const users = [
+    "waits",
+    "reads",
+    "answers",
+    "leaves",
+    "rejoins",
+    "mutes",
+    "blocks",
+    "reads-thread",
+    "waits-thread",
+    "redacted",
+    "deleted",
+    "no-history",
+  ];
+  const { backend, push, service, room, say, createRoom, startProcess, drained, shown } = await start(users);
+  await backend.grant(room, "no-history", { actions: ["subscribe"] });
+  const doomed = await createRoom("deleted");
+  const first = await say(room, "Sop?", ["waits", "reads", "answers", "leaves", "rejoins", "mutes", "blocks", "no-history"]);
+  const reply = await say(room, "Reply", ["reads-thread", "waits-thread"], { ref: first.id, thread: true, mentions: { all: true } });
+  const mistake = await say(room, "Oops", ["redacted"]);
+  service.answer = () => 503;
+  for (const event of [first, reply, mistake, await say(doomed, "Bye", ["deleted"])]) await push.enqueue(event);
+  await expect.poll(() => new Set(service.received.map(({ device }) => device)).size).toBe(users.length);
+  await push.close();
+
+  await signIn("ann").request("POST", `/v1/rooms/${room}/edit`, { messages: [{ id: randomUUID(), ref: first.id, data: "Soup?" }] });
+  await markRead("reads", room, first.offset);
+  await markRead("waits-thread", room, mistake.offset);
+  await markRead("reads-thread", room, reply.offset, `thread:${first.id}`);
+  await signIn("answers").request("POST", `/v1/rooms/${room}/messages`, { messages: [{ id: randomUUID(), data: "Yes" }] });
+  for (const user of ["leaves", "rejoins"]) await backend.revoke(room, user);
+  await backend.grant(room, "rejoins", { since: "now" });
+  await signIn("mutes").request("POST", `/v1/rooms/${room}/notify`, { level: "none" });
+  await backend.block("blocks", "ann");
+  await redact(room, mistake.id);
+  await backend.delete(doomed);
+  service.answer = () => 201;
+  await startProcess();
+  await drained();
+  expect(shown()).toEqual(["no-history: Soup?", "waits-thread: Reply", "waits: Soup?"]);
+});
+
+test("a retry waits for Retry-After, and does not replace a newer notification", async () => {
+  const { push, service, room, say, drained, shown } = await start(["dan", "dot"]);
+  let isBack = false;
+  service.answer = ({ device, content }, response) => {
+    if (device === "dot") return content.body === "Old" && !isBack ? 500 : 201;
+    response.setHeader("Retry-After", "3");
+    return service.received.filter((push) => push.device === "dan").length === 1 ? 429 : 201;
+  };
+  await push.enqueue(await say(room, "Old", ["dan", "dot"]));
+  await expect.poll(() => service.received.length).toBeGreaterThanOrEqual(2);
+  await push.enqueue(await say(room, "New", ["dot"]));
+  await expect.poll(shown).toContain("dot: New");
+  isBack = true;
+  await drained();
+  expect(shown()).toEqual(["dan: Old", "dot: New"]);
+  const [refused, accepted] = service.received.filter(({ device }) => device === "dan");
+  expect(accepted!.time - refused!.time).toBeGreaterThanOrEqual(3000);
+});
+
+test("a gone device is forgotten, but not one that refuses our credentials, and no redirect is followed", async () => {
+  const { push, service, room, say, drained, errors } = await start(["eve"]);
+  const statuses = new Map([404, 410, 403, 307].map((status) => [String(status), status]));
+  for (const name of statuses.keys()) await push.register("eve", service.deviceOf(name));
+  service.answer = ({ device }, response) => {
+    const status = statuses.get(device) ?? 201;
+    statuses.delete(device);
+    response.setHeader("Location", `${service.origin}/elsewhere`);
+    return status;
+  };
+  await push.enqueue(await say(room, "Hi", ["eve"]));
+  await drained();
+  expect(service.received.map(({ device }) => device).sort()).toEqual(["307", "403", "403", "404", "410", "eve"]);
+  expect(await addressesOf("eve")).toEqual(["eve", "403", "307"].map((name) => service.deviceOf(name).address));
+  expect(errors.sort()).toEqual([expect.stringMatching(/failed.*403$/), expect.stringMatching(/dropped.*307$/)]);
+});
+
+test("a device has one user, also when sign-ins race, and none after it is unregistered", async () => {
+  const { push, service, say, createRoom, startProcess, drained } = await start([]);
+  const users = ["fay", "fred", "flo"];
+  const room = await createRoom(...users);
+  const other = await startProcess();
+  const phone = service.deviceOf("phone");
+  await push.register("flo", phone);
+  await Promise.all([push.register("fay", phone), other.register("fred", phone)]);
+  await push.enqueue(await say(room, "One", users));
+  await drained();
+  expect(service.received).toHaveLength(1);
+  const owner = service.received[0]!.content.roomkeeper.user;
+  expect(["fay", "fred"]).toContain(owner);
+  expect(await addressesOf("flo")).toEqual([]);
+
+  await push.unregister(owner, phone);
+  await other.enqueue(await say(room, "Two", users));
+  await drained();
+  expect(service.received).toHaveLength(1);
+});
+
+test("a user has ten devices, and what they write into their own room counts for nothing", async () => {
+  const { push, service, room, say, drained, errors } = await start(["gus", "gil", "guy"]);
+  await Promise.all(Array.from({ length: 12 }, (_, n) => push.register("gus", service.deviceOf(`gus-${n}`))));
+  await signIn("gil").publish("~gil:devices", [null, { id: "a", device: {} }, { id: "b", device: service.deviceOf("unclaimed") }]);
+  await signIn("guy").publish("~guy:devices", "nonsense");
+  await push.enqueue(await say(room, "Hi", ["gus", "gil", "guy"]));
+  await drained();
+  expect(service.received.map(({ device }) => device.split("-")[0])).toEqual(Array(10).fill("gus"));
+  expect(errors).toEqual([]);
+});
+
+test("the backend's rooms hold no address and no text, and an erased user's devices are gone", async () => {
+  const { name, backend, push, service, room, say, startProcess, drained } = await start(["hal"]);
+  service.answer = () => 503;
+  await push.enqueue(await say(room, "Elm Street", ["hal"]));
+  await expect.poll(() => service.received).not.toEqual([]);
+  await push.close();
+  const admin = key.sign("olga", {}, { role: "admin" });
+  await promisify(execFile)(process.env["ROOMKEEPER_BIN"]!, ["user", "erase", "hal", "--yes", "--url", node.url, "--token", admin], {
+    env: {},
+  });
+  service.answer = () => 201;
+  await startProcess();
+  await drained();
+  expect(service.accepted).toEqual([]);
+  await expect(addressesOf("hal")).rejects.toMatchObject({ code: "not_found" });
+  let stored = "";
+  for await (const each of backend.rooms(`~${name}:`))
+    stored += JSON.stringify(await backend.request("GET", `/v1/rooms/${each.room}/messages`));
+  expect(stored).toContain(room);
+  expect(stored).not.toMatch(/Elm Street|127\.0\.0\.1/);
+});
+
+test("a render that fails is retried, and one that returns nothing sends nothing", async () => {
+  let calls = 0;
+  const { push, room, say, drained, shown, errors } = await start(["ida", "ivo"], {
+    render({ user, meta }) {
+      if (user === "ivo") return undefined;
+      if (++calls === 1) throw new Error("no database");
+      return { title: "", body: String(meta?.["title"]) };
+    },
+  });
+  await push.enqueue(await say(room, "Hi", ["ida", "ivo"]));
+  await drained();
+  expect([shown(), errors]).toEqual([["ida: Lunch"], ["a push to ida failed: no database"]]);
+});
+
+test("a device needs a configured provider, valid keys and an allowed service", async () => {
+  const { push, service } = await start([]);
+  const valid = service.deviceOf("phone");
+  const offCurve = Buffer.alloc(65, 4).toString("base64url");
+  for (const device of [
+    null,
+    { ...valid, provider: "fcm" },
+    { ...valid, address: "soup" },
+    { ...valid, address: valid.address + "a".repeat(3000) },
+    (await startPushService()).deviceOf("phone"),
+    { ...valid, keys: {} },
+    { ...valid, keys: { ...valid.keys, p256dh: offCurve } },
+  ]) {
+    await expect(push.register("jo", device)).rejects.toThrow(InvalidDeviceError);
+  }
+  await expect(push.register("j".repeat(120), valid)).rejects.toThrow("at most 119 bytes");
+});
+
+test("the known services match by whole host names, over https", () => {
+  const isKnown = (endpoint: string) => findService(KNOWN_SERVICES, endpoint) !== undefined;
+  const known = [
+    "https://fcm.googleapis.com/fcm/send/a",
+    "https://web.push.apple.com/a",
+    "https://wns2-db5p.notify.windows.com/w/?token=a",
+  ];
+  const unknown = [
+    "http://fcm.googleapis.com/a",
+    "https://fcm.googleapis.com:8443/a",
+    "https://fcm.googleapis.com.example/a",
+    "https://fcm.googleapis.com@push.example/a",
+    "https://push.example/.push.apple.com",
+    "https://nopush.apple.com/a",
+    "blob:https://fcm.googleapis.com/a",
+  ];
+  expect([...known, ...unknown].filter(isKnown)).toEqual(known);
+});
