@@ -55,6 +55,6 @@ function chromiumOptions(hosts: Record<string, string>): LaunchOptions {
 }
 
 /** Debian's Firefox, or the one that FIREFOX names. */
-export function launchFirefox(): Promise<Firefox> {
-  return Firefox.start(findFirefox(), FIREFOX_PREFERENCES);
+export function launchFirefox(preferences: Record<string, unknown> = {}): Promise<Firefox> {
+  return Firefox.start(findFirefox(), { ...FIREFOX_PREFERENCES, ...preferences });
 }
