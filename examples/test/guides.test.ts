@@ -1,11 +1,15 @@
-/** Follows docs/quickstart.md and docs/marketplace.md as printed, on other ports. It needs the registries of npm and PyPI. */
+/** Follows docs/quickstart.md, docs/push.md and docs/marketplace.md as printed, on other ports. It needs the registries of npm and PyPI. */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from "vitest";
+import { startPushService } from "../../clients/backend/test/push/push-service.js";
 import { picture } from "../../clients/console/test/chromium.js";
 import { launchChromium } from "../../clients/typescript/test/support/launch.js";
 import { Guide } from "./support/guide.js";
+import { splitBlocks } from "./support/markdown.js";
 import { PATIENCE_MS, repository } from "./support/program.js";
+import { deliver, replaceSubscription, shownTitles, tap } from "./support/push.js";
 import { act, message } from "./team-chat/pages.js";
 
 let browser: Browser;
@@ -90,6 +94,28 @@ test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, a
   await say(bob, "Yes, well done");
   await ann.getByRole("article").getByText("well done").waitFor();
   await picture(ann, `quickstart-${framework}`);
+
+  // The guide to pushes continues here. Its backend accepts only the push service of this test.
+  await Promise.all([site.stop(), bob.close(), cy.close()]);
+  const service = await startPushService();
+  const pushGuide = readFileSync(join(repository, "docs/push.md"), "utf8");
+  expect(pushGuide.match(/^\+/gm)!.length).toBeLessThanOrEqual(15);
+  guide.applyDiffs(pushGuide.replace("webPush: { contact:", `webPush: { services: ["${service.origin}"], contact:`), project);
+  const installation = splitBlocks(pushGuide).blocks.find(({ info }) => info === "sh")!;
+  await guide.install([...installation.lines.map(({ text }) => text), build].join("\n"), project);
+  await guide.start(serve!, project).says(/Local: /);
+  const httpCredentials = { username: "bob@example.com", password: "secret" };
+  const phone = await open(address, { httpCredentials, permissions: ["notifications"] });
+  await replaceSubscription(phone, service.deviceOf("bob"));
+  const registered = phone.waitForResponse(/api\/device/);
+  await button(phone, "Notify me").click();
+  expect((await registered).status()).toBe(200);
+  await say(ann, "Until tomorrow");
+  await expect.poll(() => service.received, { timeout: 180_000 }).toMatchObject([{ content: { body: "Until tomorrow", badge: 1 } }]);
+  await deliver(phone, service.received[0]!.content);
+  await expect.poll(() => shownTitles(phone)).toEqual(["ann@example.com"]);
+  await tap(phone);
+  await message(phone, "Until tomorrow").and(phone.locator("[aria-current=true]")).waitFor();
 });
 
 test("the marketplace", { timeout: 900_000 }, async () => {

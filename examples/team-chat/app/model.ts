@@ -56,18 +56,6 @@ export type Entry =
   | Delta
   | (CallResult & { type: "answered" });
 
-/** What the backend pushes to the service worker. */
-export interface Notice {
-  title: string;
-  body: string;
-  /** The same for all notifications of a room. */
-  tag: string;
-  /** The address of the message. */
-  url: string;
-  /** It only replaces a notification that was cleared. */
-  isSilent?: boolean;
-}
-
 /** What the page needs before a user signs in. */
 export interface Team {
   nodes: string[];

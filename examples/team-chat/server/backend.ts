@@ -10,16 +10,21 @@ import { promisify } from "node:util";
 import { Backend, SigningKey } from "@roomkeeper/backend";
 
 import { BACKEND, GENERAL, type Team } from "../app/model.ts";
-import { HttpError, readBody, statusOf } from "./http.ts";
+import { HttpError, readJson, statusOf } from "./http.ts";
 import { Notifier } from "./notifier.ts";
 import { policyFor } from "./policy.ts";
-import { WebPush } from "./push.ts";
 import { addReceipts, admit, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const TYPES: Record<string, string> = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css" };
+const TYPES: Record<string, string> = {
+  ".html": "text/html",
+  ".js": "text/javascript",
+  ".css": "text/css",
+  ".png": "image/png",
+  ".webmanifest": "application/manifest+json",
+};
 const USERS = ["ann", "bob", "carol", "dan"];
 
 /** Replace this with your own sign-in. The demo believes the header, and therefore serves only this machine. */
@@ -31,7 +36,7 @@ function userOf(request: IncomingMessage): string {
 
 function readPage(): Map<string, { type: string; content: Buffer }> {
   const folder = join(ROOT, "dist/web");
-  const names = ["index.html", "worker.js", ...readdirSync(join(folder, "assets")).map((name) => `assets/${name}`)];
+  const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => extname(name));
   const read = (name: string) => ({ type: TYPES[extname(name)] ?? "application/octet-stream", content: readFileSync(join(folder, name)) });
   return new Map(names.map((name) => [name === "index.html" ? "/" : `/${name}`, read(name)]));
 }
@@ -53,8 +58,12 @@ export async function startBackend(program: string, url: string, defaultPort: nu
   const backend = new Backend({ url: nodes, user: BACKEND, key });
   const page = readPage();
   const pageHeaders = { "Content-Security-Policy": policyFor(nodes), "X-Content-Type-Options": "nosniff" };
-  const push = new WebPush(Boolean(process.env["CHAT_PUSH_LOOPBACK"]));
   let notifier: Notifier | undefined;
+
+  function startedNotifier(): Notifier {
+    if (!notifier) throw new HttpError(503, "The backend is starting.");
+    return notifier;
+  }
 
   async function answer(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     // Another site could otherwise point its own name at 127.0.0.1, and fetch tokens.
@@ -71,14 +80,13 @@ export async function startBackend(program: string, url: string, defaultPort: nu
       case "POST /api/open":
         return openRoom(backend, USERS, userOf(request), searchParams);
       case "GET /api/push":
-        return push.publicKey;
+        return startedNotifier().push.publicKey();
       case "POST /api/push":
-        return push.subscribe(userOf(request), String(await readBody(request)));
+        return startedNotifier().push.register(userOf(request), await readJson(request));
       case "POST /v1/chat/completions":
         return streamAnswer(request, response);
       case "POST /webhook":
-        if (!notifier) throw new HttpError(503, "The backend is starting.");
-        return notifier.receive(request);
+        return startedNotifier().receive(request);
     }
     const file = page.get(pathname);
     if (!file) throw new HttpError(404, "There is no such page.");
@@ -107,7 +115,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
   try {
     // A cluster before format 5 refuses this first command, and so stays as an earlier version of the chat has left it.
     const webhook = ["--rooms", "team:*", "--url", `${origin}/webhook`, "--notify", "--delay", process.env["CHAT_NOTIFY_DELAY"] ?? "10s"];
-    notifier = new Notifier(await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace"), push);
+    notifier = await Notifier.start(backend, await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace"));
     await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
     // Earlier versions added this plain webhook. It is removed last, so that an interrupted upgrade is repeated.
     if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) {
@@ -129,6 +137,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     await admit(backend, GENERAL, USERS, { meta: { title: "general", topic: "For the whole team" } });
   } catch (error) {
     server.close();
+    await notifier?.push.close();
     throw error;
   }
   console.log(`\nTeam chat: ${origin}`);

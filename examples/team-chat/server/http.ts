@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { RefusedError, RoomkeeperError, WebhookError } from "@roomkeeper/backend";
+import { InvalidDeviceError } from "@roomkeeper/backend/push";
 
 const BODY_BYTES_MAX = 1 << 20;
 
@@ -14,6 +15,7 @@ export class HttpError extends Error {
 
 export function statusOf(error: unknown): number {
   if (error instanceof HttpError || error instanceof RefusedError) return error.status;
+  if (error instanceof InvalidDeviceError) return 400;
   if (error instanceof WebhookError) return 401;
   return error instanceof RoomkeeperError ? 503 : 500;
 }
@@ -27,4 +29,13 @@ export async function readBody(request: IncomingMessage): Promise<Buffer> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
+}
+
+export async function readJson(request: IncomingMessage): Promise<unknown> {
+  const body = await readBody(request);
+  try {
+    return JSON.parse(body.toString());
+  } catch {
+    throw new HttpError(400, "The body is not JSON.");
+  }
 }

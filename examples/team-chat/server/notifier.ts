@@ -1,56 +1,49 @@
-/** Receives the notifying webhook. Roomkeeper has already chosen the users, by what they have read, their level and their mute. */
+/** Words the notifications. Roomkeeper chooses the users, and `@roomkeeper/backend/push` keeps their devices and delivers. */
 import type { IncomingMessage } from "node:http";
-import { type Notification, notificationsOf, WebhookSecret } from "@roomkeeper/backend";
+import { type Backend, type Notification, WebhookSecret } from "@roomkeeper/backend";
+import { Push, type PushText } from "@roomkeeper/backend/push";
 import { answerOf } from "@roomkeeper/client";
 import { previewOf } from "@roomkeeper/ui/text";
 
-import { BACKEND, BOT, conversationOf, type Entry, type Notice } from "../app/model.ts";
-import type { WebPush } from "./push.ts";
+import { BACKEND, BOT, conversationOf, type Entry, PREFIX } from "../app/model.ts";
 
-const HANDLED_MAX = 10_000;
+/** Push services write to this address about problems. Put your own here. */
+const CONTACT = "mailto:chat@example.com";
 const VERBS = { mention: "mentioned you", reply: "replied", message: "wrote" };
 
-function noticeOf({ room, tag, meta, user, reason, message, replaces }: Notification<Entry>): Notice | undefined {
+export function render({ room, meta, user, reason, message }: Notification<Entry>): PushText | undefined {
   const conversation = conversationOf(room, user, meta);
-  if (!conversation) return undefined;
-  const { id, from, ref, data } = message;
-  const answer = answerOf({ ...message, data });
+  if (!conversation || user === BACKEND) return undefined;
+  const sender = answerOf({ ...message, data: message.data }) ? BOT : message.from;
   const place = conversation.kind === "direct" ? "a direct message" : `#${conversation.title}`;
-  return {
-    title: `${answer ? BOT : from} ${VERBS[reason]} in ${place}`,
-    body: previewOf(message),
-    tag,
-    url: `/?user=${user}#${room}?${new URLSearchParams({ ...(ref && { thread: ref }), message: id })}`,
-    ...(replaces !== undefined && { isSilent: true }),
-  };
+  return { title: `${sender} ${VERBS[reason]} in ${place}`, body: previewOf(message) };
 }
 
 export class Notifier {
+  readonly push: Push<Entry>;
+  readonly #backend: Backend;
   readonly #secret: WebhookSecret;
-  readonly #push: WebPush;
-  /** The latest notifications, because a request can arrive twice. */
-  readonly #handled = new Set<string>();
 
-  constructor(secret: string, push: WebPush) {
-    this.#secret = new WebhookSecret(secret);
-    this.#push = push;
+  static async start(backend: Backend, secret: string): Promise<Notifier> {
+    const webPush = { contact: CONTACT, services: process.env["CHAT_PUSH_SERVICES"]?.split(",") };
+    const onError = (error: Error) => console.error(error.message);
+    return new Notifier(backend, new WebhookSecret(secret), await Push.start({ backend, render, webPush, badgePrefix: PREFIX, onError }));
   }
 
+  private constructor(backend: Backend, secret: WebhookSecret, push: Push<Entry>) {
+    this.push = push;
+    this.#backend = backend;
+    this.#secret = secret;
+  }
+
+  /** Takes a request of the notifying webhook. */
   async receive(request: IncomingMessage): Promise<void> {
     const event = await this.#secret.verify<Entry>(request);
-    // `room.cleared` is not forwarded: Safari ends a subscription whose pushes show nothing.
-    await Promise.all(notificationsOf(event).map((notification) => this.#notify(notification)));
-  }
-
-  async #notify(notification: Notification<Entry>): Promise<void> {
-    const { user, room, life, offset, replaces } = notification;
-    const key = `${user} ${room} ${life} ${offset} ${replaces}`;
-    const notice = noticeOf(notification);
-    if (!notice || user === BACKEND || this.#handled.has(key)) return;
-    this.#handled.add(key);
-    if (this.#handled.size > HANDLED_MAX) this.#handled.delete(this.#handled.values().next().value!);
-    // Other people's text must not control the terminal.
-    console.log(`Notifying ${user}: ${notice.title}: ${notice.body}`.replace(/[\p{Cc}\p{Bidi_Control}]/gu, " "));
-    await this.#push.send(user, notice);
+    await this.push.enqueue(event);
+    // The demo also prints each notification. Other people's text must not control the terminal.
+    for (const notification of await this.#backend.notificationsOf(event)) {
+      const text = render(notification);
+      if (text) console.log(`Notifying ${notification.user}: ${text.title}: ${text.body}`.replace(/[\p{Cc}\p{Bidi_Control}]/gu, " "));
+    }
   }
 }

@@ -17,7 +17,7 @@ export function policyFor(nodes: string[]): string {
     "script-src 'self'",
     "style-src 'self'",
     `connect-src 'self' ${[...http, ...sockets].join(" ")}`,
-    // The page's icon is a `data:` URL.
+    "manifest-src 'self'",
     `img-src ${files} data:`,
     `media-src ${files}`,
     "base-uri 'none'",

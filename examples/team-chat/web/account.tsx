@@ -1,11 +1,18 @@
 /** The signed-in user: the connection, this device's notifications, and signing out. */
+import { canPush, disablePush, enablePush, type PushOptions, resumePush } from "@roomkeeper/client/push";
 import { useClient, useConnection } from "@roomkeeper/react";
 import { wipeChat } from "@roomkeeper/ui";
 import { useEffect, useState } from "react";
 
 import { IconButton, Problem, Teammate } from "./parts.tsx";
-import { canPush, isPushOn, resumePush, turnPushOff, turnPushOn } from "./push.ts";
-import { me, useAction } from "./session.ts";
+import { api, LAST_USER, me, useAction } from "./session.ts";
+
+const PUSH: PushOptions = {
+  user: me,
+  worker: "/worker.js",
+  publicKey: () => api<string>("GET", "push"),
+  register: (device) => api("POST", "push", device),
+};
 
 export function Account() {
   const client = useClient()!;
@@ -13,18 +20,20 @@ export function Account() {
   const [isNotified, setNotified] = useState(false);
   const { error, isBusy, run } = useAction();
   useEffect(() => {
-    resumePush().then(isPushOn).then(setNotified, console.error);
+    resumePush(PUSH).then(setNotified, console.error);
   }, []);
 
   async function togglePush(): Promise<void> {
-    await (isNotified ? turnPushOff() : turnPushOn());
+    if (isNotified) await disablePush();
+    else if (!(await enablePush(PUSH))) throw new Error("Allow notifications for this site in your browser.");
     setNotified(!isNotified);
   }
 
   /** Leaves nothing of this user on the device. */
   async function signOut(): Promise<void> {
     if (client.outbox.getSnapshot().messages.length > 0 && !confirm("Your unsent messages will be deleted. Sign out anyway?")) return;
-    await turnPushOff();
+    await disablePush();
+    localStorage.removeItem(LAST_USER);
     await wipeChat(me);
     location.assign("/");
   }
@@ -39,7 +48,7 @@ export function Account() {
             {status === "online" ? `Connected to node ${node}${transport === "websocket" ? "" : ` (${transport})`}` : "Not connected"}
           </small>
         </div>
-        {canPush && (
+        {canPush() && (
           <IconButton
             icon={isNotified ? "bell" : "muted"}
             label="Notifications on this device"

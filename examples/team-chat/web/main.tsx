@@ -3,7 +3,7 @@ import { type ReactNode, StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 
 import { GENERAL, type Team } from "../app/model.ts";
-import { api, me } from "./session.ts";
+import { api, LAST_USER, me } from "./session.ts";
 import { Workspace } from "./workspace.tsx";
 import "@roomkeeper/ui/style.css";
 import "./style.css";
@@ -34,7 +34,13 @@ function chooseFirstPlace(): void {
 }
 
 function start({ nodes, users, hasTokens }: Team): ReactNode {
+  const lastUser = location.search === "?installed" && localStorage.getItem(LAST_USER);
+  if (lastUser) {
+    location.replace(`?user=${lastUser}`);
+    return null;
+  }
   if (!users.includes(me)) return <SignIn users={users} />;
+  localStorage.setItem(LAST_USER, me);
   chooseFirstPlace();
   // Each user starts on another node, and moves to the next if it fails.
   const first = users.indexOf(me) % nodes.length;
@@ -46,6 +52,8 @@ function start({ nodes, users, hasTokens }: Team): ReactNode {
     </StrictMode>
   );
 }
+
+navigator.serviceWorker?.register("/worker.js").catch(console.error);
 
 const root = createRoot(document.getElementById("root")!);
 api<Team>("GET", "team").then(

@@ -9,6 +9,9 @@ import type app from "../app/team.ts";
 /** The demo keeps the user in the address, so that each window can be somebody else. */
 export const me = new URLSearchParams(location.search).get("user") ?? "";
 
+/** The key in `localStorage` of the user as whom the installed app starts. */
+export const LAST_USER = "team-chat user";
+
 /** Gives a room the types of the app, so that a misspelt event does not compile. */
 export const useRoom = (room: string) => useClient()!.room<typeof app, Entry>(appRoom<typeof app>(room));
 

@@ -1,9 +1,8 @@
 /** Removes this device's notifications of what the user has lost or read. It shows nothing. */
 import type { RoomInfo, WindowSnapshot } from "@roomkeeper/client";
+import { listNotifications, type ShownNotification } from "@roomkeeper/client/push";
 import { useWindow } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
-
-import { listNotifications, type ShownNotification } from "./push.ts";
 
 /** Following a notification joins its room. The others follow when these are closed. */
 const FOLLOWED_MAX = 20;
@@ -17,7 +16,7 @@ export function Tidy({ rooms }: { rooms: readonly RoomInfo[] }) {
     listNotifications().then((all) => {
       if (!isCurrent) return;
       for (const shown of all) if (!names.includes(shown.room)) shown.close();
-      setFollowed(all.filter(({ room, message }) => message && names.includes(room)).slice(0, FOLLOWED_MAX));
+      setFollowed(all.filter(({ room }) => names.includes(room)).slice(0, FOLLOWED_MAX));
     }, console.error);
     return () => {
       isCurrent = false;
@@ -36,7 +35,7 @@ export function isOutdated(id: string, view: Pick<WindowSnapshot<unknown>, "stat
 }
 
 function Follow({ room, thread, message, close }: ShownNotification) {
-  const isOver = isOutdated(message!, useWindow(room, { around: message, ref: thread, page: 10 }));
+  const isOver = isOutdated(message, useWindow(room, { around: message, ref: thread, page: 10 }));
   useEffect(() => {
     if (isOver) close();
   }, [isOver, close]);

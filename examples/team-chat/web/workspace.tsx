@@ -80,7 +80,7 @@ function searchOnShortcut(event: KeyboardEvent): void {
   goTo("");
 }
 
-/** Keeps the user's presence, the tab's title and the device's notifications up to date. */
+/** Keeps the user's presence, the tab's title, the icon's badge and the device's notifications up to date. */
 function Background() {
   const { status, rooms, badge } = useGrantedRooms();
   useEnter(GENERAL);
@@ -88,6 +88,7 @@ function Background() {
   const unread = Math.max(badge.messages, badge.mentions);
   useEffect(() => {
     document.title = unread > 0 ? `(${unread}) Team chat` : "Team chat";
+    navigator.setAppBadge?.(unread).catch(console.warn);
   }, [unread]);
   return status === "live" && <Tidy rooms={rooms} />;
 }

@@ -50,6 +50,21 @@ export class Guide {
     }
   }
 
+  /** Applies the `diff` blocks of another page, which only add lines. Each hunk's context must occur once in its file. */
+  applyDiffs(markdown: string, project: string): void {
+    for (const block of splitBlocks(markdown).blocks) {
+      const [, name] = /^diff title="([^"]+)"/.exec(block.info) ?? [];
+      if (!name) continue;
+      let content = readFileSync(join(project, name), "utf8");
+      for (const hunk of textOf(block).split("@@\n")) {
+        const parts = content.split(hunk.replace(/^\+.*\n/gm, "").replace(/^ /gm, ""));
+        if (parts.length !== 2) throw new Error(`${name} has ${parts.length - 1} places for:\n${hunk}`);
+        content = parts.join(hunk.replace(/^[+ ]/gm, ""));
+      }
+      writeFileSync(join(project, name), content);
+    }
+  }
+
   /** Runs commands with the developer's home, which has the settings and caches of npm and pip. */
   install(commands: string, folder: string): Promise<void> {
     return this.start(commands, folder, { HOME: homedir(), npm_config_prefer_offline: "true" }).ends();

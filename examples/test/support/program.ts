@@ -1,4 +1,4 @@
-import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 export const repository = fileURLToPath(new URL("../../..", import.meta.url));
@@ -62,9 +62,9 @@ export class Program {
     if (code !== 0) throw new Error(`exit code ${code} after:\n${this.output}`);
   }
 
-  /** Ctrl-C. */
-  async stop(): Promise<void> {
-    if (!this.#isOver) process.kill(-this.#child.pid!, "SIGINT");
+  /** Ctrl-C, by default. */
+  async stop(signal: NodeJS.Signals = "SIGINT"): Promise<void> {
+    if (!this.#isOver) process.kill(-this.#child.pid!, signal);
     await this.#exited;
   }
 }

@@ -26,11 +26,11 @@ export async function startChat(count: number, settings: Record<string, string> 
     PATH: `${dirname(BINARY)}:${process.env["PATH"]}`,
     ROOMKEEPER_URL: url,
     CHAT_KEY: key,
-    CHAT_PORT: "0",
-    CHAT_PUSH_LOOPBACK: "1",
     ...settings,
   };
-  const backend = new Program("exec node examples/team-chat/dist/server/main.js", repository, env);
+  const startBackend = (port: string) =>
+    new Program("exec node examples/team-chat/dist/server/main.js", repository, { ...env, CHAT_PORT: port });
+  let backend = startBackend("0");
   async function stop(): Promise<void> {
     await backend.stop();
     await nodes.stop();
@@ -40,6 +40,12 @@ export async function startChat(count: number, settings: Record<string, string> 
     await stop();
     throw error;
   });
+
+  /** Starts the backend again at the same address, after a test has ended it. */
+  async function restartBackend(): Promise<void> {
+    backend = startBackend(new URL(origin).port);
+    await backend.says(/Team chat: /);
+  }
 
   /** Calls the backend as a user. */
   const api = (user: string, path: string) => fetch(`${origin}/api/${path}`, { method: "POST", headers: { "Demo-User": user } });
@@ -78,5 +84,5 @@ export async function startChat(count: number, settings: Record<string, string> 
   }
   const backUp = () => operate("backup", "create", join(folder, "backups"));
   const restore = () => nodes.restore(join(folder, "backups"));
-  return { origin, backend, log: nodes.log, api, room, joinChannel, post, reply, operate, backUp, restore, stop };
+  return { origin, backend, key, log: nodes.log, restartBackend, api, room, joinChannel, post, reply, operate, backUp, restore, stop };
 }
