@@ -404,10 +404,7 @@ fn moved_shard_is_healthy_and_shows_its_newest_move() {
 fn restored_node_that_waits_for_the_others_says_so() {
     let mut waiting = view(1, map(ALL, None, 0, UNKNOWN));
     waiting.ready = Err("1 of 3 nodes have joined".to_owned());
-    // A node of 32edbe5 has only the sentence.
-    for awaits_nodes in [true, false] {
-        let summary = crate::status::summary(&Picture::of(&[View { awaits_nodes, ..waiting.clone() }]));
-        assert!(summary.contains("n1 says: 1 of 3 nodes have joined"), "{summary}");
-        assert_eq!(summary.contains("First start the other nodes"), awaits_nodes, "{summary}");
-    }
+    waiting.awaits_nodes = true;
+    let summary = crate::status::summary(&Picture::of(&[waiting]));
+    assert!(summary.contains("First start the other nodes. n1 says: 1 of 3 nodes have joined"), "{summary}");
 }

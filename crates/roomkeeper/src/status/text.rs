@@ -309,22 +309,19 @@ fn first_step(picture: &Picture) -> Option<String> {
         Problem::NoMajority(silent) => !silent.iter().all(is_node),
         _ => false,
     };
-    let mut reasons = picture
-        .nodes
-        .iter()
-        .filter_map(|node| Some(format!(". {} says: {}", node.node, node.reason.as_ref()?)));
     Some(if !silent.is_empty() {
         format!(
             "First start {silent} again. Only if too many never come back: `roomkeeper recover {recover}` continues without them"
         )
     } else if picture.shards.is_empty() || picture.awaits_nodes {
-        format!("First start the other nodes{}", reasons.collect::<String>())
+        let says = picture
+            .nodes
+            .iter()
+            .filter_map(|node| Some(format!(". {} says: {}", node.node, node.reason.as_ref()?)));
+        format!("First start the other nodes{}", says.collect::<String>())
     } else if picture.shards.iter().flat_map(|shard| &shard.problems).any(is_lost) {
         "First see `roomkeeper recover shards`: it shows the copies that are left, and recovers from the best ones".to_owned()
     } else {
-        format!(
-            "All nodes answer{}. If this lasts for more than a few seconds, check that they reach each other's peer ports",
-            reasons.next().unwrap_or_default()
-        )
+        "All nodes answer. If this lasts for more than a few seconds, check that they reach each other's peer ports".to_owned()
     })
 }
