@@ -9,6 +9,7 @@ import { REACT_18 } from "../tools/react18/aliases.js";
 const SLOW = [
   "clients/backend/test/push/load.test.ts",
   "clients/typescript/test/browser.test.ts",
+  "clients/typescript/test/indexeddb/indexeddb.test.ts",
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/players.test.ts",
   "clients/typescript/test/scenarios/browsers.test.ts",

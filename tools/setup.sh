@@ -7,7 +7,7 @@
 #     web          only Node.js, for the packages in clients/
 #     (none)       compilers, and what the other Rust tests run; for root also what chaos-tests cuts networks and disks with
 #     browser      those, Node.js and a browser
-#     sdk          those, Firefox, Qt and cmake, for the slow tests of the SDKs
+#     sdk          those, Firefox, WebKit, Qt and cmake, for the slow tests of the SDKs
 #     dist         what builds the packages; dist-test adds what tests them
 #
 # A command that has checked all its tools sets TOOLS_CHECKED, so that none of its steps asks for a password.
@@ -86,6 +86,8 @@ need_harness() {
 
 need_slow_sdk() {
     has "${FIREFOX:-firefox-esr}" || required+=(firefox-esr)
+    has WebKitWebDriver || required+=(webkit2gtk-driver)
+    has Xvfb || required+=(xvfb)
     has cmake || required+=(cmake)
     compgen -G '/usr/lib/*/cmake/Qt6WebSockets' >/dev/null || required+=(qt6-websockets-dev)
 }

@@ -1,4 +1,4 @@
-/** Prints what each entry point adds to the start of a page, and fails above its limit. */
+/** Prints what each entry point adds to the start of a page, and fails above its limit or if it contains code for React Native. */
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
@@ -14,5 +14,7 @@ for (const { name, input, limit } of ENTRIES) {
   const atStart = output.filter((chunk) => !chunk.isDynamicEntry);
   const size = atStart.reduce((sum, { code }) => sum + gzipSync(code, { level: 9 }).length, 0);
   console.log(`${name}: ${(size / 1000).toFixed(1)} kB gzipped, of at most ${limit / 1000} kB`);
-  if (size > limit) process.exitCode = 1;
+  const native = output.flatMap((chunk) => chunk.moduleIds).filter((id) => /\bdist[/\\]native\b|node_modules/.test(id));
+  if (native.length > 0) console.error(`${name} must not import ${native.join(", ")}`);
+  if (size > limit || native.length > 0) process.exitCode = 1;
 }

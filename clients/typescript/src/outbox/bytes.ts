@@ -1,16 +1,15 @@
 /** The bytes of unsent files and thumbnails. Each has one entry in the storage. */
 
 import { type FileData, type Files, isFileData } from "../platform/files.js";
-import { blobWriters, fromBase64 } from "../storage/blobs.js";
+import { blobWriters, fromBase64, TEXT_BYTES_MAX } from "../storage/blobs.js";
 import type { Vault } from "../storage/vault.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { Entry, Storage } from "../types/storage.js";
 import { bytesOf, type Group, isSameAuthor } from "./group.js";
 import type { Row, Table } from "./table.js";
 
-/** Limits of all unsent files together. A storage of text may hold everything in one string, which has at most 512 MiB. */
+/** Limit of all unsent files together, in a storage that keeps them as they are. */
 const BLOB_BYTES_MAX = 4 * 2 ** 30;
-const TEXT_BYTES_MAX = 100 * 2 ** 20;
 
 /** It has the shape and the author of a group, because every release's wipe decides by these whose entry it is. */
 interface StoredBytes extends Pick<Group, "id" | "room" | "messages"> {

@@ -3,6 +3,8 @@
 import { isFileData } from "../platform/files.js";
 import type { Entry, Storage } from "../types/storage.js";
 
+/** Limit of the files that are stored as base64. A storage may hold them all in one string, which has at most 512 MiB. */
+export const TEXT_BYTES_MAX = 100 * 2 ** 20;
 /** A multiple of 3, so that the base64 of the steps can be joined, and few enough for the arguments of a call. */
 const STEP = 3 * 8_192;
 

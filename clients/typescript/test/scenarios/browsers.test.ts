@@ -2,8 +2,9 @@
 import type { BrowserContext } from "playwright-core";
 import { beforeAll, describe } from "vitest";
 import type { Firefox } from "../support/firefox.js";
-import { launchChromium, launchFirefox } from "../support/launch.js";
+import { launchChromium, launchFirefox, launchWebKit } from "../support/launch.js";
 import { type ScriptedPage, Site } from "../support/site.js";
+import type { WebKit } from "../support/webkit.js";
 import { TRANSPORTS, testScenarios } from "./player.js";
 import type { Subject, SubjectOptions } from "./subject.js";
 
@@ -41,6 +42,15 @@ describe("scenarios in Firefox", () => {
   let browser: Firefox;
   beforeAll(async () => {
     browser = await launchFirefox();
+    return () => browser.close();
+  });
+  testIn(() => browser.newPage());
+});
+
+describe.each(["normal", "private"] as const)("scenarios in %s WebKit", (kind) => {
+  let browser: WebKit;
+  beforeAll(async () => {
+    browser = await launchWebKit(kind);
     return () => browser.close();
   });
   testIn(() => browser.newPage());

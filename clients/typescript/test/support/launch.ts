@@ -1,9 +1,10 @@
 /** Starts the browsers of all tests. They reach nothing but this machine. */
 import { execFileSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Browser, type BrowserContext, chromium, type LaunchOptions } from "playwright-core";
 import { Firefox } from "./firefox.js";
+import { WebKit, type WindowKind } from "./webkit.js";
 
 /** Firefox bypasses a proxy for loopback addresses. All other requests go to this one, whose socket cannot exist. */
 const FIREFOX_PREFERENCES = {
@@ -32,6 +33,13 @@ function findFirefox(): string {
   return path;
 }
 
+function findWebKit(): string {
+  const folders = readdirSync("/usr/lib").flatMap((system) => ["4.1", "4.0"].map((api) => `/usr/lib/${system}/webkit2gtk-${api}`));
+  const path = folders.map((folder) => join(folder, "MiniBrowser")).find((one) => existsSync(one));
+  if (!path) throw new Error("WebKit's MiniBrowser is not in /usr/lib; `apt-get install webkit2gtk-driver xvfb`");
+  return path;
+}
+
 /**
  * Any installed Chrome or Chromium, or the one that CHROMIUM names. Playwright turns its background traffic and its sandbox off.
  * @param hosts addresses to replace, as in `{ "127.0.0.1:7700": "127.0.0.1:12000" }`
@@ -57,4 +65,9 @@ function chromiumOptions(hosts: Record<string, string>): LaunchOptions {
 /** Debian's Firefox, or the one that FIREFOX names. */
 export function launchFirefox(preferences: Record<string, unknown> = {}): Promise<Firefox> {
   return Firefox.start(findFirefox(), { ...FIREFOX_PREFERENCES, ...preferences });
+}
+
+/** WebKitGTK, which has the engine of Safari, on a virtual screen. */
+export function launchWebKit(kind: WindowKind = "normal"): Promise<WebKit> {
+  return WebKit.start(findWebKit(), kind);
 }
