@@ -10,6 +10,8 @@ export { useGrantedRooms, useGrants } from "./grants.js";
 export type { GrantedRoomList, Grants } from "./grants.js";
 export { useMessages } from "./messages.js";
 export type { AppMessages, Messages, RoomActions } from "./messages.js";
+export { useHiddenUsers, useMessenger } from "./messenger.js";
+export type { MessengerState } from "./messenger.js";
 export { useEnter, usePresence, useSignals } from "./presence.js";
 export { useSearch } from "./search.js";
 export type { SearchResults, UseSearchOptions } from "./search.js";

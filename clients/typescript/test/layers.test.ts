@@ -20,6 +20,7 @@ const LAYERS = [
   "room",
   "inbox",
   "client",
+  "messenger",
   "web",
   "node",
   "browser",

@@ -241,6 +241,8 @@ class ClientState {
     const { files } = this.#connection.platform;
     const settleMarks = () => Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
     return {
+      // See messenger/internals.ts.
+      [Symbol.for("roomkeeper")]: [this.#connection, this.#account],
       connection: this.#connection.state,
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.

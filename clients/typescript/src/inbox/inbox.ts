@@ -196,6 +196,8 @@ export class Inbox {
   summary(name: string, summary: Summary): void {
     const { first, head, unread, last, actions, retain_ms: retainMs } = summary;
     const { members, owner } = this.#awaited.get(name) ?? this.#lines.get(name) ?? {};
+    // The summary of a joined room lacks it.
+    const grantedAt = summary.granted_at ?? this.#lines.get(name)?.grantedAt;
     // Without a grant, this is an open room of the same name, or the token is exempt.
     if (actions)
       this.#setLine({
@@ -205,6 +207,7 @@ export class Inbox {
         ...(members !== undefined && { members }),
         ...(owner !== undefined && { owner }),
         ...(retainMs !== undefined && { retainMs }),
+        ...(grantedAt && { grantedAt }),
         actions,
         ...toConversation(summary),
         ...toLast(last, this.host.account.user),

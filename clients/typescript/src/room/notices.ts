@@ -5,7 +5,7 @@ import type { Account } from "../device/account.js";
 import type { Vault } from "../storage/vault.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { Unsubscribe } from "../types/values.js";
-import { isUnknown, noticesOf } from "../wire/protocol.js";
+import { isUnknown, ownRoomOf } from "../wire/protocol.js";
 import type { RoomState } from "./state.js";
 
 /** If more notices are new, the client asks about every granted room that it has a copy of. */
@@ -90,7 +90,7 @@ export class Notices {
   /** Joins or leaves the current user's notices, as needed. */
   follow(): void {
     const { user } = this.account;
-    const name = this.#uses > 0 && user !== undefined && this.connection.has("grants") ? noticesOf(user) : undefined;
+    const name = this.#uses > 0 && user !== undefined && this.connection.has("grants") ? ownRoomOf(user) : undefined;
     if (name === this.#joined?.room.name) return;
     this.#joined?.stop();
     this.#joined = undefined;
@@ -152,7 +152,7 @@ export class Notices {
     const existing = new Set(lives.values());
     const settled = new Set(before?.settled?.filter((life) => existing.has(life)));
     // An open room finds out when it joins.
-    const copies = [...lives].filter(([name, life]) => name !== noticesOf(user) && !settled.has(life ?? "") && !this.host.isOpen(name));
+    const copies = [...lives].filter(([name, life]) => name !== ownRoomOf(user) && !settled.has(life ?? "") && !this.host.isOpen(name));
     if (copies.length === 0) return;
     const { next, revoked, hasAll } = await this.#read(user, this.#next.get(user) ?? before?.next);
     for (const [name, life] of copies) {
@@ -167,7 +167,7 @@ export class Notices {
   /** The rooms that the notices from offset `known` on name as revoked, and whether these are all notices since then. */
   async #read(user: string, known: number | undefined): Promise<{ next: number | undefined; revoked: Set<unknown>; hasAll: boolean }> {
     try {
-      const { items, next } = await this.connection.request("history", { room: noticesOf(user), from: { last: READ_MAX } });
+      const { items, next } = await this.connection.request("history", { room: ownRoomOf(user), from: { last: READ_MAX } });
       const notices = items.filter(({ offset }) => offset >= (known ?? 0)).map(({ data }) => data as Notice | undefined);
       const revoked = new Set(notices.map((notice) => notice?.type === "revoked" && notice.room));
       return { next, revoked, hasAll: known !== undefined && notices.length === next - known };

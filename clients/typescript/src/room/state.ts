@@ -20,7 +20,7 @@ import type { Entry } from "../types/storage.js";
 import type { Json, Unsubscribe } from "../types/values.js";
 import { Windows } from "../window/windows.js";
 import type { Feature, Presence, Summary, ViewPush } from "../wire/protocol.js";
-import { noticesOf } from "../wire/protocol.js";
+import { ownRoomOf } from "../wire/protocol.js";
 import type { Reader, Row } from "../wire/rows.js";
 import { commands } from "./commands.js";
 import { follow } from "./follow.js";
@@ -331,7 +331,7 @@ export class RoomState<T> {
     if (!subscription.isJoined || subscription.skipsItems) {
       this.#watchedAt = undefined;
       host.summaries.unwatch(name, "room");
-    } else if (name !== noticesOf(host.account.user ?? "")) {
+    } else if (name !== ownRoomOf(host.account.user ?? "")) {
       if (this.#watchedAt !== copy.resets && (this.#readers > 0 || host.summaries.isInInbox(name))) {
         this.#watchedAt = copy.resets;
         host.summaries.watch(name, "room");

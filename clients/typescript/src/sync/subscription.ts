@@ -4,7 +4,7 @@ import { background, LEAVE_MS, pause, recheckDelay } from "../base/time.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { RoomSnapshot } from "../types/room.js";
 import { continuationOf, currentOf } from "../wire/lineage.js";
-import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, noticesOf, READER, roomDeleted } from "../wire/protocol.js";
+import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, ownRoomOf, READER, roomDeleted } from "../wire/protocol.js";
 import type { RoomCopy } from "./copy.js";
 import type { RoomHost } from "./host.js";
 import { ReadMarks } from "./marks.js";
@@ -296,7 +296,7 @@ export class Subscription<T> {
   get #mayCreate(): boolean {
     const { known, account } = this.host;
     if (this.#isRejoining && !known.mayBePrivate(this.room)) return true;
-    return !known.has(this.room) || this.room === noticesOf(account.user ?? "");
+    return !known.has(this.room) || this.room === ownRoomOf(account.user ?? "");
   }
 
   async #ask(from: Start, isOver: () => boolean): Promise<void> {

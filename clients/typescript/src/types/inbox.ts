@@ -24,6 +24,8 @@ export interface RoomInfo extends ConversationInfo {
   readonly last?: Item & Partial<Pick<Relations, "parts" | "progress">>;
   /** The time of `last`. Unlike `last`, the device stores it. */
   readonly lastTime?: number;
+  /** When the user's grant was given or last changed. It may be missing if a message has followed. */
+  readonly grantedAt?: number;
 }
 
 /** The rooms in which the user has a grant. */

@@ -11,9 +11,9 @@ import type { Json } from "../types/values.js";
 /** The consumer whose cursor is the user's read position. All devices of a user share it. */
 export const READER = "read";
 
-/** The private room in which the server announces a user's grants and revocations. */
-export function noticesOf(user: string): string {
-  return `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:grants`;
+/** A user's private room: by default the one in which the server announces their grants and revocations. */
+export function ownRoomOf(user: string, name = "grants"): string {
+  return `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:${name}`;
 }
 
 /** The most items or messages that one read may ask for. */
@@ -95,6 +95,7 @@ export interface Summary {
   unread: number;
   last?: Current;
   actions?: Action[];
+  granted_at?: number;
   retain_ms?: number;
   /** How many clients have the room open, from 100 on. */
   readers?: number;

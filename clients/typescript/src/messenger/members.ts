@@ -1,0 +1,36 @@
+/** What a room's grants tell its members. */
+import type { RoomInfo } from "../types/inbox.js";
+import type { AccessChange } from "../types/members.js";
+import { isDirect } from "./hidden.js";
+
+export interface MembershipChange {
+  /** A member who was removed or erased has `left` too. */
+  readonly kind: "joined" | "left";
+  readonly user: string;
+  readonly offset: number;
+}
+
+/**
+ * Picks the arrivals and departures from a room's `accessChanges`. A grant does not say whether it is the user's first. So it counts
+ * unless an earlier one is loaded, or it looks like a promotion or a demotion.
+ */
+export function membershipChanges(changes: readonly AccessChange[], hidden: ReadonlySet<string>): MembershipChange[] {
+  const members = new Set<string>();
+  const found: MembershipChange[] = [];
+  for (const { kind, user, offset, actions } of changes) {
+    if (kind === "revocation") {
+      members.delete(user);
+      found.push({ kind: "left", user, offset });
+    } else if (kind === "grant") {
+      if (!members.has(user) && actions.includes("publish") && !actions.includes("manage")) found.push({ kind: "joined", user, offset });
+      members.add(user);
+    }
+  }
+  return found.filter(({ user }) => !hidden.has(user));
+}
+
+/** A backend's `erase` marks the room. After an operator's erasure, only its `accessChanges` tell. */
+export function hasErasedPartner(room: RoomInfo, changes: readonly AccessChange[] = []): boolean {
+  if (!isDirect(room)) return false;
+  return room.meta?.["erased"] !== undefined || (room.memberCount === 1 && changes.at(-1)?.from === "~cluster:erasure");
+}

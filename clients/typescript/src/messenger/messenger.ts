@@ -1,0 +1,167 @@
+/** Combines a client's inbox, its outbox and the user's own rooms. */
+import type { Client } from "../api/client.js";
+import { Store } from "../base/store.js";
+import { background } from "../base/time.js";
+import type { RoomkeeperError } from "../types/errors.js";
+import type { GrantedRoomsSnapshot, RoomInfo } from "../types/inbox.js";
+import type { Json, Readable, Unsubscribe } from "../types/values.js";
+import { NOBODY } from "./hidden.js";
+import { internalsOf } from "./internals.js";
+import { byInboxOrder, type Line, type LineContext, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
+import { OwnRooms } from "./own-rooms.js";
+
+const RETRY_MS = 5000;
+
+export interface MessengerSnapshot extends Pick<GrantedRoomsSnapshot, "status" | "error"> {
+  /** The conversations of all folders, in the order of an inbox. A line remains the same object until it changes. */
+  readonly lines: readonly Line[];
+  /** The users whom this user has blocked. */
+  readonly blocked: ReadonlySet<string>;
+  /** False if the user's own room cannot be used. Then `pin` and `archive` throw, and `mute` needs a connection. */
+  readonly canOrganize: boolean;
+}
+
+/** Its functions work while something subscribes, also offline. Their changes reach all devices of the user. */
+export interface Messenger extends Readable<MessengerSnapshot> {
+  readonly pin: (room: string, isPinned: boolean) => void;
+  /** A newer message brings the line back. Archiving also unpins it. */
+  readonly archive: (room: string, isArchived: boolean) => void;
+  /** Sets the notification level `none`, or ends that level and any mute. Rejects if the server refuses it. */
+  readonly mute: (room: string, isMuted: boolean) => Promise<void>;
+}
+
+const messengers = new WeakMap<Client, Messenger>();
+
+/** Returns the same object for the same client. */
+export function messengerOf(client: Client): Messenger {
+  const messenger = messengers.get(client) ?? new MessengerState(client).api;
+  messengers.set(client, messenger);
+  return messenger;
+}
+
+const hasSameFields = (one: Line, other: Line): boolean =>
+  one.last === other.last && Object.entries(one).every(([name, value]) => value === other[name as keyof Line]);
+
+class MessengerState {
+  readonly api: Messenger;
+  readonly #store = new Store(
+    () => this.#snapshot(),
+    (isUsed) => this.#use(isUsed),
+  );
+  readonly #lines = new WeakMap<RoomInfo, Line>();
+  #stops: Unsubscribe[] = [];
+  #user: string | undefined;
+  #own: OwnRooms | undefined;
+  #stopOwn: Unsubscribe | undefined;
+  #isMuting = false;
+
+  constructor(private readonly client: Client) {
+    this.api = {
+      subscribe: this.#store.subscribe,
+      getSnapshot: this.#store.getSnapshot,
+      pin: (room, isPinned) => {
+        this.#set("pin", room, isPinned || null);
+        if (isPinned) this.#set("archive", room, null);
+      },
+      archive: (room, isArchived) => {
+        const info = this.#infoOf(room);
+        this.#set("archive", room, isArchived && info ? progressOf(info) : null);
+        if (isArchived) this.#set("pin", room, null);
+      },
+      mute: (room, isMuted) => this.#mute(room, isMuted),
+    };
+  }
+
+  #use(isUsed: boolean): void {
+    const { connection, grantedRooms, outbox } = this.client;
+    for (const stop of this.#stops) stop();
+    this.#stops = isUsed ? [connection, grantedRooms, outbox].map((source) => source.subscribe(this.#changed)) : [];
+    this.#changed();
+  }
+
+  readonly #changed = (): void => {
+    const { status, user: greeted } = this.client.connection.getSnapshot();
+    // Only the account knows the user before the first connection.
+    const user = internalsOf(this.client).account?.user ?? greeted;
+    this.#follow(this.#stops.length > 0 && status !== "signed-out" ? user : undefined);
+    this.#store.changed();
+    const own = this.#own;
+    if (status !== "online" || !own?.settings.isWritable) return;
+    const inbox = this.client.grantedRooms.getSnapshot();
+    own.settings.repeatOld(inbox.status === "live" ? (room) => this.#infoOf(room) !== undefined : undefined);
+    own.limit().catch(console.error);
+    if (inbox.status === "live") void this.#sendMutes(own);
+  };
+
+  #follow(user: string | undefined): void {
+    if (user === this.#user) return;
+    this.#stopOwn?.();
+    this.#user = user;
+    this.#own = user === undefined ? undefined : OwnRooms.of(this.client, user);
+    this.#stopOwn = this.#own?.subscribe(this.#changed);
+  }
+
+  get #canOrganize(): boolean {
+    return this.#own !== undefined && this.#own.settings.room.getSnapshot().status !== "failed";
+  }
+
+  #infoOf(room: string): RoomInfo | undefined {
+    return this.client.grantedRooms.getSnapshot().rooms.find(({ name }) => name === room);
+  }
+
+  #set(setting: Setting, room: string, value: Json): void {
+    if (!this.#canOrganize) throw new Error(`${setting}: the user's own room is not available; subscribe, and check canOrganize`);
+    const { settings } = this.#own!;
+    if ((settings.get(setting, room) ?? null) !== value) settings.set(setting, room, value);
+  }
+
+  /** The server's setting is the only lasting one. The user's own room merely holds a change until there is a connection. */
+  async #mute(room: string, isMuted: boolean): Promise<void> {
+    const mustWait = this.client.connection.getSnapshot().status !== "online" || this.#own?.settings.get("mute", room) !== undefined;
+    try {
+      if (!mustWait || !this.#canOrganize) return await this.#notify(room, isMuted);
+    } catch (error) {
+      if (!(error as RoomkeeperError).retry || !this.#canOrganize) throw error;
+    }
+    this.#set("mute", room, isMuted);
+  }
+
+  async #notify(room: string, isMuted: boolean): Promise<void> {
+    const level = this.#infoOf(room)?.notify?.level;
+    await this.client.room(room).notify({ level: isMuted ? "none" : level === "none" ? "default" : level });
+  }
+
+  async #sendMutes(own: OwnRooms): Promise<void> {
+    const waiting = own.settings.all("mute").find(({ room }) => this.#infoOf(room));
+    if (this.#isMuting || !waiting) return;
+    this.#isMuting = true;
+    const { room, value, time } = waiting;
+    const error = await this.#notify(room, value === true).catch((error: RoomkeeperError) => error);
+    if (error?.retry) await new Promise<void>((resolve) => background(resolve, RETRY_MS));
+    // A change that was made meanwhile has a later time, and stays. After a refusal, the line shows the server's setting again.
+    else if (own === this.#own && this.client.connection.getSnapshot().status !== "closed")
+      own.settings.set("mute", room, null, time + 0.5);
+    this.#isMuting = false;
+    this.#changed();
+  }
+
+  #snapshot(): MessengerSnapshot {
+    const { status, error, rooms } = this.client.grantedRooms.getSnapshot();
+    const own = this.#own;
+    const context: LineContext = {
+      user: this.#user,
+      blocked: own?.blocked ?? NOBODY,
+      hasBlocks: own?.hasBlocks ?? true,
+      unsent: unsentByRoom(this.client.outbox.getSnapshot().messages),
+      setting: (setting, room) => own?.settings.get(setting, room),
+    };
+    const lines = rooms.map((room) => {
+      const line = toLine(room, context);
+      const known = this.#lines.get(room);
+      if (known && hasSameFields(line, known)) return known;
+      this.#lines.set(room, line);
+      return line;
+    });
+    return { status, ...(error && { error }), lines: lines.sort(byInboxOrder), blocked: context.blocked, canOrganize: this.#canOrganize };
+  }
+}

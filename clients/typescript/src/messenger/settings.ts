@@ -1,0 +1,120 @@
+/**
+ * A user's pins, archive marks and waiting mutes, in their own room `~USER:inbox`.
+ *
+ * Each message has `entries`, and of a key's entries the latest wins, in any order of arrival. The room keeps only its newest RETAINED
+ * messages, so a device repeats each entry that still counts when it is half that old. A repetition keeps its time, and undoes nothing.
+ */
+import type { Client } from "../api/client.js";
+import type { Room } from "../api/room.js";
+import type { Message } from "../types/messages.js";
+import type { Json } from "../types/values.js";
+
+export const RETAINED = 200;
+/** They fit into a message of 64 KiB. */
+const ENTRIES_PER_MESSAGE = 250;
+/** Beyond this, the entries of rooms that the inbox lacks are not repeated. Below it they stay: another token may show those rooms. */
+const ENTRIES_MAX = 2000;
+
+/** The value `null` removes the setting. */
+type Entry = readonly [setting: string, room: string, value: Json, time: number];
+
+const keyOf = (setting: string, room: string): string => `${setting} ${room}`;
+
+function isEntry(entry: unknown): entry is Entry {
+  return Array.isArray(entry) && typeof entry[0] === "string" && typeof entry[1] === "string" && Number.isFinite(entry[3]);
+}
+
+function entriesOf({ data }: Message): Entry[] {
+  const { entries } = Object(data);
+  return Array.isArray(entries) ? entries.filter(isEntry) : [];
+}
+
+interface Winner {
+  readonly entry: Entry;
+  /** The offset of the newest message with this entry, and with any entry of its key. Infinite while that message is unsent. */
+  readonly offset: number;
+  readonly keyOffset: number;
+}
+
+function merge(messages: readonly Message[]): Map<string, Winner> {
+  const winners = new Map<string, Winner>();
+  for (const message of messages) {
+    const { offset = Number.POSITIVE_INFINITY, state } = message;
+    if (state === "refused") continue;
+    for (const entry of entriesOf(message)) {
+      const key = keyOf(entry[0], entry[1]);
+      const known = winners.get(key);
+      const wins = !known || entry[3] >= known.entry[3];
+      winners.set(key, wins ? { entry, offset, keyOffset: offset } : { ...known, keyOffset: offset });
+    }
+  }
+  return winners;
+}
+
+export class Settings {
+  #messages: readonly Message[] | undefined;
+  #merged = new Map<string, Winner>();
+
+  constructor(
+    private readonly client: Client,
+    readonly room: Room,
+  ) {}
+
+  get(setting: string, room: string): Json | undefined {
+    return this.#winners.get(keyOf(setting, room))?.entry[2] ?? undefined;
+  }
+
+  /** The rooms that have this setting, with its value and time. */
+  all(setting: string): { room: string; value: Json; time: number }[] {
+    const entries = [...this.#winners.values()].map(({ entry }) => entry);
+    return entries.filter(([name, , value]) => name === setting && value !== null).map(([, room, value, time]) => ({ room, value, time }));
+  }
+
+  /** By default, the change wins over all that this device knows, even if another device's clock is ahead. */
+  set(setting: string, room: string, value: Json, time?: number): void {
+    const now = Math.round(Date.now() - (this.client.connection.getSnapshot().clockAheadMs ?? 0));
+    const known = this.#winners.get(keyOf(setting, room))?.entry[3] ?? 0;
+    this.#send([[setting, room, value, time ?? Math.max(now, known + 1)]]);
+  }
+
+  /** Repeats the entries that retention is approaching. `isListed` is unknown while the inbox is not live. */
+  repeatOld(isListed: ((room: string) => boolean) | undefined): void {
+    const oldBelow = this.lastOffset - RETAINED / 2;
+    const isFull = this.#winners.size > ENTRIES_MAX;
+    const due = [...this.#winners.values()].filter(({ entry: [, room, value], offset, keyOffset }) => {
+      // A removal must outlast the entries that it has beaten, which a late device may have stored after it.
+      const counts = value !== null || keyOffset > offset;
+      return offset < oldBelow && counts && !(isFull && isListed?.(room) === false);
+    });
+    if (due.length > 0) this.#send(due.map(({ entry }) => entry));
+  }
+
+  /** False after a refusal too, so that automatic writes cannot loop. The user's next change clears it. */
+  get isWritable(): boolean {
+    const { status, messages } = this.room.getSnapshot();
+    return status === "live" && !messages.some(({ state }) => state === "refused");
+  }
+
+  get lastOffset(): number {
+    return this.room.getSnapshot().messages.findLast(({ offset }) => offset !== undefined)?.offset ?? 0;
+  }
+
+  get #winners(): Map<string, Winner> {
+    const { messages } = this.room.getSnapshot();
+    if (messages !== this.#messages) this.#merged = merge(messages);
+    this.#messages = messages;
+    return this.#merged;
+  }
+
+  /** Replaces the messages that wait, so that a long time offline cannot push the other devices' entries out of the room. */
+  #send(added: readonly Entry[]): void {
+    const waiting = this.room.getSnapshot().messages.filter(({ state }) => state !== "stored" && state !== "sending");
+    const kept = [...merge(waiting).values()].map(({ entry }) => entry);
+    const entries = [...new Map([...kept, ...added].map((entry) => [keyOf(entry[0], entry[1]), entry])).values()];
+    for (let start = 0; start < entries.length; start += ENTRIES_PER_MESSAGE) {
+      this.room.send({ entries: entries.slice(start, start + ENTRIES_PER_MESSAGE) });
+    }
+    // If it is too late to discard one, its entries are stored twice.
+    for (const { id } of waiting) void this.client.outbox.discard(id);
+  }
+}

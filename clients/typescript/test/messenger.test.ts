@@ -1,0 +1,172 @@
+/** The messenger's rules, against real nodes. */
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { WebSocket } from "ws";
+import { type Client, type ClientOptions, createClient, memoryStorage } from "../src/index.js";
+import { hiddenIn, type Line, membershipChanges, messengerOf, withoutHidden } from "../src/messenger.js";
+import { newRoom } from "./support/data.js";
+import { allReady, url } from "./support/nodes.js";
+
+const clients: Client[] = [];
+beforeEach(allReady);
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
+
+function start(user: string, options: ClientOptions = {}) {
+  const client = createClient({ url: url(1), user, WebSocket, ...options });
+  clients.push(client);
+  const messenger = messengerOf(client);
+  messenger.subscribe(() => {});
+  const lines = (): readonly Line[] => messenger.getSnapshot().lines;
+  return { ...messenger, client, lines, line: (room: string) => lines().find(({ name }) => name === room) };
+}
+
+/** A new user, with a conversation for each of `metas`. Bob has written in each, in this order. */
+async function setUp(metas: object[], options: ClientOptions = {}) {
+  const user = `ann-${newRoom().slice(-8)}`;
+  const bob = start("bob").client;
+  const rooms = metas.map(() => newRoom());
+  async function say(room: string): Promise<void> {
+    bob.room(room).send("Hello");
+    await bob.outbox.drained();
+  }
+  for (const [index, room] of rooms.entries()) {
+    await bob.createRoom(room, { members: [user], meta: { ...metas[index] } });
+    await say(room);
+  }
+  const ann = start(user, options);
+  await expect.poll(() => ann.lines().filter(({ last }) => last).length).toBe(rooms.length);
+  return { user, ann, bob, say, rooms: rooms as [string, string, string] };
+}
+
+it("an invitation sorts first, below the pins, and an empty direct conversation shows only for its opener", async () => {
+  const { user, ann, bob, say, rooms } = await setUp([{}, {}]);
+  ann.pin(rooms[0], true);
+  const [group, direct] = [newRoom(), newRoom()];
+  await bob.createRoom(group, { members: [user] });
+  await expect.poll(() => ann.lines().map(({ name }) => name)).toEqual([rooms[0], group, rooms[1]]);
+  await bob.createRoom(direct, { members: [user], meta: { direct: true, opener: "bob" } });
+  await expect.poll(() => ann.line(direct)).toMatchObject({ folder: "none", partner: "bob" });
+  await expect
+    .poll(
+      () =>
+        messengerOf(bob)
+          .getSnapshot()
+          .lines.find(({ name }) => name === direct)?.folder,
+    )
+    .toBe("inbox");
+  await say(direct);
+  await expect.poll(() => ann.line(direct)?.folder).toBe("inbox");
+});
+
+it("a line shows a waiting message, and then its refusal", async () => {
+  const { user, ann, bob, rooms } = await setUp([{}]);
+  ann.client.disconnect();
+  ann.client.room(rooms[0]).send("Later");
+  await expect.poll(() => ann.line(rooms[0])?.unsent).toMatchObject({ data: "Later", state: "queued" });
+  await bob.room(rooms[0]).restrict(user, Date.now() + 3_600_000);
+  ann.client.connect();
+  await expect.poll(() => ann.line(rooms[0])?.unsent?.state).toBe("refused");
+});
+
+it("changes made offline survive a restart, and reach the server and the other device", async () => {
+  const storage = { ...memoryStorage(), close: async () => {} };
+  const { user, ann, rooms } = await setUp([{}, {}, {}], { storage });
+  const expectAll = (device: typeof ann) =>
+    expect.poll(() => rooms.map(device.line)).toMatchObject([{ isPinned: true }, { folder: "archive" }, { isMuted: true }]);
+  ann.pin(rooms[0], true);
+  await ann.client.outbox.drained();
+  ann.client.disconnect();
+  await ann.client.close();
+
+  const offline = start(user, { storage, connect: false });
+  await expect.poll(() => offline.line(rooms[0])?.isPinned).toBe(true);
+  offline.archive(rooms[1], true);
+  await offline.mute(rooms[2], true);
+  await expectAll(offline);
+  offline.client.connect();
+  const other = start(user);
+  await expectAll(other);
+  await expect.poll(() => other.line(rooms[2])?.notify).toEqual({ level: "none" });
+  // The waiting mute must not outlive its delivery.
+  await other.client.room(rooms[2]).notify();
+  await expect.poll(() => offline.line(rooms[2])?.isMuted).toBe(false);
+});
+
+it("a newer message ends an archive mark, also in a recreated room with lower offsets", async () => {
+  const { user, ann, bob, say, rooms } = await setUp([{}]);
+  const [room] = rooms;
+  ann.archive(room, true);
+  await expect.poll(() => ann.line(room)?.folder).toBe("archive");
+  await say(room);
+  await expect.poll(() => ann.line(room)?.folder).toBe("inbox");
+  ann.archive(room, true);
+  await expect.poll(() => ann.line(room)?.folder).toBe("archive");
+  await bob.deleteRoom(room);
+  await bob.createRoom(room, { members: [user] });
+  await expect.poll(() => ann.line(room)?.folder).toBe("inbox");
+});
+
+it("the own room stays bounded, and loses no pin, however often two devices toggle", async () => {
+  const { user, ann, rooms } = await setUp([{}, {}, {}]);
+  const away = start(user);
+  await expect.poll(() => away.lines().length).toBe(3);
+  away.client.disconnect();
+  ann.pin(rooms[0], true);
+  for (let toggles = 1; toggles <= 251; toggles++) {
+    away.pin(rooms[2], toggles % 2 === 1);
+    ann.pin(rooms[1], toggles % 2 === 0);
+    await ann.client.outbox.drained();
+  }
+  const stored = async () => (await fetch(`${url(1)}/v1/rooms/~${user}:inbox?user=${user}&route=proxy`)).json();
+  await expect.poll(stored).toMatchObject({ messages: 200 });
+  await ann.client.close();
+  expect(away.client.outbox.getSnapshot().messages).toHaveLength(1);
+  away.client.connect();
+  await away.client.outbox.drained();
+  await away.client.close();
+  const fresh = start(user);
+  await expect.poll(() => rooms.map((room) => fresh.line(room)?.isPinned)).toEqual([true, false, true]);
+});
+
+it("a block hides a user in groups, and closes a direct conversation without hiding its past", async () => {
+  const { user, ann, bob, rooms } = await setUp([{ title: "Chess" }, { direct: true }]);
+  const [group, direct] = rooms;
+  const own = ann.client.room(group).send("Mine");
+  await ann.client.outbox.drained();
+  bob.room(group).send("+1", { ref: own, unread: false });
+  bob.room(group).send("Rude");
+  const window = ann.client.room(group).window();
+  window.subscribe(() => {});
+  await expect.poll(() => window.getSnapshot().messages.map(({ reactions }) => reactions)).toEqual([0, 1, 0]);
+  ann.client.room(`~${user}:blocks`).send({ users: ["bob"] });
+  await expect.poll(() => ann.line(direct)).toMatchObject({ closed: "blocked", last: { data: "Hello" } });
+  expect(ann.line(group)?.last).toBeUndefined();
+  const { messages } = withoutHidden(window.getSnapshot(), hiddenIn(ann.line(group), ann.getSnapshot().blocked));
+  expect(messages).toMatchObject([{ data: "Mine", reactions: 0, latestReactions: [], reactionTotals: [] }]);
+});
+
+it("a user whose id is too long for own rooms keeps the inbox", async () => {
+  const user = newRoom().slice(-8).padEnd(122, "x");
+  const room = newRoom();
+  await start("bob").client.createRoom(room, { members: [user] });
+  const long = start(user);
+  await expect.poll(long.getSnapshot).toMatchObject({ canOrganize: false, lines: [{ name: room }] });
+  await long.mute(room, true);
+  await expect.poll(() => long.line(room)?.isMuted).toBe(true);
+});
+
+it("only first grants and revocations are arrivals and departures", () => {
+  const log = [
+    "grant cy publish",
+    "grant cy publish",
+    "grant dan publish manage",
+    "revocation cy",
+    "grant cy publish",
+    "grant troll publish",
+  ];
+  const changes = log.map((entry, offset) => {
+    const [kind, user, ...actions] = entry.split(" ");
+    return { kind, user, actions, offset };
+  });
+  const found = membershipChanges(changes as never, new Set(["troll"]));
+  expect(found.map(({ kind, offset }) => `${kind} ${offset}`)).toEqual(["joined 0", "left 3", "joined 4"]);
+});
