@@ -15,6 +15,7 @@ const SLOW = [
   "clients/typescript/test/scenarios/browsers.test.ts",
   "clients/typescript/test/soak.test.ts",
   "clients/ui/test/browser.test.ts",
+  "clients/ui/test/messenger.test.ts",
   "clients/ui/test/bubbles.test.ts",
   "clients/ui/test/engines.test.ts",
   "clients/ui/test/guest.test.ts",

@@ -1,4 +1,4 @@
-/** Follows docs/quickstart.md, docs/push.md and docs/marketplace.md as printed, on other ports. It needs the registries of npm and PyPI. */
+/** Follows the guides quickstart, push, messenger and marketplace as printed, on other ports. It needs the registries of npm and PyPI. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
@@ -116,6 +116,50 @@ test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, a
   await expect.poll(() => shownTitles(phone)).toEqual(["ann@example.com"]);
   await tap(phone);
   await message(phone, "Until tomorrow").and(phone.locator("[aria-current=true]")).waitFor();
+});
+
+test("the community's messenger", { timeout: 900_000 }, async () => {
+  const guide = await Guide.open("docs/messenger.md");
+  const project = join(guide.checkout, "../community");
+  await guide.install(guide.commands("Install").join(""), guide.checkout);
+  await guide.start(guide.commands("Start the cluster").join(""), project).says(/Ready: /);
+  for (const heading of ["Write the backend", "Write the page"]) guide.saveFiles(heading, project);
+  const [build, serve] = guide.commands("Run it");
+  await guide.install(build!, project);
+  const site = guide.start(serve!, project);
+  const address = await site.says(/Local: +(http:[/\d.:]+\d)/);
+  const signIn = (username: string) => open(address, { httpCredentials: { username, password: "secret" } });
+
+  const anna = await signIn("anna");
+  await button(anna, "Neue Unterhaltung").click();
+  for (const name of ["Ben", "Cem"]) await anna.getByRole("checkbox", { name }).check();
+  await anna.getByLabel("Gruppenname").fill("Lauftreff");
+  await button(anna, "Gruppe erstellen").click();
+  await anna.getByRole("listitem").getByRole("button", { name: "Optionen" }).click();
+  await anna.getByRole("menuitem", { name: "Anheften" }).click();
+  await anna.getByRole("img", { name: "Angeheftet" }).waitFor();
+
+  const ben = await signIn("ben");
+  await button(ben, "Lauftreff").click();
+  await ben.getByRole("textbox").fill("Billige Uhren");
+  await ben.keyboard.press("Enter");
+  async function moderate(action: string): Promise<void> {
+    await act(anna, "Billige Uhren", "Weitere Aktionen");
+    await anna.getByRole("menuitem", { name: action }).click();
+    await anna.getByRole("dialog").getByRole("button", { name: action }).click();
+    await anna.getByRole("dialog").waitFor({ state: "detached" });
+  }
+  await moderate("Melden");
+  await site.says(/anna reports ben: "Billige Uhren"/);
+  await moderate("blockieren");
+  await expect.poll(() => anna.getByText("Billige Uhren").count()).toBe(0);
+  await site.says(/push to cem: Billige Uhren/);
+
+  anna.once("dialog", (dialog) => dialog.accept());
+  await button(anna, "Konto löschen").click();
+  await ben.getByText("hat die Gruppe verlassen").waitFor();
+  await button(ben, "Gruppeninfo").click();
+  await ben.getByText("Du · Admin").waitFor();
 });
 
 test("the marketplace", { timeout: 900_000 }, async () => {

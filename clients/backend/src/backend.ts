@@ -261,6 +261,7 @@ export class Backend {
 
   async #setBlock(user: string, other: string, isBlocked: boolean): Promise<void> {
     checkUser(other);
+    if (!this.#key) throw new TypeError("key: the backend needs one to keep blocks");
     if (user === other) throw new TypeError("other: users cannot block themselves");
     await writeBlock(this.#nodes, user, other, isBlocked);
     const pair = hashPair(await fetchSecret(this.#nodes, this.#user), user, other);

@@ -21,7 +21,8 @@ export async function answerRequest(backend: Backend, nodes: Nodes, user: string
   try {
     return await new UserRequest(backend, nodes, user, Object(request), policy).run();
   } catch (error) {
-    if (!(error instanceof RefusedError)) throw error;
+    // A wrong key is no answer to the user, and belongs in the backend's log.
+    if (!(error instanceof RefusedError) || error.code === "unauthorized") throw error;
     return { error: { code: error.code, message: error.details.message } };
   }
 }

@@ -113,6 +113,13 @@ test("requests are refused unless the policy, the grant and the blocks allow the
   for (const request of malformed) expect(await codeOf("ned", request, anybody)).toBe("bad_request");
 });
 
+test("a backend that is set up wrongly throws, instead of answering the user", async () => {
+  const request = { type: "block", user: "bob" };
+  const wrong = new Backend({ url, user: "site", key: new SigningKey("x".repeat(32), { secret: true }) });
+  await expect(wrong.answer("ann", request)).rejects.toMatchObject({ code: "unauthorized" });
+  await expect(new Backend({ url, user: "site" }).answer("ann", request)).rejects.toThrow("key:");
+});
+
 test("a report has the stored message, and only one that the reporter can read", async () => {
   const room = await createGroup("quin", ["rex"]);
   const { id } = await signIn("rex").publish(room, { text: "Buy now" });

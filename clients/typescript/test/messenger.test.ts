@@ -144,6 +144,22 @@ it("a block hides a user in groups, and closes a direct conversation without hid
   expect(messages).toMatchObject([{ data: "Mine", reactions: 0, latestReactions: [], reactionTotals: [] }]);
 });
 
+it("pins belong to one user of a device, and work again after their room was deleted", async () => {
+  const storage = { ...memoryStorage(), close: async () => {} };
+  const { user, ann, rooms } = await setUp([{}], { storage });
+  const [room] = rooms;
+  ann.pin(room, true);
+  await ann.client.outbox.drained();
+  await ann.client.deleteRoom(`~${user}:inbox`);
+  await expect.poll(() => ann.client.room(`~${user}:inbox`).getSnapshot()).toMatchObject({ status: "live", messages: [] });
+  ann.pin(room, true);
+  await ann.client.outbox.drained();
+  await expect.poll(() => ann.line(room)?.isPinned).toBe(true);
+  await ann.client.close();
+  const bob = start("bob", { storage });
+  await expect.poll(() => bob.line(room)?.isPinned).toBe(false);
+});
+
 it("a user whose id is too long for own rooms keeps the inbox", async () => {
   const user = newRoom().slice(-8).padEnd(122, "x");
   const room = newRoom();

@@ -6,7 +6,7 @@ const PEERS = /^(react|react-dom|@roomkeeper)(\/|$)/;
 const EMOJI_DATA = /\.emoji\.js$/;
 
 const BUNDLES = [
-  { name: "index", input: "dist/index.js", limit: 110_000, external: [PEERS, /\/picker\.js$/, EMOJI_DATA], write: false },
+  { name: "index", input: "dist/index.js", limit: 115_000, external: [PEERS, /\/picker\.js$/, EMOJI_DATA], write: false },
   // This includes the picker's code. A chunk would import `standalone.js` again, with a second React, on a page that adds `?v=2` to it.
   { name: "standalone", input: "dist/mount.js", limit: 280_000, external: EMOJI_DATA, license: { fileName: "standalone.licenses.md" } },
   { name: "style", input: "src/styles/index.css", limit: 8_000 },

@@ -1,5 +1,5 @@
 /** The inbox, beside the open conversation. */
-import { useGrantedRooms, useMessages, useUnsent } from "@roomkeeper/react";
+import { useGrantedRooms, useMessages, useMessenger, useUnsent } from "@roomkeeper/react";
 import { type ReactNode, useEffect, useState } from "react";
 
 import { Boundary } from "./boundary.js";
@@ -48,7 +48,7 @@ function Workspace() {
 /** Joins only rooms of the inbox: a link must not create a room, or pass an open room off as a private one. */
 function ChosenRoom({ room }: { room: string }) {
   const chat = useChat();
-  const info = useGrantedRooms().rooms.find((info) => info.name === room && isListed(info, chat));
+  const info = useMessenger().lines.find((info) => info.name === room && isListed(info, chat));
   // The room stays joined when it leaves the inbox, to learn why.
   const [wasListed, setWasListed] = useState(false);
   if (info && !wasListed) setWasListed(true);

@@ -1,6 +1,7 @@
 /** How a room is named and pictured. */
 import type { RoomInfo } from "@roomkeeper/client";
-import { useGrantedRooms } from "@roomkeeper/react";
+import type { Line } from "@roomkeeper/client/messenger";
+import { useMessenger } from "@roomkeeper/react";
 import type { ReactNode } from "react";
 
 import { Portrait } from "./avatar.js";
@@ -18,30 +19,38 @@ interface Heading {
 }
 
 /** A manager can put any JSON into a room's `meta`. */
-const textOf = (value: unknown): string => (typeof value === "string" ? value.trim() : "");
+export const textOf = (value: unknown): string => (typeof value === "string" ? value.trim() : "");
 
-/** The users whose names a heading needs. */
-export function namedIn({ firstMembers = [], memberCount, meta }: RoomInfo, user: string): string[] {
-  return memberCount === 2 || !textOf(meta?.["title"]) ? firstMembers.filter((member) => member !== user) : [];
+export const isGroup = ({ meta, actions }: RoomInfo): boolean => actions !== undefined && meta?.["direct"] !== true;
+
+/** The users whose names a heading needs. A group with a title needs none, even if it has two members. */
+export function namedIn(info: RoomInfo, user: string): string[] {
+  const { firstMembers = [], meta } = info;
+  return isGroup(info) && textOf(meta?.["title"]) ? [] : firstMembers.filter((member) => member !== user);
 }
 
-export function headingOf(info: RoomInfo, { user, options, formats, texts }: ChatState, personOf: (id: string) => Person): Heading {
+export function headingOf(
+  info: RoomInfo & Partial<Line>,
+  { user, options, formats, texts }: ChatState,
+  personOf: (id: string) => Person,
+): Heading {
   const { name, meta = {}, memberCount = 0 } = info;
   const custom = options.describeRoom?.(info);
   const others = namedIn(info, user);
   const names = others.map((id) => personOf(id).name);
   // A direct conversation's name is a hash.
-  const fallback = meta["direct"] === true ? texts.onlyYou : name;
+  const isErased = info.closed === "erased";
+  const fallback = isErased ? texts.deletedAccount : meta["direct"] === true ? texts.onlyYou : name;
   const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || fallback);
   const partner = memberCount === 2 ? others[0] : undefined;
-  const face = partner === undefined ? { name: title } : personOf(partner);
+  const face = partner === undefined ? { name: isErased ? texts.deletedAccount : title } : personOf(partner);
   const partnerName = face.name === title || custom?.title !== undefined ? "" : face.name;
   const portrait = <Portrait seed={partner ?? name} name={face.name} avatar={textOf(meta["picture"]) || face.avatar} />;
   return {
     title,
     partnerName,
     subtitle: custom?.subtitle ?? (textOf(meta["topic"]) || partnerName),
-    icon: <Slot content={custom?.icon ?? portrait} />,
+    icon: <Slot content={custom?.icon ?? (isErased ? <span className="rk-avatar rk-erased" /> : portrait)} />,
   };
 }
 
@@ -53,13 +62,24 @@ export function useHeading(info: RoomInfo): Heading {
 export const isListed = (info: RoomInfo, { options }: ChatState): boolean => options.describeRoom?.(info) !== null;
 
 /** A room without grants has no line in the inbox. */
-export const unlistedRoom = (name: string): RoomInfo => ({ name, messages: 0, unread: 0 });
+export const unlistedRoom = (name: string): Line => ({
+  name,
+  messages: 0,
+  unread: 0,
+  folder: "none",
+  isPinned: false,
+  isMuted: false,
+  time: undefined,
+  unsent: undefined,
+  partner: undefined,
+  closed: undefined,
+});
 
-export function useRoomInfo(room: string): RoomInfo {
-  return useGrantedRooms().rooms.find(({ name }) => name === room) ?? unlistedRoom(room);
+export function useRoomInfo(room: string): Line {
+  return useMessenger().lines.find(({ name }) => name === room) ?? unlistedRoom(room);
 }
 
 export const isManagerOf = ({ actions }: RoomInfo): boolean => actions?.includes("manage") ?? false;
 
-export const canWriteIn = ({ actions, restrictedUntil }: RoomInfo): boolean =>
-  restrictedUntil === undefined && (actions?.includes("publish") ?? true);
+export const canWriteIn = ({ actions, restrictedUntil, closed }: RoomInfo & Partial<Line>): boolean =>
+  closed === undefined && restrictedUntil === undefined && (actions?.includes("publish") ?? true);

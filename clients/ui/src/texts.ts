@@ -136,6 +136,52 @@ const OPTIONAL = {
   noEmojiMatches: "No emoji matches.",
   emojiUnavailable: "The emoji could not be loaded.",
   emojiCategories: ["Smileys", "People", "Animals and nature", "Food and drink", "Travel", "Activities", "Objects", "Symbols", "Flags"],
+
+  // Organizing the inbox
+  roomMenu: "Options",
+  pin: "Pin",
+  unpin: "Unpin",
+  pinned: "Pinned",
+  mute: "Mute",
+  unmute: "Unmute",
+  archive: "Archive",
+  unarchive: "Unarchive",
+  archived: "Archived",
+
+  // People and groups
+  newConversation: "New conversation",
+  startConversation: "Start conversation",
+  findPeople: "Find people",
+  nobodyMatches: "Nobody matches.",
+  createGroup: "Create group",
+  groupName: "Group name",
+  groupDetails: "Group details",
+  memberCount: (count: number) => counted(count, "member", "members"),
+  manager: "Admin",
+  invite: "Invite",
+  remove: "Remove",
+  removeMember: (name: string) => `Remove ${name}`,
+  leave: "Leave",
+  leaveGroup: "Leave group",
+  leaveWarning: "You will no longer see this group or its messages.",
+  joined: (names: string, _count: number) => `${names} joined`,
+  left: (names: string, _count: number) => `${names} left`,
+  deletedAccount: "Deleted account",
+  partnerErased: "This account was deleted. You can no longer write here.",
+
+  // Blocks and reports
+  block: "Block",
+  blockUser: (name: string) => `Block ${name}`,
+  blockWarning: "This person will no longer be able to write to you, and you will not see their messages in groups.",
+  unblock: "Unblock",
+  blocked: "Blocked",
+  blockedUsers: "Blocked people",
+  nobodyBlocked: "You have blocked nobody.",
+  partnerBlocked: "You have blocked this person.",
+  report: "Report",
+  reportMessage: "Report message",
+  reportReason: "What is wrong with it? (optional)",
+  reported: "Thank you. Your report was sent.",
 };
 
 export const ENGLISH = { ...REQUIRED, ...OPTIONAL };

@@ -1,5 +1,6 @@
 /** The package's options. */
 import type { Client, ClientOptions, RoomInfo, WindowMessage } from "@roomkeeper/client";
+import type { AskBackend } from "@roomkeeper/client/messenger";
 import type { CSSProperties, ReactNode } from "react";
 
 import type { Texts } from "./texts.js";
@@ -27,7 +28,7 @@ export interface Place {
 export interface RoomDescription {
   /** Default: the room's `meta.title`, or the other members' names, or the room's name. */
   title?: string | undefined;
-  /** Default: `meta.topic`, or the other user's name if a conversation of two has a title. */
+  /** Default: `meta.topic`, or the other user's name if a direct conversation has a title. */
   subtitle?: string | undefined;
   /** Default: `meta.picture`, or the other user's avatar, or the title's first letter. */
   icon?: Content;
@@ -65,6 +66,10 @@ export interface ChatOptions {
   client?: Client | null | undefined;
   /** Looks up at most 100 users. Those whom it omits are shown by their ids. */
   people?: ((ids: string[]) => People | Promise<People>) | undefined;
+  /** Finds the people whom the user may write to or invite. An empty query asks for suggestions. It needs `askBackend`. */
+  findPeople?: ((query: string) => People | Promise<People>) | undefined;
+  /** Posts a request to your backend's `answer`, and returns the reply's JSON. With it, users manage groups, block and report. */
+  askBackend?: AskBackend | undefined;
   /** Controls where the user is. Without it, the chat keeps the place in the address, after `#`. */
   place?: Place | undefined;
   /** Called when the user chooses a place in the chat. */
@@ -80,7 +85,7 @@ export interface ChatOptions {
   describeRoom?: ((room: RoomInfo) => RoomDescription | null | undefined) | undefined;
   /** Replaces a message's text and files, which `body` renders. */
   renderMessage?: ((context: { room: string; message: WindowMessage; body: ReactNode }) => Content) | undefined;
-  /** Adds buttons to a conversation's header. */
+  /** Adds buttons to a conversation's header. Those that do not fit go into its menu. */
   roomActions?: ((room: RoomInfo) => readonly ChatAction[]) | undefined;
   /** Adds items to a message's menu. */
   messageActions?: ((context: { room: string; message: WindowMessage }) => readonly ChatAction[]) | undefined;

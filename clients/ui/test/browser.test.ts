@@ -267,7 +267,7 @@ test("a thread that is read on another device loses its mark, and its numbers st
   await button(desk, "1 reply 1 new").waitFor();
   await button(desk, "1 unread reply").waitFor();
   const laptop = await open("ann", `dm:4?thread=${ref}`);
-  await expect.poll(() => laptop.getByRole("listitem").allTextContents()).toEqual(["3) x", "17) 2*3*4", "+ 5"]);
+  await expect.poll(() => laptop.getByRole("log").getByRole("listitem").allTextContents()).toEqual(["3) x", "17) 2*3*4", "+ 5"]);
   await picture(laptop, "ui-numbers");
   await button(desk, "1 reply").waitFor();
 });

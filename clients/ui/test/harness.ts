@@ -11,9 +11,9 @@ export let nodes: Awaited<ReturnType<typeof startNodes>>;
 export let site: Awaited<ReturnType<typeof serveSite>>;
 let browser: Awaited<ReturnType<typeof launchChromium>>;
 
-export function setUp(nodeCount: number): void {
+export function setUp(nodeCount: number, settings: Record<string, string> = {}): void {
   beforeAll(async () => {
-    [nodes, site, browser] = await Promise.all([startNodes(nodeCount), serveSite(), launchChromium()]);
+    [nodes, site, browser] = await Promise.all([startNodes(nodeCount, settings), serveSite(), launchChromium()]);
   });
   afterAll(() => Promise.all([browser.close(), site.close(), nodes.stop()]));
 }

@@ -18,9 +18,22 @@ function renderMessage({ message, body }) {
   return message.data?.type === "offer" ? `${message.data.price.toFixed(2)} euros` : body;
 }
 
-export function Host({ parts, ...given }) {
+/** The options of a site whose backend has this address. */
+function optionsFor(backend: string, user: string) {
+  const post = async (path, body?) =>
+    (await fetch(`${backend}/${path}?user=${user}`, { method: "POST", body: JSON.stringify(body) })).json();
+  return {
+    token: () => post("token"),
+    people: () => post("people", ""),
+    findPeople: (query) => post("people", query),
+    askBackend: (request) => post("ask", request),
+  };
+}
+
+export function Host({ parts, backend, actions = [], ...given }) {
   const people = () => (sessionStorage.isBackendDown ? Promise.reject(new Error("the backend is down")) : PEOPLE);
-  const options = { people, renderMessage, ...given };
+  const roomActions = () => actions.map((label) => ({ label, run: () => Object.assign(globalThis, { chosen: label }) }));
+  const options = { people, renderMessage, roomActions, ...(backend && optionsFor(backend, given.user)), ...given };
   return (
     <StrictMode>
       {parts ? (

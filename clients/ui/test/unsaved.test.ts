@@ -5,7 +5,7 @@ import { act, createElement, type ReactNode } from "react";
 import { createRoot } from "react-dom/client";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { ChatProvider, Composer } from "../src/index.js";
+import { ChatProvider, Composer } from "../dist/index.js";
 
 vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
 

@@ -44,6 +44,9 @@ class UserRequest:
         try:
             return await self._run()
         except RefusedError as error:
+            # A wrong key is no answer to the user, and belongs in the backend's log.
+            if error.code == "unauthorized":
+                raise
             return {"error": {"code": error.code, "message": error.details["message"]}}
 
     async def _run(self) -> types.Answer:

@@ -11,6 +11,7 @@ import { byInboxOrder, type Line, type LineContext, progressOf, type Setting, to
 import { OwnRooms } from "./own-rooms.js";
 
 const RETRY_MS = 5000;
+const LOADING_INTERVAL_MS = 200;
 
 export interface MessengerSnapshot extends Pick<GrantedRoomsSnapshot, "status" | "error"> {
   /** The conversations of all folders, in the order of an inbox. A line remains the same object until it changes. */
@@ -54,6 +55,7 @@ class MessengerState {
   #own: OwnRooms | undefined;
   #stopOwn: Unsubscribe | undefined;
   #isMuting = false;
+  #isChangeDue = false;
 
   constructor(private readonly client: Client) {
     this.api = {
@@ -75,9 +77,27 @@ class MessengerState {
   #use(isUsed: boolean): void {
     const { connection, grantedRooms, outbox } = this.client;
     for (const stop of this.#stops) stop();
-    this.#stops = isUsed ? [connection, grantedRooms, outbox].map((source) => source.subscribe(this.#changed)) : [];
+    this.#stops = isUsed
+      ? [connection.subscribe(this.#changed), outbox.subscribe(this.#changed), grantedRooms.subscribe(this.#inboxChanged)]
+      : [];
     this.#changed();
   }
+
+  /** Until the inbox is live, its lines arrive one by one. Sorting and drawing after each would freeze a page with many. */
+  readonly #inboxChanged = (): void => {
+    const { status, rooms } = this.client.grantedRooms.getSnapshot();
+    // The first lines must not wait, and another user's must not stay.
+    const isUrgent = status === "live" || rooms.length === 0 || this.#store.getSnapshot().lines.length === 0;
+    if (isUrgent) {
+      this.#changed();
+    } else if (!this.#isChangeDue) {
+      this.#isChangeDue = true;
+      background(() => {
+        this.#isChangeDue = false;
+        this.#changed();
+      }, LOADING_INTERVAL_MS);
+    }
+  };
 
   readonly #changed = (): void => {
     const { status, user: greeted } = this.client.connection.getSnapshot();

@@ -8,6 +8,7 @@ import type { ChosenFile } from "../device.js";
 import { EmojiButton } from "../emoji/button.js";
 import { explain } from "../errors.js";
 import { isTouchScreen } from "../input.js";
+import { ReadOnlyNotice } from "../members/blocks.js";
 import { messageData } from "../message/content.js";
 import { isPicture } from "../message/files.js";
 import { mentionsIn } from "../message/mentions.js";
@@ -75,16 +76,10 @@ interface ComposerProps {
 }
 
 export function RoomComposer(props: ComposerProps) {
-  const { texts, formats } = useChat();
-  const { restrictedUntil } = props.info;
   return (
     <>
       <ConnectionNotice />
-      {canWriteIn(props.info) ? (
-        <Draft {...props} />
-      ) : (
-        <p className="rk-banner">{restrictedUntil ? texts.restricted(formats.exactly(restrictedUntil)) : texts.readOnly}</p>
-      )}
+      {canWriteIn(props.info) ? <Draft {...props} /> : <ReadOnlyNotice info={props.info} />}
     </>
   );
 }

@@ -1,5 +1,5 @@
 /** "Is typing". Signals are not stored, so an indicator expires by itself. */
-import { useClient, useSignals } from "@roomkeeper/react";
+import { useClient, useHiddenUsers, useSignals } from "@roomkeeper/react";
 import { memo, useEffect, useRef, useState } from "react";
 
 import { useChat } from "../context.js";
@@ -11,8 +11,9 @@ const TYPISTS_MAX = 3;
 export const Typing = memo(function Typing({ room }: { room: string }) {
   const { texts } = useChat();
   const [until, setUntil] = useState<ReadonlyMap<string, number>>(new Map());
+  const hidden = useHiddenUsers(room);
   useSignals(room, ({ from, data }) => {
-    if (data !== "typing" && data !== "idle") return;
+    if (hidden.has(from) || (data !== "typing" && data !== "idle")) return;
     const time = data === "typing" ? Date.now() + 2 * TYPING_INTERVAL_MS : 0;
     setUntil((old) => withoutExpired(new Map(old).set(from, time)));
   });

@@ -1,14 +1,15 @@
 /** One conversation, beside its open thread. */
 import type { RoomInfo } from "@roomkeeper/client";
+import { hasErasedPartner, type Line } from "@roomkeeper/client/messenger";
+import { useMessages } from "@roomkeeper/react";
 import type { ReactNode } from "react";
 
 import { useChat } from "../context.js";
-import { useAction } from "../errors.js";
 import { isComposing } from "../input.js";
-import { Frame, Icon, IconButton, PlaceLink, Problem } from "../parts.js";
-import { useHeading, useRoomInfo } from "../rooms.js";
-import { Slot } from "../slot.js";
+import { Frame, Icon, IconButton, PlaceLink } from "../parts.js";
+import { useRoomInfo } from "../rooms.js";
 import type { Styled } from "../types.js";
+import { Header } from "./header.js";
 import { Pane } from "./pane.js";
 
 /** A room's header, messages and composer. Its threads open within it. */
@@ -35,42 +36,8 @@ export function Thread({ room, thread, ...styled }: Styled & { room: string; thr
 }
 
 interface PanesProps {
-  info: RoomInfo;
+  info: Line;
   hasBack: boolean;
-}
-
-function Header({ info, hasBack }: PanesProps) {
-  const { texts, options, goTo } = useChat();
-  const { title, subtitle, icon } = useHeading(info);
-  const { error, isBusy, run } = useAction();
-  return (
-    <>
-      <header>
-        {hasBack && <IconButton icon="back" label={texts.back} onClick={() => goTo({})} />}
-        {icon}
-        <hgroup>
-          <h2 dir="auto">{title}</h2>
-          {subtitle && (
-            <p dir="auto" title={subtitle}>
-              {subtitle}
-            </p>
-          )}
-        </hgroup>
-        {options.roomActions?.(info).map((action, index) => (
-          <button
-            // A button keeps the focus when "Block" becomes "Unblock".
-            key={index}
-            type="button"
-            {...(action.icon ? { className: "rk-quiet", "aria-label": action.label, title: action.label } : {})}
-            onClick={() => isBusy || run(action.run)}
-          >
-            <Slot content={action.icon ?? action.label} />
-          </button>
-        ))}
-      </header>
-      <Problem>{error}</Problem>
-    </>
-  );
 }
 
 /** Only reading a thread clears its replies, and its first message may be far up. This leads to one such thread after another. */
@@ -87,15 +54,17 @@ function UnreadReplies({ info: { name, threads = [], threadUnread = 0 }, open }:
   );
 }
 
-export function ConversationPanes({ info, hasBack }: PanesProps) {
+export function ConversationPanes({ info: line, hasBack }: PanesProps) {
   const { texts, place, goTo } = useChat();
-  const room = info.name;
+  const room = line.name;
+  const { accessChanges } = useMessages(room);
+  const info: Line = hasErasedPartner(line, accessChanges) ? { ...line, closed: "erased" } : line;
   const thread = place.room === room ? place.thread : undefined;
   const closeThread = () => goTo({ room });
   return (
     <div className="rk-conversation">
       <section className="rk-pane" aria-label={texts.conversation}>
-        <Header info={info} hasBack={hasBack} />
+        <Header line={info} hasBack={hasBack} />
         <UnreadReplies info={info} open={thread} />
         <Pane info={info} />
       </section>

@@ -18,6 +18,7 @@ import { useChat } from "../context.js";
 import { useAction } from "../errors.js";
 import { isTouchScreen } from "../input.js";
 import { useLatest } from "../latest.js";
+import { MembershipLines } from "../members/changes.js";
 import { threadOf } from "../message/content.js";
 import { isMentioned } from "../message/mentions.js";
 import { Row, type Scope } from "../message/message.js";
@@ -201,6 +202,11 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
   const isFirstReply = (index: number) => scope.thread !== undefined && index === 0;
   const hasBeginning = !hasOlder && !root && view.status !== "loading";
   const beginning = hasBeginning && <p className="rk-start">{scope.thread ? texts.threadStartMissing : texts.start}</p>;
+  /** What has happened above the row at `index`, which may be one past the last. */
+  const changesAbove = (index: number) =>
+    scope.showsMembership &&
+    (index > 0 || !hasOlder) &&
+    (index < rows.length || !hasNewer) && <MembershipLines room={scope.room} after={rows[index - 1]} before={rows[index]} />;
   return (
     <div className="rk-messages">
       {/* Rows also appear during scrolling, when screen readers must not announce them. */}
@@ -214,10 +220,12 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
         onFocus={onFocus}
       >
         {rows.length === 0 && beginning}
+        {rows.length === 0 && changesAbove(0)}
         <Virtualizer {...virtualizer} data={rows} keepMounted={mounted}>
           {(item, index) => (
             <div key={item.id} className={isFirstReply(index) ? "rk-row rk-first-reply" : "rk-row"}>
               {index === 0 && beginning}
+              {changesAbove(index)}
               <Row
                 scope={scope}
                 item={item}
@@ -230,6 +238,7 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
                 onShowOriginal={showOriginal}
                 {...threadCountsOf(item, view.messages, hasBubbles)}
               />
+              {index === rows.length - 1 && changesAbove(rows.length)}
             </div>
           )}
         </Virtualizer>

@@ -1,6 +1,5 @@
 /** A conversation's or a thread's messages, above the field to write in. */
 import type { RoomInfo } from "@roomkeeper/client";
-import { useWindow } from "@roomkeeper/react";
 import { useEffect, useMemo, useRef, useState } from "react";
 
 import { RoomComposer } from "../composer/composer.js";
@@ -9,6 +8,7 @@ import { Typing } from "../composer/typing.js";
 import { useChat } from "../context.js";
 import { explain } from "../errors.js";
 import { focusAtEnd, isTouchScreen } from "../input.js";
+import { useVisibleWindow } from "../members/hidden.js";
 import { Question } from "../message/message.js";
 import { Loading } from "../parts.js";
 import { canWriteIn, isManagerOf } from "../rooms.js";
@@ -28,20 +28,32 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
   if (linked && place !== start.place) jumpTo(linked);
 
   // `unread` refers to the room's read position, which says nothing about a thread.
-  const view = useWindow(room, { around: start.around, unread: start.unread && !thread, ref: thread, page: PAGE });
+  const view = useVisibleWindow(room, { around: start.around, unread: start.unread && !thread, ref: thread, page: PAGE });
   const [dismissed, setDismissed] = useState<typeof view.restored>();
   const log = useRef<LogHandle>(null);
   const field = useRef<HTMLTextAreaElement>(null);
   const canWrite = canWriteIn(info);
   const isManager = isManagerOf(info);
   const hasReceipts = info.receipts === true && !thread;
+  const showsMembership = chat.options.askBackend !== undefined && !thread && info.meta?.["direct"] !== true;
   const isGroup = (info.memberCount ?? 0) > 2;
   const isPair = info.meta?.["direct"] === true;
   const [quotedId, quote] = useQuotedId(room);
   const quoted = quotedId && !thread ? { id: quotedId, original: view.items.findLast(({ id }) => id === quotedId) } : undefined;
   const scope = useMemo(
-    () => ({ room, thread, isManager, canWrite, hasReceipts, isGroup, isPair, quote, focusComposer: () => field.current?.focus() }),
-    [room, thread, isManager, canWrite, hasReceipts, isGroup, isPair, quote],
+    () => ({
+      room,
+      thread,
+      isManager,
+      canWrite,
+      hasReceipts,
+      showsMembership,
+      isGroup,
+      isPair,
+      quote,
+      focusComposer: () => field.current?.focus(),
+    }),
+    [room, thread, isManager, canWrite, hasReceipts, showsMembership, isGroup, isPair, quote],
   );
   // Offline, a conversation that the device lacks keeps loading, but has the user's unsent messages.
   const isShown = view.status === "live" || view.status === "stale" || (view.status === "loading" && view.items.length > 0);

@@ -1,23 +1,23 @@
-/** The user's conversations, newest first. The server pushes their unread counts and last messages, so none is joined for this. */
-import type { RoomInfo } from "@roomkeeper/client";
-import { useConnection, useGrantedRooms } from "@roomkeeper/react";
-import { type KeyboardEvent, memo, type ReactNode, useLayoutEffect, useRef, useState } from "react";
+/** The user's conversations. The server pushes their unread counts and last messages, so none is joined for this. */
+import type { Line } from "@roomkeeper/client/messenger";
+import { useConnection, useMessenger } from "@roomkeeper/react";
+import { type KeyboardEvent, type ReactNode, useRef, useState } from "react";
 
 import { useChat } from "../context.js";
-import { explain } from "../errors.js";
+import { explain, useAction } from "../errors.js";
 import { isComposing } from "../input.js";
-import { originOf } from "../message/content.js";
+import { BlockedUsers } from "../members/blocks.js";
+import { NewConversation } from "../members/picker.js";
+import { useBackend } from "../members/requests.js";
 import { fold } from "../message/mentions.js";
-import { ConnectionNotice, Frame, Icon, Loading, Problem } from "../parts.js";
+import { ConnectionNotice, Frame, Icon, IconButton, Loading, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
-import { previewOf } from "../preview.js";
-import { headingOf, isListed, namedIn, useHeading } from "../rooms.js";
+import { headingOf, isListed, namedIn } from "../rooms.js";
 import { Slot } from "../slot.js";
 import type { Styled } from "../types.js";
-import { inInboxOrder, isSilenced } from "./order.js";
+import { unreadIn } from "./line.js";
+import { LineList } from "./list.js";
 import { Hits, SearchField } from "./search.js";
-
-const PAGE = 50;
 
 /** The user's conversations, and a field that searches them and their messages. Choosing one navigates to it. */
 export function Inbox(styled: Styled): ReactNode {
@@ -28,86 +28,49 @@ export function Inbox(styled: Styled): ReactNode {
   );
 }
 
-const unreadIn = ({ unread, threadUnread = 0 }: RoomInfo): number => unread + threadUnread;
-const hasNews = (info: RoomInfo): boolean => unreadIn(info) > 0 || Boolean(info.mentions);
+const hasNews = (line: Line): boolean => unreadIn(line) > 0 || Boolean(line.mentions);
 
-function Preview({ last, title }: { last: NonNullable<RoomInfo["last"]>; title: string }) {
-  const { user, texts } = useChat();
-  const from = originOf(last)?.from;
-  const personOf = usePeople(from ? [from] : []);
-  if (last.kind === "gap") return <span>{from ? texts.messageDeleted : texts.messageUnreadable}</span>;
-  const name = from === user ? texts.you : personOf(last.from).name;
+function PeopleButtons({ hasBlocked }: { hasBlocked: boolean }) {
+  const { texts, options } = useChat();
+  const send = useBackend();
+  const [dialog, setDialog] = useState<"blocked" | "new">();
+  const close = () => setDialog(undefined);
+  if (!send) return null;
   return (
     <>
-      {name !== title && (
-        <>
-          <bdi>{name}</bdi>
-          <span>: </span>
-        </>
-      )}
-      <span>{previewOf(last) || "…"}</span>
+      {(hasBlocked || dialog === "blocked") && <IconButton icon="block" label={texts.blockedUsers} onClick={() => setDialog("blocked")} />}
+      {options.findPeople && <IconButton icon="add" label={texts.newConversation} onClick={() => setDialog("new")} />}
+      {dialog === "blocked" && <BlockedUsers onClose={close} />}
+      {dialog === "new" && <NewConversation send={send} onClose={close} />}
     </>
   );
 }
-
-const RoomEntry = memo(function RoomEntry({ info, isTabStop }: { info: RoomInfo; isTabStop: boolean }) {
-  const { texts, formats, place, goTo } = useChat();
-  const { name, mentions = 0, last, lastTime } = info;
-  const { title, subtitle, partnerName, icon } = useHeading(info);
-  const unread = unreadIn(info);
-  const preview = last ? <Preview last={last} title={partnerName || title} /> : subtitle !== partnerName && subtitle;
-  const isMuted = isSilenced(info);
-  return (
-    <button
-      type="button"
-      className={isMuted ? "rk-room rk-muted" : "rk-room"}
-      data-room={name}
-      aria-current={name === place.room}
-      tabIndex={isTabStop ? 0 : -1}
-      onClick={() => goTo({ room: name })}
-    >
-      <span className="rk-room-icon">{icon}</span>
-      <span className="rk-summary">
-        <span>
-          <bdi className="rk-title">
-            <span>{title}</span>
-            {partnerName && <small>{` · ${partnerName}`}</small>}
-          </bdi>
-          {isMuted && <Icon name="muted" />}
-          {isMuted && <span className="rk-unseen">{texts.muted}</span>}
-          {lastTime !== undefined && <time dir="auto">{formats.briefly(lastTime)}</time>}
-        </span>
-        <span>
-          {/* `last` is never a reply in a thread, so it would not explain the count. */}
-          <small dir="auto">{info.threadUnread && info.unread === 0 ? texts.unreadReplies(unread) : preview}</small>
-          {mentions > 0 && <b title={texts.unreadMentions}>{`@${mentions}`}</b>}
-          {unread > 0 && <mark title={texts.unreadMessages}>{unread > 999 ? "999+" : unread}</mark>}
-        </span>
-      </span>
-    </button>
-  );
-});
 
 export function InboxList() {
   const chat = useChat();
   const { user, texts, place, goTo } = chat;
   const { slots } = chat.options;
-  const granted = useGrantedRooms();
+  const { status, error, lines, blocked } = useMessenger();
   const isOnline = useConnection().status === "online";
   const [query, setQuery] = useState("");
   const [isUnreadOnly, setUnreadOnly] = useState(false);
-  const [limit, setLimit] = useState(PAGE);
-  const nav = useRef<HTMLElement>(null);
+  const [wantsArchive, setWantsArchive] = useState(false);
+  const action = useAction();
+  const scroller = useRef<HTMLDivElement>(null);
 
-  const rooms = granted.rooms.filter((info) => isListed(info, chat));
+  const listed = lines.filter((line) => (line.folder !== "none" || line.name === place.room) && isListed(line, chat));
+  const archived = listed.filter(({ folder }) => folder === "archive");
+  if (wantsArchive && archived.length === 0) setWantsArchive(false);
   const wanted = fold(query.trim().replace(/^[#@]/, ""));
+  const isArchive = wantsArchive && !wanted;
   // Only a search needs the names of lines that are not shown.
-  const personOf = usePeople(wanted ? rooms.flatMap((info) => namedIn(info, user)) : []);
-  function matches(info: RoomInfo): boolean {
-    const { title, partnerName } = headingOf(info, chat, personOf);
+  const personOf = usePeople(wanted ? listed.flatMap((line) => namedIn(line, user)) : []);
+  function matches(line: Line): boolean {
+    if (!wanted) return (line.folder === "archive") === isArchive;
+    const { title, partnerName } = headingOf(line, chat, personOf);
     return fold(`${title} ${partnerName}`).includes(wanted);
   }
-  const found = inInboxOrder(rooms.filter((info) => (!wanted || matches(info)) && (hasNews(info) || !isUnreadOnly)));
+  const found = listed.filter((line) => matches(line) && (hasNews(line) || !isUnreadOnly));
 
   // Opening a conversation ends the search. Opening a hit does not, so that the user can try the next one.
   const [lastPlace, setLastPlace] = useState(place);
@@ -116,17 +79,8 @@ export function InboxList() {
     if (place.room && !place.message) setQuery("");
   }
 
-  // Closing a conversation removes the focused element, so its line takes the focus.
-  const lastRoom = useRef(place.room);
-  useLayoutEffect(() => {
-    if (!place.room && lastRoom.current && document.activeElement === document.body) {
-      nav.current!.querySelector<HTMLElement>(`[data-room="${CSS.escape(lastRoom.current)}"]`)?.focus({ preventScroll: true });
-    }
-    lastRoom.current = place.room;
-  }, [place.room]);
-
   function onKeyDown(event: KeyboardEvent): void {
-    const stops = [...nav.current!.querySelectorAll<HTMLElement>(".rk-filter input, .rk-rooms :is(button, a)")];
+    const stops = [...event.currentTarget.querySelectorAll<HTMLElement>(".rk-filter input, .rk-rooms :is(button, a):not(.rk-room-menu *)")];
     const index = stops.indexOf(event.target as HTMLElement);
     if (index < 0 || isComposing(event)) return;
     if (event.key === "ArrowDown") stops[index + 1]?.focus();
@@ -137,12 +91,14 @@ export function InboxList() {
     event.preventDefault();
   }
 
-  const isKnown = granted.status === "live" || rooms.length > 0;
+  const isKnown = status === "live" || listed.length > 0;
+  const isFiltered = wanted !== "" || isUnreadOnly;
   return (
-    <nav ref={nav} className="rk-inbox" aria-label={texts.inbox} onKeyDown={onKeyDown}>
+    <nav className="rk-inbox" aria-label={texts.inbox} onKeyDown={onKeyDown}>
       <header>
-        <h2>{texts.inbox}</h2>
+        <h2>{isArchive ? texts.archived : texts.inbox}</h2>
         <Slot content={slots?.inboxHeader} />
+        <PeopleButtons hasBlocked={blocked.size > 0} />
       </header>
       <div className="rk-filter">
         <SearchField query={query} onChange={setQuery} />
@@ -150,22 +106,24 @@ export function InboxList() {
           {texts.unreadOnly}
         </button>
       </div>
-      <div className="rk-rooms">
+      <div className="rk-above">
         {!place.room && <ConnectionNotice />}
-        <Problem>{isOnline && granted.status === "failed" && explain(granted.error, chat)}</Problem>
-        {found.slice(0, limit).map((info, index) => (
-          <RoomEntry key={info.name} info={info} isTabStop={index === 0} />
-        ))}
-        {found.length > limit && (
-          <button type="button" className="rk-more" onClick={() => setLimit(limit + PAGE)}>
-            {texts.moreConversations}
+        <Problem>{action.error || (isOnline && status === "failed" && explain(error, chat))}</Problem>
+        {archived.length > 0 && !wanted && (
+          <button type="button" className="rk-folder" onClick={() => setWantsArchive(!isArchive)}>
+            <Icon name={isArchive ? "back" : "archive"} />
+            <span>{isArchive ? texts.inbox : texts.archived}</span>
+            {!isArchive && <small>{archived.length}</small>}
           </button>
         )}
-        {granted.status === "loading" && <Loading />}
-        {isKnown && found.length === 0 && (
-          <p className="rk-start">{rooms.length > 0 ? texts.noConversationMatches : texts.noConversations}</p>
+      </div>
+      <div ref={scroller} key={String(isArchive)} className="rk-rooms">
+        {found.length > 0 && <LineList lines={found} scroller={scroller} onChoose={({ run }) => action.run(run)} />}
+        {status === "loading" && <Loading />}
+        {isKnown && found.length === 0 && (isFiltered || listed.length === 0) && (
+          <p className="rk-start">{listed.length > 0 ? texts.noConversationMatches : texts.noConversations}</p>
         )}
-        {!isUnreadOnly && <Slot content={slots?.inboxEnd?.(query.trim())} input={query} />}
+        {!isUnreadOnly && !isArchive && <Slot content={slots?.inboxEnd?.(query.trim())} input={query} />}
         {query && <Hits query={query} />}
       </div>
       {slots?.inboxFooter && (

@@ -1,6 +1,7 @@
 /** The messages that match a search field. */
 import type { RoomInfo, SearchHit } from "@roomkeeper/client";
-import { useConnection, useGrantedRooms, useSearch } from "@roomkeeper/react";
+import { hiddenIn } from "@roomkeeper/client/messenger";
+import { useConnection, useMessenger, useSearch } from "@roomkeeper/react";
 import { type ReactNode, useState } from "react";
 
 import { useChat } from "../context.js";
@@ -51,13 +52,14 @@ function Hit({ hit: { room, message, snippet }, info }: { hit: SearchHit; info: 
 export function Hits({ query, room }: { query: string; room?: string | undefined }) {
   const chat = useChat();
   const { texts } = chat;
-  const { rooms } = useGrantedRooms();
+  const { lines, blocked } = useMessenger();
   const { status, error, hits, hasMore, incomplete, loadMore } = useSearch(query, room ? { room } : { granted: true, partial: true });
   const isOnline = useConnection().status === "online";
   if (status === "idle") return null;
   const shown = hits.flatMap((hit) => {
-    const info = rooms.find(({ name }) => name === hit.room) ?? unlistedRoom(hit.room);
-    return isListed(info, chat) ? <Hit key={`${hit.room} ${hit.message.id}`} hit={hit} info={info} /> : [];
+    const info = lines.find(({ name }) => name === hit.room) ?? unlistedRoom(hit.room);
+    const isShown = isListed(info, chat) && !hiddenIn(info, blocked).has(hit.message.from);
+    return isShown ? <Hit key={`${hit.room} ${hit.message.id}`} hit={hit} info={info} /> : [];
   });
   return (
     <section className="rk-hits" aria-label={texts.foundMessages}>

@@ -8,6 +8,7 @@ import { useChat } from "../context.js";
 import { Dialog } from "../dialog.js";
 import { useEmojiPicker } from "../emoji/load.js";
 import { useAction } from "../errors.js";
+import { useModeration } from "../members/blocks.js";
 import { Icon, IconButton, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
 import { addressOf } from "../place.js";
@@ -69,6 +70,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
   const [isCopied, setCopied] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
   const { error, run } = useAction();
+  const moderation = useModeration(room, message);
   const toolbar = useRef<HTMLDivElement>(null);
   const picker = useEmojiPicker();
 
@@ -111,6 +113,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
     // An application that controls the place has its own addresses.
     ...(options.place ? [] : [{ label: texts.copyLink, icon: <Icon name="link" />, run: copyLink }]),
     ...(options.messageActions?.({ room, message }) ?? []),
+    ...moderation.items,
     ...(canDelete ? [{ label: texts.delete, icon: <Icon name="delete" />, run: () => setDeleting(true) }] : []),
   ];
   return (
@@ -135,6 +138,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
         {items.length > 0 && <Menu icon="more" label={texts.moreActions} items={items} tabIndex={tabIndex} onClosed={onClosed} />}
       </div>
       {picker.shown && <picker.shown.Picker rows={picker.shown.rows} anchor={toolbar.current!} onPick={toggle} onClose={closePicker} />}
+      {moderation.dialog}
       {isDeleting && (
         <Dialog title={texts.confirmDelete} onClose={() => setDeleting(false)}>
           <p dir="auto">{previewOf(message)}</p>

@@ -32,6 +32,8 @@ export interface Scope {
   /** Whether the list shows what the others have seen. */
   hasReceipts: boolean;
   isGroup: boolean;
+  /** Whether the list says who has joined and left. */
+  showsMembership: boolean;
   /** Whether this is a direct conversation. */
   isPair: boolean;
   focusComposer: () => void;

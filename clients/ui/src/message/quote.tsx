@@ -1,8 +1,9 @@
 /** The message that a reply answers. A quote stores only its id, so it follows edits, and a deleted text is gone from its quotes too. */
 import type { WindowItem } from "@roomkeeper/client";
-import { useConnection, useWindow } from "@roomkeeper/react";
+import { useConnection } from "@roomkeeper/react";
 
 import { useChat } from "../context.js";
+import { useVisibleWindow } from "../members/hidden.js";
 import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
 import { originOf } from "./content.js";
@@ -44,7 +45,7 @@ function Excerpt({ original, isLoading = false, onShow, tabIndex }: QuoteProps &
 }
 
 function DistantExcerpt(props: QuoteProps) {
-  const { items, status } = useWindow(props.room, { around: props.id, page: 1 });
+  const { items, status } = useVisibleWindow(props.room, { around: props.id, page: 1 });
   const isLoading = useConnection().status === "online" && status !== "live" && status !== "failed";
   return <Excerpt {...props} original={items.find(({ id }) => id === props.id)} isLoading={isLoading} />;
 }

@@ -1,0 +1,214 @@
+/** Organizing the inbox, groups, blocks and reports, with a real backend. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { json, text } from "node:stream/consumers";
+import { beforeAll, expect, test } from "vitest";
+import { act, button, message, PHONE, say } from "../../../examples/test/team-chat/pages.js";
+import { Backend, type Report, SigningKey } from "../../backend/src/index.js";
+import { SECRET } from "../../typescript/test/support/tokens.js";
+import { inspect, open, setUp, urlOf } from "./harness.js";
+
+setUp(1, {
+  KEY: SECRET,
+  ROOMKEEPER_AUTH_KEYS: "main HS256 env:KEY",
+  ROOMKEEPER_CLUSTER_SECRET: "f".repeat(64),
+  ROOMKEEPER_GATEWAY_HOLD: "1s",
+});
+
+const NAMES = [
+  "Ann Lee",
+  "Bob Ray",
+  "Cem Yıldız",
+  "Dora Weiß",
+  "Eli Cohen",
+  "Fay Okafor",
+  "Gus Lind",
+  "Hana Sato",
+  "Ivo Marx",
+  "Jo Kim",
+  "Kai Berg",
+];
+const PEOPLE = NAMES.map((name) => [name.split(" ")[0].toLowerCase(), { name }] as const);
+const reports: Report[] = [];
+let backend: Backend;
+let address: string;
+
+beforeAll(async () => {
+  backend = new Backend({ url: urlOf(1), user: "site", key: new SigningKey(SECRET, { secret: true }), timeoutMs: 120_000 });
+  const policy = { mayContact: () => true, onReport: (report) => reports.push(report) };
+  const routes = {
+    "/token": (user) => backend.token(user, ["*"]),
+    "/ask": async (user, request) => backend.answer(user, await json(request), policy),
+    "/people": async (_, request) => {
+      const query = JSON.parse(await text(request));
+      return Object.fromEntries(PEOPLE.filter(([, { name }]) => name.includes(query)));
+    },
+  };
+  const server = createServer(async (request, response) => {
+    const { pathname, searchParams } = new URL(request.url, address);
+    const reply = await routes[pathname](searchParams.get("user"), request);
+    response.setHeader("access-control-allow-origin", "*").end(JSON.stringify(reply));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  address = `http://127.0.0.1:${server.address().port}`;
+  return () => server.close().closeAllConnections();
+});
+
+const signIn = (user, room = "", options = {}) => open(user, room, { backend: address, ...options });
+const as = (user) => new Backend({ url: urlOf(1), user, token: () => backend.token(user, ["*"]) });
+const line = (page, room) => page.getByRole("listitem").filter({ has: page.locator(`[data-room="${room}"]`) });
+const orderOf = (page) => page.locator("[data-room]").evaluateAll((lines) => lines.map(({ dataset }) => dataset.room));
+const dialog = (page, name) => page.getByRole("dialog", { name, exact: true });
+
+async function choose(page, scope, item) {
+  await scope.getByRole("button", { name: "Options" }).click();
+  await page.getByRole("menuitem", { name: item }).click();
+}
+
+async function createGroup(user, title, users) {
+  return (await backend.answer(user, { type: "create", title, users }, { mayContact: () => true })).room;
+}
+
+test("pins, archive marks and mutes reach another device, and a line shows a refused message", async () => {
+  const rooms = [];
+  for (const other of ["bob", "cem", "dora", "eli"]) {
+    rooms.unshift(await backend.direct(other, "ann"));
+    await as(other).publish(rooms[0], { text: "See you at six by the canal" });
+  }
+  const [eli, dora, cem, bob] = rooms;
+  const empty = await backend.direct("fay", "ann");
+  const ann = await signIn("ann", eli);
+  const phone = await signIn("ann", "", { device: PHONE, layout: "bubbles", react: 18, actions: ["Show profile", "Share location"] });
+  await choose(ann, line(ann, bob), "Pin");
+  await choose(ann, line(ann, cem), "Archive");
+  await choose(ann, line(ann, dora), "Mute");
+  await expect.poll(() => orderOf(phone)).toEqual([bob, eli, dora]);
+  await line(phone, dora).getByRole("img", { name: "Muted" }).waitFor();
+
+  // The page has not heard of the restriction when it sends.
+  await ann.context().setOffline(true);
+  await ann.getByText("You are offline").waitFor();
+  await say(ann, "I cannot come today");
+  await line(ann, eli).getByRole("img", { name: "Waiting to be sent" }).waitFor();
+  await backend.request("POST", `/v1/rooms/${eli}/restrict`, { user: "ann", until: Date.now() + 3_600_000 });
+  await ann.context().setOffline(false);
+  await line(ann, eli).getByText("Not sent: I cannot come today").waitFor();
+  const invitation = await createGroup("bob", "Running club", ["ann"]);
+  await expect.poll(() => orderOf(ann)).toEqual([bob, invitation, eli, dora]);
+  await inspect(ann, "organized");
+  await inspect(phone, "organized-phone");
+
+  await phone.getByRole("button", { name: "Archived" }).click();
+  await phone.locator(`[data-room="${cem}"]`).click();
+  await choose(phone, phone.getByRole("region", { name: "Conversation" }), "Share location");
+  await expect.poll(() => phone.evaluate("globalThis.chosen")).toBe("Share location");
+  await ann.getByRole("searchbox").fill("Cem");
+  await expect.poll(() => orderOf(ann)).toEqual([cem]);
+  await ann.evaluate((room) => location.assign(`#${room}`), empty);
+  await ann.getByRole("heading", { name: "Fay Okafor" }).waitFor();
+  await as("cem").publish(cem, { text: "Are you there?" });
+  await line(ann, cem).getByText("Are you there?").waitFor();
+});
+
+test("a group is created, renamed, joined and left", async () => {
+  const gus = await signIn("gus", "", { layout: "bubbles" });
+  await button(gus, "New conversation").click();
+  await gus.getByRole("checkbox", { name: "Hana Sato" }).check();
+  await gus.getByLabel("Group name").fill("Chess");
+  await inspect(gus, "new-group");
+  await button(gus, "Create group").click();
+  await gus
+    .getByRole("log")
+    .getByText(/Hana Sato.* joined/)
+    .waitFor();
+  await say(gus, "Welcome! Shall we play on Friday?");
+
+  const hana = await signIn("hana", "", { device: PHONE });
+  await hana.getByRole("button", { name: "Chess" }).click();
+  await button(gus, "Group details").click();
+  await gus.getByLabel("Group name").fill("Chess club");
+  await button(gus, "Save").click();
+  await hana.getByRole("heading", { name: "Chess club" }).waitFor();
+  await button(gus, "Invite").click();
+  for (const name of ["Ivo", "Jo"]) {
+    await gus.getByLabel("Find people").fill(name);
+    await gus.getByRole("checkbox", { name }).check();
+  }
+  await dialog(gus, "Invite").getByRole("button", { name: "Invite" }).click();
+  await button(gus, "Remove Jo Kim").waitFor();
+  await inspect(gus, "details");
+  await button(gus, "Remove Jo Kim").click();
+  await dialog(gus, "Remove Jo Kim").getByRole("button", { name: "Remove" }).click();
+  await hana.getByText(/Jo Kim.* left/).waitFor();
+  await button(gus, "Leave group").click();
+  await dialog(gus, "Leave group").getByRole("button", { name: "Leave" }).click();
+  await gus.getByText("You have no conversations yet.").waitFor();
+  await hana.getByText(/Gus Lind.* left/).waitFor();
+  await inspect(hana, "changes-phone");
+  await button(hana, "Group details").click();
+  await hana.getByText("You · Admin").waitFor();
+  await inspect(hana, "details-phone");
+});
+
+test("a blocked user is reported, hidden in a group and refused in private, until the block is undone", async () => {
+  const group = await createGroup("jo", "Flea market", ["kai", "ivo"]);
+  const direct = await backend.direct("kai", "jo");
+  const offer = await as("jo").publish(group, { text: "A free shelf" });
+  const spam = await as("kai").publish(group, { text: "Cheap watches" });
+  await as("kai").publish(group, "👍", { ref: offer.id, unread: false });
+  await as("ivo").publish(group, { text: "Please stop" }, { ref: spam.id });
+  await as("kai").publish(group, { text: "More watches" });
+  await as("kai").publish(direct, { text: "Hello" });
+  const jo = await signIn("jo", group, { layout: "bubbles" });
+  await act(jo, "More watches", "More actions");
+  await jo.getByRole("menuitem", { name: "Report" }).click();
+  await jo.getByLabel("What is wrong with it?").fill("Spam");
+  await inspect(jo, "report");
+  await dialog(jo, "Report message").getByRole("button", { name: "Report" }).click();
+  await jo.getByText("Your report was sent.").waitFor();
+  expect(reports).toMatchObject([{ reporter: "jo", reason: "Spam", message: { data: { text: "More watches" } } }]);
+
+  await act(jo, "More watches", "More actions");
+  await jo.getByRole("menuitem", { name: "Block Kai Berg" }).click();
+  await dialog(jo, "Block Kai Berg").getByRole("button", { name: "Block" }).click();
+  await jo.getByText("The original message is not available").waitFor();
+  expect(await jo.locator("main").innerText()).not.toMatch(/watches|👍/);
+  for (const user of ["kai", "ivo"]) await as(user).request("POST", `/v1/rooms/${group}/signal`, { data: "typing" });
+  await jo.getByText("Ivo Marx is typing").waitFor();
+  await as("ivo").publish(group, { text: "No watches here" });
+  await jo.getByRole("searchbox").fill("watches");
+  await expect.poll(() => jo.getByRole("region", { name: "Found messages" }).getByRole("link").count()).toBe(1);
+  await jo.getByRole("searchbox").fill("");
+
+  const kai = await signIn("kai", direct);
+  await kai.getByText("You can read this conversation, but not write in it.").waitFor();
+  await jo.locator(`[data-room="${direct}"]`).click();
+  await jo.getByText("You have blocked this person.").waitFor();
+  await message(jo, "Hello").waitFor();
+  await inspect(jo, "blocked");
+  await button(jo, "Blocked people").click();
+  await dialog(jo, "Blocked people").getByRole("button", { name: "Unblock" }).click();
+  await say(kai, "Sorry");
+  await button(jo, "Close").click();
+  await message(jo, "Sorry").waitFor();
+
+  await kai.close();
+  await backend.erase("kai", { adminUrl: urlOf(1).replace(/\d+$/, (port) => String(Number(port) + 2)) });
+  await jo.getByRole("heading", { name: "Deleted account" }).waitFor();
+  await jo.getByText("This account was deleted.").waitFor();
+  await inspect(jo, "erased");
+});
+
+test("1,000 conversations scroll through, with few in the page", async () => {
+  const create = (number) => backend.create(`many:${number}`, { members: ["many"], meta: { title: `Group ${number}` }, ifMissing: true });
+  await create(0);
+  for (let start = 1; start < 1000; start += 37) await Promise.all(Array.from({ length: 37 }, (_, index) => create(start + index)));
+  const page = await signIn("many");
+  await page.locator('[aria-setsize="1000"][aria-posinset="1"] [data-room]').focus();
+  await page.keyboard.press("End");
+  await expect.poll(() => page.evaluate("document.activeElement.dataset.room")).toBe("many:0");
+  await page.keyboard.press("ArrowUp");
+  await expect.poll(() => page.evaluate("document.activeElement.parentElement.ariaPosInSet")).toBe("999");
+  await page.locator('[aria-posinset="992"]').waitFor();
+  expect((await orderOf(page)).length).toBeLessThan(50);
+});
