@@ -8,6 +8,8 @@ export { useFileUrl } from "./file-url.js";
 export type { FileUrl } from "./file-url.js";
 export { useGrantedRooms, useGrants } from "./grants.js";
 export type { GrantedRoomList, Grants } from "./grants.js";
+export { useImage } from "./image.js";
+export type { FileImage } from "./image.js";
 export { useMessages } from "./messages.js";
 export type { AppMessages, Messages, RoomActions } from "./messages.js";
 export { useHiddenUsers, useMessenger } from "./messenger.js";
