@@ -24,6 +24,7 @@ const LAYERS = [
   "web",
   "node",
   "browser",
+  "native",
 ];
 
 const SOURCE = join(import.meta.dirname, "../src");

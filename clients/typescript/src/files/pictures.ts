@@ -48,7 +48,8 @@ export async function preparePictures(
     const { blob, type: found = file.type } = await inspect(original, plan.isOriginal, files);
     // An application's own type stays.
     const type = file.type === OCTET_STREAM || file.type.startsWith("image/") ? found : file.type;
-    const picture = mayDecode && type.startsWith("image/") ? await files.measure(blob, type) : undefined;
+    // The original has the same pixels, and is on the disk already, where a phone's decoder reads it.
+    const picture = mayDecode && type.startsWith("image/") ? await files.measure(original, type) : undefined;
     const { thumbnail, ...pixels } = picture ?? {};
     const isCleaned = blob !== original;
     if (isCleaned) add(file.id, versionOf(key, "e"), blob);

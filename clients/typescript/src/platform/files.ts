@@ -34,8 +34,11 @@ export interface Files {
   readonly show: (element: FileElement, source: FileSource, options: ShowOptions | undefined) => () => void;
 }
 
+/** The longer side of a thumbnail. */
+export const THUMBNAIL_PIXELS = 480;
+export const THUMBNAIL_BYTES_MAX = 256 * 1024;
+
 export interface Picture {
-  /** At most 480 pixels on its longer side, and 256 KiB. */
   readonly thumbnail: FileData | undefined;
   /** In pixels, after the rotation that EXIF asks for. */
   readonly width: number;

@@ -32,7 +32,13 @@ export interface ShowOptions {
 }
 
 /** A file to send. A `File` brings its name and type, and a `Blob` is named `file`. */
-export type NewFile = Blob | NamedFile;
+export type NewFile = NewFileKinds[keyof NewFileKinds];
+
+/** `@roomkeeper/client/native` adds a member. */
+export interface NewFileKinds {
+  readonly blob: Blob;
+  readonly named: NamedFile;
+}
 
 /** Bytes to send, with their description. */
 export interface NamedFile {

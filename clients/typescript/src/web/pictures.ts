@@ -1,10 +1,7 @@
 /** Measures pictures and draws their thumbnails, where there is a canvas. */
-import type { FileData, Picture } from "../platform/files.js";
+import { type FileData, type Picture, THUMBNAIL_BYTES_MAX, THUMBNAIL_PIXELS } from "../platform/files.js";
 
 const JPEG = "image/jpeg";
-/** The longer side of a thumbnail. */
-const THUMBNAIL_PIXELS = 480;
-const THUMBNAIL_BYTES_MAX = 256 * 1024;
 const PROBE_RGBA = [40, 120, 200, 255];
 /** Some browsers change pixels by an amount that nobody sees. */
 const PROBE_TOLERANCE = 8;
