@@ -10,6 +10,7 @@ const SLOW = [
   "clients/backend/test/push/load.test.ts",
   "clients/typescript/test/browser.test.ts",
   "clients/typescript/test/indexeddb/indexeddb.test.ts",
+  "clients/typescript/test/native/*.test.ts",
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/players.test.ts",
   "clients/typescript/test/scenarios/browsers.test.ts",

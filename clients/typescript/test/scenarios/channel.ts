@@ -12,6 +12,11 @@ export async function asOther(room: string, path: string, body?: string): Promis
   return text;
 }
 
+/** Sends a message as that user. */
+export async function post(room: string, data: string): Promise<void> {
+  await asOther(room, "messages", JSON.stringify({ messages: [{ id: crypto.randomUUID(), data }] }));
+}
+
 export class Channel {
   readonly name = newRoom();
   exists = false;
