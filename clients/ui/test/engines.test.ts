@@ -1,6 +1,6 @@
 /** Both layouts in the engines that Playwright cannot drive here. Scripts in the page stand in for the user. */
 import { expect, onTestFinished, test } from "vitest";
-import { launchFirefox } from "../../typescript/test/support/launch.js";
+import { launchFirefox, launchWebKit } from "../../typescript/test/support/launch.js";
 import { BOB, call, create, post, setUp, site, urlOf } from "./harness.js";
 
 setUp(1);
@@ -8,17 +8,25 @@ setUp(1);
 /** Runs in the page. */
 function installHelpers() {
   const errors = [];
-  addEventListener("error", ({ message }) => errors.push(message));
+  // The virtualiser renders rows while it measures others. Browsers report that those wait for the next frame.
+  addEventListener("error", ({ message }) => message.startsWith("ResizeObserver loop") || errors.push(message));
   console.error = (...parts) => errors.push(parts.join(" "));
   const find = (selector, text = "") => [...document.querySelectorAll(selector)].findLast((one) => one.textContent.includes(text));
   function type(selector, text) {
     find(selector).focus();
     document.execCommand("insertText", false, text);
   }
-  Object.assign(globalThis, { errors, find, type, boxOf: (...target) => find(...target)?.getBoundingClientRect() });
+  async function attachPicture() {
+    const canvas = document.createElement("canvas");
+    canvas.getContext("2d").fillRect(0, 0, 300, 150);
+    const chosen = new DataTransfer();
+    chosen.items.add(new File([await new Promise((resolve) => canvas.toBlob(resolve))], "wide.png", { type: "image/png" }));
+    Object.assign(find("input[type=file]"), { files: chosen.files }).dispatchEvent(new Event("change", { bubbles: true }));
+  }
+  Object.assign(globalThis, { errors, find, type, attachPicture, boxOf: (...target) => find(...target)?.getBoundingClientRect() });
 }
 
-test.for(Object.entries({ Firefox: launchFirefox }))("the chat works in %s", async ([engine, launch]) => {
+test.for(Object.entries({ Firefox: launchFirefox, WebKit: launchWebKit }))("the chat works in %s", async ([engine, launch]) => {
   const room = `engine:${engine}`;
   await create(room, { title: engine }, [BOB, "mia"]);
   const messages = Array.from({ length: 60 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
@@ -52,6 +60,11 @@ test.for(Object.entries({ Firefox: launchFirefox }))("the chat works in %s", asy
   await until(`boxOf("article", "🏆").left > boxOf("[data-side=member]").right && boxOf("textarea").height < 50`);
   await until(`boxOf("article", "🏆").bottom < boxOf("textarea").top`);
   await until(`getComputedStyle(find(".rk-bubble", "🏆")).backgroundColor.startsWith("oklch")`);
+
+  await run(`attachPicture()`);
+  await until(`find(".rk-chosen")`);
+  await run(`find("[aria-label=Send]").click()`);
+  await until(`find(".rk-picture img")?.naturalWidth > 0 && !find("progress") && boxOf(".rk-picture").width > boxOf(".rk-picture").height`);
 
   await run(`update({ layout: "list" })`);
   await until(`boxOf("article", "🏆").left === boxOf("[data-side=member]").left && find(".rk-quote", "Who wins?")`);

@@ -1,7 +1,7 @@
 /** A message's files. Each has its final height before any of its bytes arrive, so the list does not jump. */
 import type { MessageFile } from "@roomkeeper/client";
 import { useConnection, useFileSource, useFileUrl } from "@roomkeeper/react";
-import { useEffect, useState } from "react";
+import { type CSSProperties, useEffect, useState } from "react";
 
 import { useChat } from "../context.js";
 import { Dialog } from "../dialog.js";
@@ -73,7 +73,7 @@ function Picture({ room, file, tabIndex }: FileProps) {
       <button
         type="button"
         className="rk-picture"
-        style={{ aspectRatio: shapeOf(file) }}
+        style={{ "--_rk-shape": shapeOf(file) } as CSSProperties}
         tabIndex={tabIndex}
         aria-haspopup="dialog"
         onClick={open}
