@@ -14,7 +14,7 @@ if [ -z "$1" ] || ! files=$(list '*.test.*' | grep --fixed-strings -- "$1"); the
 fi
 
 packages=(clients/typescript)
-if grep --quiet --invert-match -e ^clients/typescript/ -e ^clients/backend/ -e ^chaos-tests/model-tests/ <<<"$files" || [[ $files == *release* ]]; then
+if grep --quiet --invert-match -e ^clients/typescript/ -e ^clients/backend/ -e ^chaos-tests/model-tests/ <<<"$files" || [[ $files == *release* || $files == */native/* ]]; then
     packages+=(clients/react clients/ai)
 fi
 [[ $files != *examples/* && $files != *clients/ui/* && $files != *release* ]] || packages+=(clients/ui)
