@@ -23,8 +23,8 @@ it("a player keeps its position, speed and pause across expired links and an out
     const headers = { "Accept-Ranges": "bytes", "Content-Range": `bytes ${start}-${start + body.length - 1}/${RECORDING.length}` };
     return route.fulfill({ status: 206, contentType: "audio/wav", headers, body });
   });
-  await page.evaluate(`import("/files/show.js").then(({ showFile }) => {
-    showFile(document.body.appendChild(new Audio()), { find: link, forget() {} }, { state: client.connection });
+  await page.evaluate(`import("/web/show.js").then(({ show }) => {
+    show(document.body.appendChild(new Audio()), { find: link, forget() {}, onReconnect: () => () => {} });
   })`);
   const player = page.locator("audio[src]");
   const state = () =>
