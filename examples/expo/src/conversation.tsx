@@ -6,8 +6,12 @@ import { AppState, FlatList, Image, StyleSheet, Text, View } from "react-native"
 
 import { Action, Form, GREY, Header } from "./controls";
 
-export function Conversation({ room, onClose }: { room: string; onClose: () => void }): ReactNode {
-  const { messages, unread, hasOlder, send, loadOlder, markRead } = useWindow(room, { parse: String });
+/** With `message`, it starts around that message instead of at the end. */
+export function Conversation({ room, message, onClose }: { room: string; message?: string; onClose: () => void }): ReactNode {
+  const { messages, unread, hasOlder, hasNewer, send, loadOlder, loadNewer, markRead } = useWindow(room, {
+    parse: String,
+    around: message,
+  });
   const isActive = useIsActive();
   useEffect(() => {
     if (isActive && unread > 0) markRead();
@@ -30,6 +34,7 @@ export function Conversation({ room, onClose }: { room: string; onClose: () => v
         keyExtractor={({ id }) => id}
         renderItem={({ item }) => <Bubble room={room} message={item} />}
         onEndReached={() => hasOlder && loadOlder()}
+        onStartReached={() => hasNewer && loadNewer()}
       />
       <Form placeholder="Message" action="Send" onSubmit={send} onPhoto={sendPhoto} />
     </>

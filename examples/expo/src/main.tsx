@@ -2,5 +2,6 @@ import { registerRootComponent } from "expo";
 
 import { App } from "./app";
 import { client } from "./client";
+import { startPush } from "./push";
 
-registerRootComponent(() => <App client={client} />);
+registerRootComponent(() => <App client={client} startPush={startPush} />);
