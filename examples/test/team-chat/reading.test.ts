@@ -153,7 +153,7 @@ test("a level and a mute decide what the title counts, on every device", SLOW, a
   await laptop.getByLabel("Notify me about").selectOption("mentions");
   await expect.poll(() => laptop.getByLabel("Notify me about").inputValue()).toBe("mentions");
   await button(laptop, "Mute for an hour").click();
-  await link(desk, "noise").getByText("Muted").waitFor();
+  await link(desk, "noise").getByRole("img", { name: "Muted" }).waitFor();
   await laptop.close();
   await chat.post("ann", room, "One", "Two, @carol", "Three");
   await expect.poll(async () => [await badge(desk, "noise"), await desk.title()]).toEqual([3, "Team chat"]);
@@ -196,7 +196,7 @@ test("the inbox, mentions, edits and threads work by keyboard, and a long paste 
   await press(dan, "Shift+Tab");
   await expectFocus("Hello @bob");
   await press(dan, "Shift+Tab");
-  await expectFocus("Members");
+  await expectFocus("Options");
   await press(dan, "Tab", "PageUp", "PageUp", "PageUp", "ArrowDown");
   await expectFocus("Note 171.");
   await expect.poll(() => isOnScreen(message(dan, "Note 171."))).toBe(true);
