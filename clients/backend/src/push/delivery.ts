@@ -10,6 +10,8 @@ import { within } from "./time.js";
 import type { PushOptions } from "./types.js";
 
 const RENDER_MS = 10_000;
+/** An older push, such as that of a process that was frozen, may have been redacted or replaced. It is composed again. */
+const FRESH_MS = 10_000;
 
 interface Settings<Data> {
   backend: Backend;
@@ -44,17 +46,19 @@ export class Delivery<Data> {
   }
 
   async #planDispatch(job: Job): Promise<((registration: Registration) => Promise<Result>) | undefined> {
-    const { dispatcher } = this.#settings;
+    const { backend, dispatcher, badgePrefix } = this.#settings;
     const { receipt } = job;
     if (receipt) return ({ device }) => dispatcher.confirm(device, job, receipt.ticket);
-    const payload = await this.#compose(job);
-    return payload && (({ device }) => dispatcher.send(device, job, payload));
+    // The badge comes first, because it can take seconds.
+    const badge = await readBadge(backend, job.user, badgePrefix);
+    const freshUntil = Date.now() + FRESH_MS;
+    const payload = await this.#compose(job, badge);
+    if (!payload) return undefined;
+    return async ({ device }) => (Date.now() > freshUntil ? { kind: "busy" } : dispatcher.send(device, job, payload));
   }
 
-  async #compose(job: Job): Promise<Payload | undefined> {
-    const { backend, render, badgePrefix } = this.#settings;
-    // The badge comes first: it can take seconds, in which the check below would go stale.
-    const badge = await readBadge(backend, job.user, badgePrefix);
+  async #compose(job: Job, badge: number | undefined): Promise<Payload | undefined> {
+    const { backend, render } = this.#settings;
     if (job.type === "cleared") return clearingPayload(job, badge);
     const notification = await readNotification<Data>(backend, job);
     const text = notification && (await within(RENDER_MS, "render", render(notification)));

@@ -1,6 +1,6 @@
 /** Hands pushes to the providers. A push never waits here: if it cannot start now, it is `busy` and returns to the queue. */
 import { keyOf } from "./devices.js";
-import type { Job } from "./job.js";
+import type { Job, UnreadJob } from "./job.js";
 import type { Payload } from "./payload.js";
 import { InvalidDeviceError, type Outcome, type Provider, REQUEST_MS } from "./providers/provider.js";
 import { within } from "./time.js";
@@ -21,6 +21,13 @@ function remember<Value>(map: Map<string, Value>, key: string, value: Value): vo
 /** Names the one notification that a device shows for a room. */
 const slotOf = (device: Device, { user, tag }: Job): string => `${keyOf(device)} ${tag} ${user}`;
 
+/** Whether a job would repeat, replace or withdraw a notification that is at least as new. */
+function isOutdated(job: Job, sent: UnreadJob): boolean {
+  const isSameLife = sent.life === job.life;
+  if (job.type === "cleared") return isSameLife && (sent.offset > job.offset || sent.replaces === job.offset);
+  return sent.time > job.time || (isSameLife && sent.offset === job.offset && sent.replaces === job.replaces);
+}
+
 export class Dispatcher {
   readonly #providers: ReadonlyMap<string, Provider>;
   /** The number of open requests, by service. */
@@ -28,7 +35,7 @@ export class Dispatcher {
   /** The slots with an open request. A second one could overtake it. */
   readonly #sending = new Set<string>();
   /** The newest notification that was sent, by slot. */
-  readonly #sent = new Map<string, { identity: string; time: number }>();
+  readonly #sent = new Map<string, UnreadJob>();
   /** The end of a `Retry-After`, by device. Providers throttle single devices, so it does not pause the whole service. */
   readonly #throttledUntil = new Map<string, number>();
 
@@ -65,17 +72,13 @@ export class Dispatcher {
 
   async send(device: Device, job: Job, payload: Payload): Promise<Result> {
     const send = (provider: Provider): Promise<Outcome> => provider.send(device, payload);
-    if (job.type === "cleared") return this.#request(device, send);
-
     const slot = slotOf(device, job);
-    const identity = `${job.life} ${job.offset} ${job.replaces}`;
     const newest = this.#sent.get(slot);
-    // A late retry must not replace a newer notification.
-    if (newest && (newest.identity === identity || newest.time > job.time)) return { kind: "done" };
+    if (newest && isOutdated(job, newest)) return { kind: "done" };
     if (this.#sending.has(slot)) return { kind: "busy" };
     this.#sending.add(slot);
     const result = await this.#request(device, send).finally(() => this.#sending.delete(slot));
-    if (result.kind === "done" || result.kind === "pending") remember(this.#sent, slot, { identity, time: job.time });
+    if (job.type === "unread" && (result.kind === "done" || result.kind === "pending")) remember(this.#sent, slot, job);
     return result;
   }
 

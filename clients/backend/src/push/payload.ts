@@ -29,11 +29,13 @@ export function clearingPayload(job: Job, badge: number | undefined): Payload {
 
 export function alertPayload(job: Job, badge: number | undefined, notification: Notification<unknown>, text: PushText): Payload {
   if (typeof text.title !== "string" || typeof text.body !== "string") throw new TypeError("render: expected { title, body } with strings");
-  const { id, ref } = notification.message;
+  const { id, ref, thread, via } = notification.message;
+  // As in the components, an app's answer opens in the thread, and a reply that quotes its original in the conversation.
+  const root = thread || via ? ref : undefined;
   const base = clearingPayload(job, badge);
   return {
     ...base,
-    data: { ...base.data, message: id, ...(ref && { thread: ref }) },
+    data: { ...base.data, message: id, ...(root && { thread: root }) },
     text: { title: shorten(text.title, TITLE_BYTES_MAX), body: shorten(text.body, BODY_BYTES_MAX) },
     isSilent: notification.replaces !== undefined,
   };

@@ -72,8 +72,8 @@ async function readUnread<Data>(nodes: Nodes, job: UnreadJob): Promise<RoomUnrea
   }
 }
 
-function withoutContent<Data>({ id, offset, from, time, ref, thread }: Message<Data>): Message<Data> {
-  return { id, offset, from, time, ...(ref && { ref }), ...(thread && { thread }) };
+function withoutContent<Data>({ id, offset, from, time, ref, thread, via }: Message<Data>): Message<Data> {
+  return { id, offset, from, time, ...(ref && { ref }), ...(thread && { thread }), ...(via && { via }) };
 }
 
 /** Returns nothing if the count is incomplete, so that the device keeps its badge. */

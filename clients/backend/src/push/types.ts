@@ -74,6 +74,6 @@ export interface PushData {
   offset: number;
   /** The id of the message. */
   message?: string;
-  /** The id of the message that it replies to. */
+  /** The id of the thread's first message, if it opens in a thread. */
   thread?: string;
 }

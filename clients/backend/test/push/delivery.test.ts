@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { promisify } from "node:util";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import { InvalidDeviceError, type PushOptions } from "../../src/push/index.js";
 import { findService, KNOWN_SERVICES } from "../../src/push/providers/web-push.js";
@@ -30,7 +30,7 @@ const markRead = (user: string, room: string, offset: number, consumer = "read")
 test("a push has the text, the badge and the message's place, fits the limit, and is sent once", async () => {
   const { push, service, room, say, drained, errors } = await start(["bob"]);
   const question = await say(room, "Soup?", []);
-  const event = await say(room, `"${"🇳🇴".repeat(1000)}`, ["bob"], { ref: question.id });
+  const event = await say(room, `"${"🇳🇴".repeat(1000)}`, ["bob"], { ref: question.id, thread: true, mentions: { users: ["bob"] } });
   await push.enqueue(event);
   await push.enqueue(event);
   await push.enqueue({ ...event, type: "room.cleared" });
@@ -44,6 +44,40 @@ test("a push has the text, the badge and the message's place, fits the limit, an
   ]);
   expect(service.received[0]!.bytes).toBeLessThan(4096);
   expect(errors).toEqual([]);
+});
+
+test("a reply that quotes its original opens in the conversation", async () => {
+  const { push, service, room, say, drained } = await start(["quinn"]);
+  const question = await say(room, "Soup?", []);
+  await push.enqueue(await say(room, "Or salad?", ["quinn"], { ref: question.id }));
+  await drained();
+  expect(service.received.map(({ content }) => content.roomkeeper.thread)).toEqual([undefined]);
+});
+
+test("a process that was frozen reads the message again before it sends", async () => {
+  const now = Date.now;
+  const clock = vi.spyOn(Date, "now");
+  onTestFinished(() => clock.mockRestore());
+  const { push, room, say, drained, shown } = await start(["fay"], {
+    async render({ room, message }) {
+      await redact(room, message.id);
+      clock.mockImplementation(() => now() + 11_000);
+      return { title: "ann", body: "Oops" };
+    },
+  });
+  await push.enqueue(await say(room, "Oops", ["fay"]));
+  await drained();
+  expect(shown()).toEqual([]);
+});
+
+test("fetch sets a push's length itself, because it refuses a given one after Expo's library has loaded a newer undici", async () => {
+  const { push, service, room, say, drained } = await start(["uma"]);
+  const request = vi.spyOn(globalThis, "fetch");
+  onTestFinished(() => request.mockRestore());
+  await push.enqueue(await say(room, "Soup?", ["uma"]));
+  await drained();
+  expect(request.mock.calls.map(([, init]) => new Headers(init?.headers).has("Content-Length"))).toEqual([false]);
+  expect(service.received[0]!.headers["content-length"]).toBe(String(service.received[0]!.bytes));
 });
 
 test("a replacement is silent, and content that the webhook withheld stays out", async () => {
