@@ -13,11 +13,13 @@ export interface NotificationPlace {
   room: string;
   /** The id of the message. */
   message: string;
-  /** The id of the message that it replies to. */
+  /** The id of the thread's first message, if it opens in a thread. */
   thread?: string | undefined;
 }
 
 interface ExpoNotification {
+  /** When it was shown, in milliseconds since 1970 on Android. */
+  date: number;
   request: { identifier: string; content: { data?: Record<string, unknown> } };
 }
 
@@ -29,6 +31,7 @@ export interface Notifications {
   getDevicePushTokenAsync(): Promise<{ type: string }>;
   getExpoPushTokenAsync(): Promise<{ data: string }>;
   unregisterForNotificationsAsync(): Promise<void>;
+  setAutoServerRegistrationEnabledAsync(isEnabled: boolean): Promise<void>;
   setNotificationHandler(handler: { handleNotification(notification: ExpoNotification): Promise<Behavior> }): void;
   addNotificationResponseReceivedListener(listener: (response: { notification: ExpoNotification }) => void): { remove(): void };
   getLastNotificationResponse(): { notification: ExpoNotification } | null;
@@ -51,6 +54,12 @@ export interface PushOptions {
   onOpen(place: NotificationPlace): void;
 }
 
+interface Shown {
+  tag: string;
+  date: number;
+  data: PushData | undefined;
+}
+
 interface Session {
   user: string;
   taps: { remove(): void };
@@ -58,11 +67,24 @@ interface Session {
   unregister?: () => Promise<unknown>;
 }
 
-let session: Session | undefined;
+/** Android shows a push itself while the app is in the background. Expo lists it without its data, but names it after its tag. */
+const SHOWN_BY_ANDROID = /^expo-notifications:\/\/foreign_notifications\?tag=([\da-f]{16})&/;
+const RETRY_FIRST_MS = 1000;
+const RETRY_MAX_MS = 15_000;
+
+/** Null after a sign-out, and undefined before the first call. */
+let session: Session | null | undefined;
+/** The registration or the sign-out that is being completed. */
+let pending: { timer?: ReturnType<typeof setTimeout> } | undefined;
+/** Settles when the system has answered every request to drop the token. */
+let tokenDropped: Promise<unknown> = Promise.resolve();
 
 const dataOf = ({ request }: ExpoNotification): PushData | undefined => request.content.data?.["roomkeeper"] as PushData | undefined;
 
-/** Asks for permission, registers this device, and follows taps. Call it at each start with a user. Returns false if they refuse. */
+/**
+ * Asks for permission, registers this device, and follows taps. Call it at each start with a user. Returns false if they refuse.
+ * If the registration fails, it throws, and keeps trying while the app runs.
+ */
 export async function enablePush({ notifications, user, register, unregister, onOpen }: PushOptions): Promise<boolean> {
   function open(response: { notification: ExpoNotification } | null): void {
     const data = response && dataOf(response.notification);
@@ -70,34 +92,57 @@ export async function enablePush({ notifications, user, register, unregister, on
     notifications.clearLastNotificationResponse();
     onOpen({ room: data.room, message: data.message, thread: data.thread });
   }
+
+  async function registerDevice(): Promise<void> {
+    // The system would otherwise drop the new token.
+    await tokenDropped;
+    if (session !== own) return;
+    const { type: os } = await notifications.getDevicePushTokenAsync();
+    const device = { provider: "expo", address: (await notifications.getExpoPushTokenAsync()).data, os };
+    if (session === own) {
+      own.unregister = () => unregister(device);
+      await register(device);
+    } else if (!session) {
+      // The user has signed out meanwhile, and the calls above have renewed the token.
+      await disablePush(notifications);
+    }
+  }
+
+  const hasUserChanged = session !== undefined && session?.user !== user;
   session?.taps.remove();
   const own: Session = { user, taps: notifications.addNotificationResponseReceivedListener(open) };
   session = own;
   notifications.setNotificationHandler({ handleNotification });
   open(notifications.getLastNotificationResponse());
 
-  await dismiss(notifications, (shown) => shown.user !== user);
+  await dismiss(notifications, ({ data }) => (data ? data.user !== user : hasUserChanged));
   if (!(await notifications.requestPermissionsAsync()).granted || session !== own) return false;
-  const { type: os } = await notifications.getDevicePushTokenAsync();
-  const device = { provider: "expo", address: (await notifications.getExpoPushTokenAsync()).data, os };
-  // The user may have signed out meanwhile.
-  if (session !== own) return false;
-  own.unregister = () => unregister(device);
-  await register(device);
-  return true;
+  await keepTrying(registerDevice);
+  return session === own;
 }
 
-/**
- * Call it when the user signs out, and at each start without a user. It gives up the device's token, which Android cannot do offline.
- * It throws if neither the system nor the backend could be told.
- */
+/** Call it when the user signs out, and at each start without a user. Offline, it resolves too, and keeps trying while the app runs. */
 export async function disablePush(notifications: Notifications): Promise<void> {
   const former = session;
-  session = undefined;
+  session = null;
   former?.taps.remove();
   notifications.setNotificationHandler({ handleNotification });
+
+  async function dropToken(): Promise<void> {
+    // Expo would otherwise get a new token at the next start, and lead the former user's pushes to it.
+    await notifications.setAutoServerRegistrationEnabledAsync(false);
+    await notifications.unregisterForNotificationsAsync();
+  }
+
+  function release(isRetry: boolean): Promise<unknown> {
+    const dropping = dropToken();
+    tokenDropped = Promise.allSettled([tokenDropped, dropping]).then(() => {});
+    // Later, the app can no longer call its backend as the former user.
+    return former?.unregister && !isRetry ? Promise.any([dropping, former.unregister()]) : dropping;
+  }
+
   await Promise.all([
-    Promise.any([notifications.unregisterForNotificationsAsync(), ...(former?.unregister ? [former.unregister()] : [])]),
+    keepTrying(release).catch((error) => console.warn("This device gets pushes until it can give up its token:", error)),
     dismiss(notifications, () => true),
     notifications.setBadgeCountAsync(0),
   ]);
@@ -105,11 +150,30 @@ export async function disablePush(notifications: Notifications): Promise<void> {
 
 /** Pass it the `data` of a background task. It removes a notification whose message was read elsewhere, or deleted. */
 export async function clearNotification(notifications: Notifications, payload: unknown): Promise<void> {
-  const json = (payload as { data?: { dataString?: string } } | undefined)?.data?.dataString;
-  const cleared: PushData | undefined = json ? JSON.parse(json)?.roomkeeper : undefined;
+  // Only Android tells when a push was sent. It delays silent pushes, so a newer notification may have overtaken this one.
+  const { data, sentTime = Infinity }: { data?: { dataString?: string }; sentTime?: number } = Object(payload);
+  const cleared: PushData | undefined = data?.dataString ? JSON.parse(data.dataString)?.roomkeeper : undefined;
   if (cleared?.type !== "cleared") return;
-  const { user, tag, life, offset } = cleared;
-  await dismiss(notifications, (shown) => shown.user === user && shown.tag === tag && shown.life === life && shown.offset <= offset);
+  const isCovered = ({ user, life, offset }: PushData): boolean =>
+    user === cleared.user && life === cleared.life && offset <= cleared.offset;
+  await dismiss(notifications, (shown) => shown.tag === cleared.tag && shown.date <= sentTime && (!shown.data || isCovered(shown.data)));
+}
+
+/** Returns the result of the first attempt. After a failure, further attempts follow until one succeeds, or until the next call. */
+async function keepTrying(attempt: (isRetry: boolean) => Promise<unknown>): Promise<void> {
+  clearTimeout(pending?.timer);
+  const own: typeof pending = {};
+  pending = own;
+  const retryAfter = (waitMs: number): void => {
+    if (pending !== own) return;
+    own.timer = setTimeout(() => attempt(true).catch(() => retryAfter(Math.min(2 * waitMs, RETRY_MAX_MS))), waitMs);
+  };
+  try {
+    await attempt(false);
+  } catch (error) {
+    retryAfter(RETRY_FIRST_MS);
+    throw error;
+  }
 }
 
 /** Decides about a push that arrives while the app is open. */
@@ -120,9 +184,12 @@ async function handleNotification(notification: ExpoNotification): Promise<Behav
   return { shouldShowBanner: isShown, shouldShowList: isShown, shouldPlaySound: isShown, shouldSetBadge: isWanted };
 }
 
-async function dismiss(notifications: Notifications, isDismissed: (data: PushData) => boolean): Promise<void> {
+/** Leaves the app's other notifications alone. */
+async function dismiss(notifications: Notifications, isDismissed: (shown: Shown) => boolean): Promise<void> {
   for (const notification of await notifications.getPresentedNotificationsAsync()) {
+    const { date, request } = notification;
     const data = dataOf(notification);
-    if (data && isDismissed(data)) await notifications.dismissNotificationAsync(notification.request.identifier);
+    const tag = data?.tag ?? SHOWN_BY_ANDROID.exec(request.identifier)?.[1];
+    if (tag && isDismissed({ tag, date, data })) await notifications.dismissNotificationAsync(request.identifier);
   }
 }

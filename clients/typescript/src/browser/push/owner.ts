@@ -17,7 +17,7 @@ export interface NotificationPlace {
   room: string;
   /** The id of the message. */
   message: string;
-  /** The id of the message that it replies to. */
+  /** The id of the thread's first message, if it opens in a thread. */
   thread?: string;
 }
 
