@@ -531,7 +531,8 @@ class ClientState {
     }
     if (type === "online") this.#connection.transports.networkChanged();
     this.#expiry.check();
-    if (!isHidden) return this.#connection.wake();
+    // Each page gets `pageshow` when it has loaded, which says nothing about its first attempt.
+    if (!isHidden) return this.#connection.wake(type === "pageshow");
     this.#flushMarks();
     this.#inbox.park();
     void this.#vault.flush();

@@ -240,10 +240,15 @@ export class Connection {
     this.#drop(error.message);
   }
 
-  /** Checks the connection after an event that often breaks it, or reconnects without delay. */
-  wake(): void {
+  /** Checks the connection or the running attempt after an event that often breaks them, or reconnects without delay. */
+  wake(keepsAttempt?: boolean): void {
     if (this.#snapshot.retryAt !== undefined) this.#open();
     else if (this.isOnline) this.#beat(PROBE_MS);
+    else if (!keepsAttempt && this.#snapshot.status === "connecting") {
+      // The attempt's next step replaces this timer.
+      clearTimeout(this.#retryTimer);
+      this.#retryTimer = setTimeout(() => this.#reconnect(), PROBE_MS);
+    }
   }
 
   /** Asks for slower heartbeats, or returns to the usual ones. */

@@ -12,8 +12,6 @@ export interface Platform extends Sharing {
   /** Returns the default of the option `WebSocket`. */
   readonly webSocket: () => WebSocketConstructor | undefined;
   readonly fetch: Fetch;
-  /** Set if `fetch` resolves only when the whole body has arrived, which rules out server-sent events. */
-  readonly buffersResponses?: true;
   /** Set if the connections to a host are limited. `signal` releases the slot. */
   readonly slot?: ((url: string, signal: AbortSignal) => Slot) | undefined;
   /** Whether the device is known to have no network. */

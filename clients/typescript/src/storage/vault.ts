@@ -295,7 +295,7 @@ export class Vault {
 export function storageError(cause: unknown, isLate = false): RoomkeeperError {
   const code = isFull(cause) ? "client_storage_full" : "client_storage";
   const what = isFull(cause) ? "is full" : isLate ? "does not answer" : "cannot be used";
-  return new RoomkeeperError(code, `the device's storage ${what}: unsent messages are lost when the page closes`, true, { cause });
+  return new RoomkeeperError(code, `the device's storage ${what}: unsent messages may be lost`, true, { cause });
 }
 
 function present(entries: ReadonlyMap<string, unknown>, prefix: string, end = `${prefix}\uffff`): Entry[] {

@@ -60,7 +60,7 @@ export function show(target: FileElement, source: FileSource, { onError }: ShowO
   player?.addEventListener("pause", () => (isPlaying &&= player.error !== null), { signal });
   for (const event of NEEDS_BYTES) player?.addEventListener(event, renew, { signal });
   element.addEventListener(player ? "loadedmetadata" : "load", () => report(), { signal });
-  element.addEventListener("error", () => fail(new RoomkeeperError("unavailable", "the browser could not load or decode the file", true)), {
+  element.addEventListener("error", () => fail(new RoomkeeperError("unavailable", "cannot load or decode the file", true)), {
     signal,
   });
   const unsubscribe = source.onReconnect(() => {

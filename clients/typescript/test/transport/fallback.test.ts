@@ -126,6 +126,33 @@ describe("the choice of a transport", () => {
     expect(state(client).transport).toBe("websocket");
   });
 
+  it.each([
+    ["online", "online"],
+    ["visibilitychange", "online"],
+    // Each page gets this event while its first attempt runs.
+    ["pageshow", "connecting"],
+  ])("a handshake that hangs is, 2 s after the event %s, %s", async (event, status) => {
+    const page = stubPage();
+    proxy.treats = { websocket: "hangs" };
+    const client = await start({ transports: ["websocket"] });
+    proxy.treats = {};
+    page.dispatchEvent(new Event(event));
+    await pass(2_100);
+    expect(state(client).status).toBe(status);
+  });
+
+  it.each([
+    [1_000, 1],
+    [60_000, 2],
+  ])("a token callback that takes %i ms while the network changes has %i calls", async (ms, calls) => {
+    const page = stubPage();
+    const token = vi.fn(async () => "token").mockReturnValueOnce(new Promise((resolve) => setTimeout(resolve, ms, "token")));
+    const client = await start({ token });
+    page.dispatchEvent(new Event("online"));
+    await pass(2_100);
+    expect([state(client).status, token.mock.calls.length]).toEqual(["online", calls]);
+  });
+
   it("returns to WebSocket on a node without the HTTP routes", async () => {
     proxy.treats = { websocket: "refused" };
     const client = await start();

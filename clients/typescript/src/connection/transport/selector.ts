@@ -95,8 +95,8 @@ export class TransportSelector {
     this.#probe = undefined;
   }
 
-  #available({ WebSocket, platform }: Endpoint): Transport[] {
-    return this.#allowed.filter((name) => (name === "websocket" ? WebSocket : name === "poll" || !platform.buffersResponses));
+  #available({ WebSocket }: Endpoint): Transport[] {
+    return this.#allowed.filter((name) => name !== "websocket" || WebSocket);
   }
 
   #probeAfter(ms: number): void {
