@@ -30,7 +30,8 @@ interface Playback extends Pick<HTMLMediaElement, "currentTime" | "playbackRate"
  * file again, which `useFileSource` avoids.
  */
 export function useFileUrl(name: string, id: string | undefined): FileUrl {
-  const room = useClient()?.room(name);
+  const client = useClient();
+  const room = client?.room(name);
   const [known, setKnown] = useState<Known>();
   useEffect(() => {
     if (!room || id === undefined) return;
@@ -41,6 +42,7 @@ export function useFileUrl(name: string, id: string | undefined): FileUrl {
       if (isOver) return;
       if (result.error || result.url !== shown) setKnown({ room, id, result, playbacks: playbacksOf(shown) });
       shown = result.url;
+      clearTimeout(timer);
       timer = setTimeout(ask, againMs);
     };
     const ask = () =>
@@ -48,12 +50,17 @@ export function useFileUrl(name: string, id: string | undefined): FileUrl {
         (url) => show({ url }, RENEW_MS),
         (error: Error) => show({ error }, AFTER_ERROR_MS),
       );
+    // A phone copies an unsent file, and deletes the copy as soon as the message is stored. A `blob:` URL outlasts both steps.
+    const unsubscribe = client?.outbox.subscribe(() => {
+      if (shown?.startsWith("file:")) void ask();
+    });
     void ask();
     return () => {
       isOver = true;
       clearTimeout(timer);
+      unsubscribe?.();
     };
-  }, [room, id]);
+  }, [client, room, id]);
   useEffect(() => {
     for (const playback of known?.playbacks.splice(0) ?? []) {
       if (playback.player.getAttribute("src") === known?.result.url) resume(playback);

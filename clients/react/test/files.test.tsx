@@ -41,10 +41,9 @@ test("a file's URL is renewed while it is shown, and never belongs to another fi
   expect([await show(undefined), vi.getTimerCount()]).toEqual(["nothing", 0]);
 });
 
-function mount(methods: object) {
+function mount(methods: object, fake = new FakeClient()) {
   vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
   vi.useFakeTimers();
-  const fake = new FakeClient();
   Object.assign(fake.room("a").room, methods);
   const root = createRoot(document.body.appendChild(document.createElement("div")));
   onTestFinished(() => {
@@ -53,6 +52,22 @@ function mount(methods: object) {
   });
   return (child: ReactNode) => act(async () => root.render(<RoomkeeperProvider client={fake.client}>{child}</RoomkeeperProvider>));
 }
+
+test("the URL of a phone's copy, which is deleted when its message is stored, is replaced at once", async () => {
+  const fake = new FakeClient();
+  const fileUrl = vi.fn().mockResolvedValue("file:///copy.jpg");
+  const Picture = () => <img alt="" src={useFileUrl("a", "photo").url} />;
+  await mount({ fileUrl }, fake)(<Picture />);
+  fileUrl.mockResolvedValue("https://photo/");
+  await act(async () => {
+    fake.outbox.set({});
+    fake.outbox.set({});
+  });
+  expect([document.querySelector("img")!.src, vi.getTimerCount()]).toEqual(["https://photo/", 1]);
+  fileUrl.mockClear();
+  fake.outbox.set({});
+  expect(fileUrl).not.toHaveBeenCalled();
+});
 
 test("a player continues at its position when its URL is renewed", async () => {
   let url = "blob:first";
