@@ -176,7 +176,7 @@ export class Downloads {
 
   #preview(group: Group, id: string): Promise<string> {
     const known = this.#previews.get(id);
-    if (known) return known.url;
+    if (known && this.#platform.revokeUrl) return known.url;
     const blob = this.#read(group, id);
     const url = blob.then(this.#platform.createUrl);
     this.#previews.set(id, { room: group.room, message: group.id, blob, url, isStored: false });

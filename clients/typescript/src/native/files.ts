@@ -26,9 +26,6 @@ export const nativeFiles: Files = {
     }
   },
   createUrl: urlOf,
-  revokeUrl: () => {
-    // The storage deletes the file.
-  },
   measure,
   show: (element, source, options) => {
     const find = (signal: AbortSignal) => source.find(signal).then((found) => (typeof found === "string" ? found : urlOf(found)));

@@ -36,6 +36,8 @@ export class FileFolder {
       if (await data.isReadable()) throw error;
       return undefined;
     }
+    // A content provider may report a wrong size, or 0 if it knows none. Without the copy, the message is refused instead of cut short.
+    if (target.size !== size) target.delete();
     return { name: target.name, size, type };
   }
 

@@ -6,6 +6,7 @@ import { openDatabaseAsync } from "expo-sqlite";
 import { AppState } from "react-native";
 import type { Fetch } from "../platform/http.js";
 import type { Lifecycle, Platform } from "../platform/platform.js";
+import { openChannel } from "./channel.js";
 import { nativeFiles } from "./files.js";
 import { FileFolder } from "./folder.js";
 import { type Location, sqliteStorage } from "./sqlite.js";
@@ -34,6 +35,7 @@ export function nativePlatform(): Platform {
     isOffline: () => network.isConnected === false,
     random: (length) => getRandomValues(new Uint8Array(length)),
     storage: (name) => sqliteStorage(name, () => locate(name)),
+    channel: openChannel,
     files: nativeFiles,
     lifecycle,
   };

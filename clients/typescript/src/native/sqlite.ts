@@ -1,4 +1,5 @@
 /** Keeps entries in SQLite, and the bytes of unsent files in a folder. */
+import { setUpdate } from "../storage/atomic.js";
 import { blobWriters } from "../storage/blobs.js";
 import type { Entry, Storage } from "../types/storage.js";
 import { DeviceData } from "./data.js";
@@ -37,11 +38,11 @@ const SETUP = `
 /** One statement is atomic. Expo's transactions are no use: one kind includes other callers' statements, the other lacks our pragmas. */
 const WRITE = "REPLACE INTO entries SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each(?)";
 const READ = "SELECT * FROM entries WHERE key >= ? AND key < ? ORDER BY key DESC LIMIT ?";
-const READ_FILES = "SELECT key, file FROM entries WHERE file IS NOT NULL";
+const READ_FILES = "SELECT file FROM entries WHERE file IS NOT NULL";
 /** What SQLite, Android and iOS say about a full disk. Expo passes on only the text. */
 const DISK_FULL = /disk is full|ENOSPC|No space left|enough space|out of space/i;
 
-/** The last task of each open storage, by name. A client may start while its predecessor is still writing a file. */
+/** The last task of the open storages, by name. Clients of one profile take turns, which makes each task atomic. */
 const queues = new Map<string, Promise<unknown>>();
 
 export function sqliteStorage(name: string, locate: () => Promise<Location>): Storage {
@@ -61,6 +62,7 @@ export function sqliteStorage(name: string, locate: () => Promise<Location>): St
 
   const storage: Storage = {
     durable: true,
+    sharedAs: name,
     read: (from, to, limit) => withTable((table) => table.read(from, to, limit)),
     write: (entries) => withTable((table) => table.write(entries)),
     compact: () => withTable(({ database }) => database.execAsync("PRAGMA wal_checkpoint(TRUNCATE)")),
@@ -72,6 +74,14 @@ export function sqliteStorage(name: string, locate: () => Promise<Location>): St
         await open?.database.closeAsync();
       }),
   };
+  setUpdate(storage, (prefixes, decide) =>
+    withTable(async (table) => {
+      const found: Entry[][] = [];
+      for (const prefix of prefixes) found.push(await table.read(prefix, `${prefix}\uffff`));
+      const entries = decide(found.flat());
+      if (entries.length > 0) await table.write(entries);
+    }),
+  );
   blobWriters.add(storage.write);
   return storage;
 }
@@ -84,8 +94,6 @@ function inTurn<T>(name: string, task: () => Promise<T>): Promise<T> {
 }
 
 class Table {
-  #keysWithFiles = new Set<string>();
-
   private constructor(
     readonly database: Database,
     private readonly folder: FileFolder,
@@ -113,7 +121,7 @@ class Table {
 
   /** A file is written before the row that names it, and deleted after it. A crash can therefore leave only unused files. */
   async write(entries: readonly Entry[]): Promise<void> {
-    const changesFiles = entries.some(([key, value]) => dataOf(value) || this.#keysWithFiles.has(key));
+    const changesFiles = entries.some(([, value]) => value === undefined || dataOf(value));
     const copies = new Map<DeviceData, StoredFile>();
     try {
       const rows: (string | null)[][] = [];
@@ -131,9 +139,8 @@ class Table {
   }
 
   async #deleteUnusedFiles(): Promise<void> {
-    const rows = await this.database.getAllAsync<{ key: string; file: string }>(READ_FILES, []);
+    const rows = await this.database.getAllAsync<{ file: string }>(READ_FILES, []);
     this.folder.retain(rows.map(({ file }): StoredFile => JSON.parse(file)));
-    this.#keysWithFiles = new Set(rows.map(({ key }) => decodeKey(key)));
   }
 }
 

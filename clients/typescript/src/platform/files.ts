@@ -27,7 +27,8 @@ export interface Files {
   readonly receive: (response: HttpResponse, advanced: () => void, failed: (cause: unknown) => void) => Promise<FileData>;
   /** Returns a URL from which this device can show the bytes, until `revokeUrl`. */
   readonly createUrl: (data: FileData) => string | Promise<string>;
-  readonly revokeUrl: (url: string) => void;
+  /** Missing if a URL names the file itself. Such a URL changes when the storage has copied the file. */
+  readonly revokeUrl?: (url: string) => void;
   /** Decodes a picture. Returns `undefined` if this platform cannot. */
   readonly measure: (data: FileData, type: string) => Promise<Picture | undefined>;
   /** Implements `room.showFile`. */

@@ -136,6 +136,33 @@ describe("the storage", () => {
   });
 });
 
+/** Fast Refresh runs a module again, and leaves its former client open. */
+describe("two clients of one profile", () => {
+  test("a wipe in one removes the unsent messages of the other", async () => {
+    const { program } = boot();
+    const options = { url: url(1), user: "ann", connect: false };
+    await program.open(options);
+    await program.send("drafts", "secret");
+    await expect.poll(program.outbox).toEqual({ durable: true, messages: ["queued"] });
+    await program.open(options);
+    await program.wipe();
+    await program.select(0);
+    await expect.poll(program.outbox).toEqual(SAVED);
+  });
+
+  test("one sends the other's file, and deletes its copy", async () => {
+    const room = newRoom();
+    const phone = boot();
+    const { program } = phone;
+    await program.open({ url: url(1), user: "ann" });
+    await program.open({ url: url(1), user: "ann", connect: false });
+    await program.send(room, "file", [pick(phone, Buffer.from("note"))]);
+    await expect.poll(program.outbox).toEqual(SAVED);
+    expect(await logOf(room)).toEqual(["file"]);
+    await expect.poll(() => filesIn(phone, "documents")).toEqual([]);
+  });
+});
+
 describe("files", () => {
   test("a text and a photo that were queued offline survive SIGKILL, and are stored once across a failover", async () => {
     onTestFinished(allReady);
@@ -212,6 +239,33 @@ describe("files", () => {
     expect(filesIn(phone, "documents")).toHaveLength(1);
     await program.discard(id);
     await expect.poll(() => filesIn(phone, "documents")).toEqual([]);
+  });
+
+  test("the URL of an unsent file changes to the copy, so the app may delete its own file", async () => {
+    const phone = boot();
+    const { program, services } = phone;
+    const picked = pick(phone, Buffer.from("note"));
+    services.files.isFull = true;
+    await program.open({ url: url(1), user: "ann", connect: false });
+    await program.send("a", "", [picked]);
+    await expect.poll(() => program.messages("a")).toHaveLength(1);
+    const { id } = (await program.messages("a"))[0]!.files![0]!;
+    expect(await program.fileUrl("a", id)).toBe(picked.uri);
+    services.files.isFull = false;
+    await expect.poll(program.outbox).toEqual({ durable: true, messages: ["queued"] });
+    rmSync(new URL(picked.uri));
+    expect(readFileSync(new URL(await program.fileUrl("a", id)), "utf8")).toBe("note");
+  });
+
+  test.each([0, 5])("a file whose provider wrongly reports %i bytes is refused, and not sent in part", async (reported) => {
+    const phone = boot();
+    const { program, services } = phone;
+    const file = pick(phone, Buffer.from("a whole note"));
+    const size = services.files.size.bind(services.files);
+    services.files.size = (uri) => (uri === file.uri ? reported : size(uri));
+    await program.open({ url: url(1), user: "ann" });
+    await program.send(newRoom(), "", [file]);
+    await expect.poll(program.outbox).toEqual({ durable: true, messages: ["client_storage_damaged"] });
   });
 
   test("a copy that a loss of power has shortened is refused, and later messages are sent", async () => {

@@ -15,6 +15,7 @@ import * as screen from "./screen.js";
 export class Program {
   #subject!: Subject;
   #client!: Client;
+  readonly #clients: Client[] = [];
   #storage!: Storage;
 
   constructor(private readonly renderExample: (client: Client) => void) {}
@@ -30,6 +31,12 @@ export class Program {
 
   open(options: ClientOptions): void {
     this.#client = createClient(options);
+    this.#clients.push(this.#client);
+  }
+
+  /** Later calls go to the client that was opened at this position. */
+  select(index: number): void {
+    this.#client = this.#clients[index]!;
   }
 
   connect(): void {
@@ -71,6 +78,10 @@ export class Program {
 
   markRead(room: string): void {
     this.#client.room(room).markRead();
+  }
+
+  fileUrl(room: string, id: string): Promise<string> {
+    return this.#client.room(room).fileUrl(id);
   }
 
   async download(room: string, id: string): Promise<Uint8Array> {
