@@ -1,12 +1,14 @@
 import { v7 as uuid } from "uuid";
 
 import { actionsUnderBlock, readBlocks, writeBlock } from "./blocks.js";
+import { findSubstitute } from "./bursts.js";
 import { fetchSecret, hashPair } from "./direct.js";
 import { isRefusal } from "./errors.js";
 import { notificationsOf } from "./hooks.js";
 import { checkUser } from "./input.js";
 import { type Caller, Nodes, pathOfRoom } from "./nodes.js";
 import { answerRequest } from "./requests.js";
+import { appointSuccessor } from "./successors.js";
 import { ALL_ACTIONS, MEMBER_ACTIONS, SigningKey } from "./tokens.js";
 import type {
   Action,
@@ -25,6 +27,8 @@ import type {
 } from "./types.js";
 
 const PARALLEL_READS_MAX = 16;
+/** The default of `roomkeeper webhook add --delay`. */
+const NOTIFY_DELAY_MS = 10_000;
 /** The default of `roomkeeper user erase`. */
 const REVOKE_FOR_MS = 365 * 86_400_000;
 
@@ -139,14 +143,21 @@ export class Backend {
     return (await readBlocks(this.#nodes, user)).users;
   }
 
-  /** Like the function `notificationsOf`, without the users who have blocked the sender. That needs `key`. */
-  async notificationsOf<Data>(event: WebhookEvent<Data>): Promise<Notification<Data>[]> {
+  /**
+   * Like the function `notificationsOf`, but another message of the burst replaces a blocked sender's, if there is one. That needs `key`.
+   * @param delayMs the webhook's `--delay`
+   */
+  async notificationsOf<Data>(event: WebhookEvent<Data>, { delayMs = NOTIFY_DELAY_MS } = {}): Promise<Notification<Data>[]> {
+    if (!Number.isInteger(delayMs) || delayMs <= 0) throw new TypeError("delayMs: expected a positive integer");
+    const applyBlocks = async (notification: Notification<Data>) => {
+      const blocked = this.#key ? await this.blocked(notification.user) : [];
+      return blocked.includes(notification.message.from) ? findSubstitute(this.#nodes, notification, blocked, delayMs) : notification;
+    };
     const all = notificationsOf(event);
     const wanted: Notification<Data>[] = [];
     for (let start = 0; start < all.length; start += PARALLEL_READS_MAX) {
-      const batch = all.slice(start, start + PARALLEL_READS_MAX);
-      const isBlocked = await Promise.all(batch.map(({ user, message }) => this.#hasBlocked(user, message.from)));
-      wanted.push(...batch.filter((_, index) => !isBlocked[index]));
+      const batch = await Promise.all(all.slice(start, start + PARALLEL_READS_MAX).map(applyBlocks));
+      wanted.push(...batch.filter((notification) => notification !== undefined));
     }
     return wanted;
   }
@@ -158,12 +169,10 @@ export class Backend {
     } catch (error) {
       if (!isRefusal(error, "conflict")) throw error;
     }
-    let successor: Grant | undefined;
-    for await (const grant of this.grants(room)) {
-      if (grant.user !== user && (!successor || bySeniority(grant, successor) < 0)) successor = grant;
-    }
-    if (!successor) return this.delete(room);
-    await this.grant(room, successor.user, { actions: [...new Set<Action>([...successor.actions, "manage"])] });
+    const others: Grant[] = [];
+    for await (const grant of this.grants(room)) if (grant.user !== user) others.push(grant);
+    if (others.length === 0) return this.delete(room);
+    await appointSuccessor(this, room, others);
     await this.revoke(room, user);
   }
 
@@ -316,12 +325,6 @@ export class Backend {
       search.set("after", page.next);
     }
   }
-}
-
-/** Members who may write come first, and among them those who see the most of the room's past. */
-function bySeniority(one: Grant, other: Grant): number {
-  const isSilenced = ({ actions, restricted_until = 0 }: Grant) => !actions.includes("publish") || restricted_until > Date.now();
-  return Number(isSilenced(one)) - Number(isSilenced(other)) || one.since - other.since;
 }
 
 /** In plain JavaScript, a misspelt `members` would otherwise create an open room. */

@@ -5,11 +5,14 @@ import type { Backend } from "./backend.js";
 import { RefusedError } from "./errors.js";
 import { isUser } from "./input.js";
 import { type Nodes, pathOfRoom } from "./nodes.js";
+import { appointSuccessor } from "./successors.js";
 import { ALL_ACTIONS } from "./tokens.js";
-import type { Answer, Grant, Message, Meta, Policy } from "./types.js";
+import type { Answer, Grant, Item, Message, Meta, Policy } from "./types.js";
 
 /** `create` takes 100 members, including the creator. */
 const INVITED_MAX = 99;
+/** A room's log begins with the grants of its first members. */
+const FIRST_GRANTS_MAX = 100;
 const TITLE_LENGTH_MAX = 200;
 const REASON_LENGTH_MAX = 2000;
 
@@ -48,6 +51,8 @@ class UserRequest {
       case "leave":
         await backend.leave(this.#room(), user);
         return {};
+      case "appoint":
+        return this.#appoint();
       case "block":
         await backend.block(user, this.#other(this.fields["user"]));
         return {};
@@ -57,7 +62,7 @@ class UserRequest {
       case "report":
         return this.#report();
       default:
-        return refuse("bad_request", "type: expected open, create, invite, leave, block, unblock or report");
+        return refuse("bad_request", "type: expected open, create, invite, leave, appoint, block, unblock or report");
     }
   }
 
@@ -77,8 +82,7 @@ class UserRequest {
 
   async #invite(): Promise<Answer> {
     const room = this.#room();
-    const grants = new Map<string, Grant>();
-    for await (const grant of this.backend.grants(room)) grants.set(grant.user, grant);
+    const grants = await this.#grantsOf(room);
     const own = grants.get(this.user);
     if (!own?.actions.includes("manage") || (own.restricted_until ?? 0) > Date.now()) refuse("forbidden", "only a manager may invite");
     const { meta } = await this.backend.request<{ meta?: Meta }>("GET", pathOfRoom(room));
@@ -88,6 +92,27 @@ class UserRequest {
       if (!grants.has(other)) await this.backend.grant(room, other, { since: "now" });
     }
     return {};
+  }
+
+  /** Only an erasure can take a room's last manager away. A room that began without one is meant to have none. */
+  async #appoint(): Promise<Answer> {
+    const room = this.#room();
+    const grants = await this.#grantsOf(room);
+    if (!grants.has(this.user)) refuse("forbidden", "only a member may ask for a manager");
+    const members = [...grants.values()];
+    if (members.some(({ actions }) => actions.includes("manage"))) return {};
+    const path = `${pathOfRoom(room)}/messages?from=beginning&limit=${FIRST_GRANTS_MAX}`;
+    const { items } = await this.backend.request<{ items: Item[] }>("GET", path);
+    const { meta } = await this.backend.request<{ meta?: Meta }>("GET", pathOfRoom(room));
+    const hadManager = items.some(({ kind, actions }) => kind === "grant" && actions?.includes("manage"));
+    if (hadManager && meta?.["direct"] !== true) await appointSuccessor(this.backend, room, members);
+    return {};
+  }
+
+  async #grantsOf(room: string): Promise<Map<string, Grant>> {
+    const grants = new Map<string, Grant>();
+    for await (const grant of this.backend.grants(room)) grants.set(grant.user, grant);
+    return grants;
   }
 
   async #report(): Promise<Answer> {

@@ -2,7 +2,7 @@
 import { beforeAll, expect, test, vi } from "vitest";
 
 import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
-import { Backend, type Report, SigningKey, type WebhookEvent } from "../src/index.js";
+import { Backend, type Message, type Report, SigningKey, type WebhookEvent } from "../src/index.js";
 
 const key = new SigningKey(SECRET, { secret: true });
 const anybody = { mayContact: () => true };
@@ -82,6 +82,34 @@ test("a blocked sender notifies only the others", async () => {
   expect(await backend.notificationsOf(event)).toMatchObject([{ user: "hal" }]);
 });
 
+test("a blocked sender's message does not silence the rest of its burst", async () => {
+  const users = ["all", "done", "picky"];
+  const room = await createGroup("pal", [...users, "pest"]);
+  for (const user of users) await backend.block(user, "pest");
+  const { life } = (await backend.request<{ value: { life: string } }>("GET", `/v1/rooms/${room}/views/~cluster:summary`)).value;
+  await signIn("picky").request("POST", `/v1/rooms/${room}/notify`, { level: "mentions" });
+  const question = await signIn("picky").publish(room, "Lunch?");
+  const answer = await signIn("pal").publish(room, "Yes", { ref: question.id });
+  const addition = await signIn("pal").publish(room, "At noon");
+  await signIn("done").request("POST", `/v1/rooms/${room}/cursors`, { consumer: "read", offset: addition.offset });
+  const spam = await signIn("pest").publish(room, "Watches", { mentions: { all: true } });
+  const { items } = await backend.request<{ items: [Message] }>("GET", `/v1/rooms/${room}/messages?from=${spam.offset}`);
+  function notify(message: Message, delayMs: number) {
+    const recipients = users.map((user) => ({ user, reason: "mention" as const, offset: spam.offset, unread: 3 }));
+    const data = { room, life, tag: "", messages: [message], users: recipients };
+    return backend.notificationsOf({ type: "room.unread", timestamp: "", data }, { delayMs });
+  }
+  const hourMs = 3_600_000;
+  expect(await notify(items[0], hourMs)).toMatchObject([
+    { user: "all", reason: "message", offset: addition.offset, message: { data: "At noon" } },
+    { user: "picky", reason: "reply", offset: answer.offset, message: { data: "Yes" } },
+  ]);
+  const { data, mentions, ...withoutContent } = items[0];
+  expect((await notify(withoutContent, hourMs)).map(({ message }) => message.data)).toEqual([undefined, undefined]);
+  // An earlier round has told of the friend's messages.
+  expect(await notify({ ...items[0], time: items[0].time + hourMs }, 10_000)).toEqual([]);
+});
+
 test("a direct conversation names its opener until the other opens it too", async () => {
   const room = await backend.direct("ida", "jo", { meta: { title: "Tea" } });
   await backend.direct("ida", "jo");
@@ -143,4 +171,29 @@ test("erasing hands groups over, and marks direct conversations", async () => {
   await expect.poll(() => membersOf(direct)).toEqual(["tia"]);
   await backend.direct("tia", "sam");
   expect(await metaOf(direct)).toEqual({ direct: true, erased: "sam" });
+});
+
+test("a group whose last manager an operator has erased gets a successor, and no other room does", async () => {
+  const group = await createGroup("uma", ["vic"]);
+  await backend.answer("uma", { type: "invite", room: group, users: ["abe"] }, anybody);
+  await backend.create("team:plain", { members: ["abe", "vic"] });
+  for (const room of [group, "team:plain"]) expect(await backend.answer("abe", { type: "appoint", room })).toEqual({});
+  expect(await membersOf(group)).toEqual(["abe", "uma*", "vic"]);
+  expect(await membersOf("team:plain")).toEqual(["abe", "vic"]);
+  const headers = {
+    Authorization: `Bearer ${key.sign("operator", {}, { role: "admin" })}`,
+    "Roomkeeper-Admin": "1",
+    "Content-Type": "application/json",
+  };
+  const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
+  const response = await fetch(`${adminUrl}/v1/erasures/~uma`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify({ revoke_for_ms: 86_400_000 }),
+  });
+  expect(response.ok, await response.text()).toBe(true);
+  await expect.poll(() => membersOf(group)).toEqual(["abe", "vic"]);
+  expect(await backend.answer("stranger", { type: "appoint", room: group })).toMatchObject({ error: forbidden });
+  expect(await backend.answer("abe", { type: "appoint", room: group })).toEqual({});
+  expect(await membersOf(group)).toEqual(["abe", "vic*"]);
 });

@@ -1,7 +1,9 @@
 """Blocks, groups, reports and erasure, against a real node. The Node.js package's tests have further cases of the same rules."""
 
+import time
 from collections.abc import Iterator
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from conftest import Node
@@ -47,11 +49,20 @@ def test_a_block_covers_every_conversation_of_the_pair_and_spares_a_moderators_g
         say(node, "jo", read_only)
 
 
-def test_a_blocked_sender_notifies_only_the_others(site: Client) -> None:
-    site.block("gus", "troll")
-    message = {"offset": 1, "from": "troll"}
-    event: Any = {"type": "room.unread", "data": {"messages": [message], "users": [{"user": user, "offset": 1} for user in ("gus", "hal")]}}
-    assert site.notifications_of(event) == [{"user": "hal", "offset": 1, "message": message}]
+def test_a_blocked_sender_notifies_only_the_others_and_does_not_silence_a_friend(node: Node, site: Client) -> None:
+    users = ["gus", "hal", "ivy"]
+    room = create_group(site, "pal", [*users, "troll"])
+    for user in ("gus", "ivy"):
+        site.block(user, "troll")
+    for user in ("pal", "troll"):
+        say(node, user, room)
+    friends, trolls = site.page(room)["items"]
+    site.commit(room, "read", friends["offset"], user="ivy")
+    recipients = [{"user": user, "offset": trolls["offset"]} for user in users]
+    data = {"room": room, "life": site.summary(room)["life"], "messages": [trolls], "users": recipients}
+    event: Any = {"type": "room.unread", "data": data}
+    notifications = site.notifications_of(event, delay=3600)
+    assert [(each["user"], each["message"]) for each in notifications] == [("gus", friends), ("hal", trolls)]
 
 
 def test_requests_are_refused_unless_the_policy_the_grant_and_the_blocks_allow_them(site: Client) -> None:
@@ -86,3 +97,18 @@ def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None
     site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
     assert managers_of(site, group) == ["tia"]
     assert site.room(direct)["meta"] == {"direct": True, "erased": "sam"}
+
+
+def test_only_a_room_that_has_lost_its_last_manager_gets_a_successor(node: Node, site: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    group = create_group(site, "uma", ["vic"])
+    site.create("team:plain", members=["vic"])
+    # An operator's erasure hands nothing over.
+    monkeypatch.setattr("roomkeeper._people.People.leave", AsyncMock())
+    host, port = node.url.rsplit(":", 1)
+    site.erase("uma", admin_urls=f"{host}:{int(port) + 2}")
+    while managers_of(site, group):
+        time.sleep(0.1)
+    assert site.answer("stranger", {"type": "appoint", "room": group})["error"]["code"] == "forbidden"
+    for room, managers in [(group, ["vic"]), ("team:plain", [])]:
+        assert site.answer("vic", {"type": "appoint", "room": room}) == {}
+        assert managers_of(site, room) == managers

@@ -124,7 +124,7 @@ test("after an outage and a restart, only what is still unread and visible is se
   for (const user of ["leaves", "rejoins"]) await backend.revoke(room, user);
   await backend.grant(room, "rejoins", { since: "now" });
   await signIn("mutes").request("POST", `/v1/rooms/${room}/notify`, { level: "none" });
-  await backend.block("blocks", "ann");
+  for (const sender of ["ann", "answers"]) await backend.block("blocks", sender);
   await redact(room, mistake.id);
   await backend.delete(doomed);
   service.answer = () => 201;

@@ -361,9 +361,12 @@ class AsyncClient(ConversationCommands, FileCommands):
         """Returns the users whom `user` has blocked, the oldest block first."""
         return await self._people.blocks.read(user)
 
-    async def notifications_of(self, event: types.WebhookEvent) -> list[types.Notification]:
-        """Pairs each user of a `room.unread` with the only message that they may be shown, unless they have blocked its sender."""
-        return await self._people.notifications_of(event)
+    async def notifications_of(self, event: types.WebhookEvent, *, delay: float = 10) -> list[types.Notification]:
+        """Pairs each user of a `room.unread` with the only message that they may be shown.
+
+        Another message of the burst replaces a blocked sender's, if there is one. `delay` is the webhook's `--delay` in seconds.
+        """
+        return await self._people.notifications_of(event, delay)
 
     async def leave(self, room: str, user: str) -> None:
         """Removes a member. The last manager gets a successor, and if they are also the last member, the room is deleted."""

@@ -1,11 +1,12 @@
 """Direct conversations, blocks, leaving and erasing. The Node.js package has the same rules."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import types
 from ._blocks import Blocks, Sign, actions_under_block, call_as, require_sign
+from ._bursts import Burst
 from ._call import Call
 from ._direct import fetch_secret, hash_pair
 from ._errors import RefusedError
@@ -66,15 +67,23 @@ class People:
             if room.endswith(pair):
                 await self._apply_block(room, other, actions, user)
 
-    async def notifications_of(self, event: types.WebhookEvent) -> list[types.Notification]:
+    async def notifications_of(self, event: types.WebhookEvent, delay: float) -> list[types.Notification]:
+        if not delay > 0:
+            raise ValueError("delay: expected a positive number of seconds")
         if event["type"] != "room.unread":
             return []
         messages = {message["offset"]: message for message in event["data"]["messages"]}
-        return [
-            {**recipient, "message": message}
-            for recipient in event["data"]["users"]
-            if (message := messages.get(recipient["offset"])) and not await self.blocks.has(recipient["user"], message["from"])
-        ]
+        wanted = []
+        for recipient in event["data"]["users"]:
+            if (message := messages.get(recipient["offset"])) is None:
+                continue
+            notification: types.Notification = {**recipient, "message": message}
+            blocked = await self.blocks.read(recipient["user"]) if self.sign else []
+            if message["from"] not in blocked:
+                wanted.append(notification)
+            elif substitute := await Burst(self.nodes, self.sign, event["data"], notification).find_substitute(blocked, delay):
+                wanted.append(substitute)
+        return wanted
 
     async def leave(self, room: str, user: str) -> None:
         # Without a user, the node would revoke the backend's own grant.
@@ -90,10 +99,13 @@ class People:
         if not others:
             await self._client.delete(room)
             return
-        # Members who may write come first, and among them those who see the most of the room's past.
-        successor = min(others, key=lambda grant: ("publish" not in grant["actions"] or is_restricted(grant), grant["since"]))
-        await self._client.grant(room, successor["user"], [*{*successor["actions"], "manage"}])
+        await self.appoint_successor(room, others)
         await self._client.revoke(room, user)
+
+    async def appoint_successor(self, room: str, candidates: Iterable[types.Grant]) -> None:
+        """Members who may write come first, and among them those who see the most of the room's past."""
+        successor = min(candidates, key=lambda grant: ("publish" not in grant["actions"] or is_restricted(grant), grant["since"]))
+        await self._client.grant(room, successor["user"], [*{*successor["actions"], "manage"}])
 
     async def erase(self, user: str, admin_urls: str | Sequence[str]) -> None:
         admin = self.nodes.admin_ports(admin_urls)

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 # `create` takes 100 members, including the creator.
 INVITED_MAX = 99
+# A room's log begins with the grants of its first members.
+FIRST_GRANTS_MAX = 100
 TITLE_LENGTH_MAX = 200
 REASON_LENGTH_MAX = 2000
 
@@ -61,6 +63,8 @@ class UserRequest:
                 await self._invite()
             case "leave":
                 await self._client.leave(self._room(), self._user)
+            case "appoint":
+                await self._appoint()
             case "block":
                 await self._client.block(self._user, self._other(self._fields.get("user")))
             case "unblock":
@@ -68,7 +72,7 @@ class UserRequest:
             case "report":
                 await self._report()
             case _:
-                _refuse("bad_request", "type: expected open, create, invite, leave, block, unblock or report")
+                _refuse("bad_request", "type: expected open, create, invite, leave, appoint, block, unblock or report")
         return {}
 
     async def _create(self) -> str:
@@ -90,6 +94,19 @@ class UserRequest:
             if other not in grants:
                 # The backend's grant would otherwise show more of the past than the manager may see.
                 await self._client.grant(room, other, since="now")
+
+    async def _appoint(self) -> None:
+        """Only an erasure can take a room's last manager away. A room that began without one is meant to have none."""
+        room = self._room()
+        grants = await self._people.grants_of(room)
+        if self._user not in grants:
+            _refuse("forbidden", "only a member may ask for a manager")
+        if any("manage" in grant["actions"] for grant in grants.values()):
+            return
+        history = await self._client.history(room, start="beginning", limit=FIRST_GRANTS_MAX)
+        had_manager = any(item.get("kind") == "grant" and "manage" in item["actions"] for item in history["items"])
+        if had_manager and (await self._people.meta_of(room)).get("direct") is not True:
+            await self._people.appoint_successor(room, grants.values())
 
     async def _report(self) -> None:
         if self._on_report is None:
