@@ -1,5 +1,5 @@
 /** The messenger's rules, against real nodes. */
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { WebSocket } from "ws";
 import { type Client, type ClientOptions, createClient, memoryStorage } from "../src/index.js";
 import { hiddenIn, type Line, membershipChanges, messengerOf, withoutHidden } from "../src/messenger.js";
@@ -91,6 +91,27 @@ it("changes made offline survive a restart, and reach the server and the other d
   await expect.poll(() => offline.line(rooms[2])?.isMuted).toBe(false);
 });
 
+it("of a pin and an archive mark from two offline devices, only the later one stays", async () => {
+  const { user, ann, rooms } = await setUp([{}, {}]);
+  const phone = start(user);
+  await expect.poll(() => phone.lines().filter(({ last }) => last).length).toBe(2);
+  const devices = [ann, phone];
+  for (const { client } of devices) client.disconnect();
+  ann.pin(rooms[0], true);
+  ann.archive(rooms[1], true);
+  // The devices' estimates of the server's time differ a little.
+  vi.setSystemTime(Date.now() + 60_000);
+  phone.archive(rooms[0], true);
+  phone.pin(rooms[1], true);
+  vi.useRealTimers();
+  for (const { client } of devices) client.connect();
+  const expected = [
+    { folder: "archive", isPinned: false },
+    { folder: "inbox", isPinned: true },
+  ];
+  for (const device of devices) await expect.poll(() => rooms.map(device.line)).toMatchObject(expected);
+});
+
 it("a newer message ends an archive mark, also in a recreated room with lower offsets", async () => {
   const { user, ann, bob, say, rooms } = await setUp([{}]);
   const [room] = rooms;
@@ -142,6 +163,54 @@ it("a block hides a user in groups, and closes a direct conversation without hid
   expect(ann.line(group)?.last).toBeUndefined();
   const { messages } = withoutHidden(window.getSnapshot(), hiddenIn(ann.line(group), ann.getSnapshot().blocked));
   expect(messages).toMatchObject([{ data: "Mine", reactions: 0, latestReactions: [], reactionTotals: [] }]);
+});
+
+it("a blocked user's messages and replies neither lift a line nor end its archive mark", async () => {
+  const { user, ann, bob, say, rooms } = await setUp([{}, {}, {}]);
+  const [archived, older, newest] = rooms;
+  const troll = start(`troll-${user}`).client;
+  for (const room of rooms) await bob.room(room).grant(`troll-${user}`);
+  const ref = ann.client.room(archived).send("Mine");
+  await expect.poll(() => ann.lines()[0]).toMatchObject({ name: archived, unsent: undefined, last: { data: "Mine" } });
+  await say(newest);
+  ann.archive(archived, true);
+  ann.client.room(`~${user}:blocks`).send({ users: [`troll-${user}`] });
+  await ann.client.outbox.drained();
+  const standing = (device: typeof ann) => device.lines().map(({ name, folder }) => `${name} ${folder}`);
+  const before = [`${newest} inbox`, `${archived} archive`, `${older} inbox`];
+  await expect.poll(() => standing(ann)).toEqual(before);
+
+  troll.room(archived).send("Reply", { ref, thread: true });
+  await expect.poll(() => ann.line(archived)?.threadUnread).toBe(1);
+  await expect.poll(() => standing(ann)).toEqual(before);
+  const unreadInAll = () => ann.lines().reduce((sum, { unread }) => sum + unread, 0);
+  const unreadBefore = unreadInAll();
+  for (let count = 0; count < 30; count++) for (const room of [archived, older]) troll.room(room).send("Spam");
+  await expect.poll(unreadInAll).toBe(unreadBefore + 60);
+  for (const device of [ann, start(user)]) await expect.poll(() => standing(device)).toEqual(before);
+
+  // A friend's message counts, even if the device only ever hears of the one after it.
+  ann.client.disconnect();
+  await say(archived);
+  troll.room(archived).send("Spam");
+  await troll.outbox.drained();
+  ann.client.connect();
+  await expect.poll(() => standing(ann)[0]).toBe(`${archived} inbox`);
+});
+
+it("unread replies in threads sort below the pins and above newer messages, unless their room is muted", async () => {
+  const { ann, bob, say, rooms } = await setUp([{}, {}, {}]);
+  const [threaded, pinned, newest] = rooms;
+  const order = () => ann.lines().map(({ name }) => name);
+  const ref = ann.client.room(threaded).send("Question");
+  await ann.client.outbox.drained();
+  bob.room(threaded).send("Answer", { ref, thread: true });
+  await say(newest);
+  ann.pin(pinned, true);
+  await expect.poll(() => [ann.line(threaded)?.threadUnread, ann.line(newest)?.unread]).toEqual([1, 2]);
+  await expect.poll(order).toEqual([pinned, threaded, newest]);
+  await ann.mute(threaded, true);
+  await expect.poll(order).toEqual([pinned, newest, threaded]);
 });
 
 it("pins belong to one user of a device, and work again after their room was deleted", async () => {

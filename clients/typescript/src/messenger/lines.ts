@@ -2,8 +2,8 @@
 import type { RoomInfo } from "../types/inbox.js";
 import type { UnsentMessage } from "../types/messages.js";
 import type { Json } from "../types/values.js";
+import type { Activity } from "./activity.js";
 import { hiddenIn, isDirect, isFrom } from "./hidden.js";
-import { hasErasedPartner } from "./members.js";
 
 /** A conversation of the user. `last` is missing if its sender is hidden. */
 export interface Line extends RoomInfo {
@@ -12,7 +12,7 @@ export interface Line extends RoomInfo {
   readonly isPinned: boolean;
   /** Unlike `notify`, it includes a change that waits for a connection. */
   readonly isMuted: boolean;
-  /** The time of the newest message, unsent message or invitation. */
+  /** The time of the newest message that is not hidden, unsent message or invitation. */
   readonly time: number | undefined;
   /** The newest message that needs the user's decision, or else the newest one that waits. */
   readonly unsent: UnsentMessage | undefined;
@@ -36,17 +36,16 @@ export interface LineContext {
 /** How far a conversation had come. Offsets begin again in a restored or recreated room, and the device stores none, so it has a time too. */
 type Progress = { readonly offset: number; readonly time: number };
 
-export function progressOf(room: RoomInfo): Progress {
-  const { last, lastTime = 0, grantedAt = 0, threads = [] } = room;
-  const offset = last?.kind === "message" ? Math.max(last.offset ?? 0, threads[0]?.last ?? 0) : 0;
+export function progressOf(room: RoomInfo, { message, reply }: Activity): Progress {
+  const { grantedAt = 0 } = room;
+  const offset = message.offset > 0 ? Math.max(message.offset, reply) : 0;
   // A block changes a grant too, which is no invitation.
-  return { offset, time: isDirect(room) && lastTime ? lastTime : Math.max(lastTime, grantedAt) };
+  return { offset, time: isDirect(room) && message.time ? message.time : Math.max(message.time, grantedAt) };
 }
 
-function isStillArchived(room: RoomInfo, mark: Json | undefined): boolean {
+function isStillArchived({ offset, time }: Progress, mark: Json | undefined): boolean {
   const { offset: markedOffset, time: markedTime } = Object(mark) as Partial<Progress>;
   if (markedOffset === undefined || markedTime === undefined) return false;
-  const { offset, time } = progressOf(room);
   return time <= markedTime && (markedOffset === 0 || offset <= markedOffset);
 }
 
@@ -60,14 +59,15 @@ export function unsentByRoom(messages: readonly UnsentMessage[]): Map<string, Un
   return new Map([...waiting, ...messages.filter(needsDecision)].map((message) => [message.room, message]));
 }
 
-export function toLine(room: RoomInfo, { user, blocked, hasBlocks, setting, ...context }: LineContext): Line {
+export function toLine(room: RoomInfo, activity: Activity, { user, blocked, hasBlocks, setting, ...context }: LineContext): Line {
   const { name, meta, last, ...rest } = room;
   const unsent = context.unsent.get(name);
   const isPinned = setting("pin", name) === true;
   const mute = setting("mute", name);
   const partner = isDirect(room) && room.memberCount === 2 ? room.firstMembers?.find((member) => member !== user) : undefined;
   const isUnannounced = isDirect(room) && room.lastTime === undefined && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
-  const isArchived = isStillArchived(room, setting("archive", name)) && (!unsent || needsDecision(unsent));
+  const progress = progressOf(room, activity);
+  const isArchived = isStillArchived(progress, setting("archive", name)) && (!unsent || needsDecision(unsent));
   const isBlocked = partner !== undefined && blocked.has(partner);
   const showsLast = last !== undefined && (hasBlocks || isDirect(room)) && !isFrom(last, hiddenIn(room, blocked));
   return {
@@ -78,15 +78,17 @@ export function toLine(room: RoomInfo, { user, blocked, hasBlocks, setting, ...c
     folder: isUnannounced ? "none" : isArchived ? "archive" : "inbox",
     isPinned,
     isMuted: typeof mute === "boolean" ? mute : isSilenced(room),
-    time: Math.max(progressOf(room).time, unsent?.time ?? 0) || undefined,
+    time: Math.max(progress.time, unsent?.time ?? 0) || undefined,
     unsent,
     partner,
-    closed: hasErasedPartner(room) ? "erased" : isBlocked ? "blocked" : undefined,
+    closed: activity.isPartnerErased ? "erased" : isBlocked ? "blocked" : undefined,
   };
 }
 
+type Ranked = { readonly line: Line; readonly activity: Activity };
+
 /** Pinned lines first, then the newest. A line has no time for the replies in its threads, so those with unread ones come in between. */
-export function byInboxOrder(one: Line, other: Line): number {
-  const rankOf = ({ isPinned, isMuted, threadUnread }: Line) => (isPinned ? 0 : threadUnread && !isMuted ? 1 : 2);
-  return rankOf(one) - rankOf(other) || (other.time ?? 0) - (one.time ?? 0);
+export function byInboxOrder(one: Ranked, other: Ranked): number {
+  const rankOf = ({ line, activity }: Ranked) => (line.isPinned ? 0 : activity.reply > 0 && !line.isMuted ? 1 : 2);
+  return rankOf(one) - rankOf(other) || (other.line.time ?? 0) - (one.line.time ?? 0);
 }

@@ -29,8 +29,15 @@ export function membershipChanges(changes: readonly AccessChange[], hidden: Read
   return found.filter(({ user }) => !hidden.has(user));
 }
 
+export const isAlone = (room: RoomInfo): boolean => isDirect(room) && room.memberCount === 1;
+
+type Entry = { readonly kind?: string; readonly from: string; readonly user?: string };
+
 /** A backend's `erase` marks the room. After an operator's erasure, only its `accessChanges` tell. */
-export function hasErasedPartner(room: RoomInfo, changes: readonly AccessChange[] = []): boolean {
-  if (!isDirect(room)) return false;
-  return room.meta?.["erased"] !== undefined || (room.memberCount === 1 && changes.at(-1)?.from === "~cluster:erasure");
+export function hasErasedPartner(room: RoomInfo, changes: readonly Entry[] = []): boolean {
+  if (isDirect(room) && room.meta?.["erased"] !== undefined) return true;
+  const departure = isAlone(room) ? changes.findLast(({ kind }) => kind === "revocation") : undefined;
+  if (!departure) return false;
+  // An erasure revokes in the room's own name. A partner who had left before has only the `erasure`.
+  return departure.from === room.name || changes.some(({ kind, user }) => kind === "erasure" && user === departure.user);
 }

@@ -5,7 +5,8 @@ import { background } from "../base/time.js";
 import type { RoomkeeperError } from "../types/errors.js";
 import type { GrantedRoomsSnapshot, RoomInfo } from "../types/inbox.js";
 import type { Json, Readable, Unsubscribe } from "../types/values.js";
-import { NOBODY } from "./hidden.js";
+import { Activities, activityOf } from "./activity.js";
+import { hiddenIn, NOBODY } from "./hidden.js";
 import { internalsOf } from "./internals.js";
 import { byInboxOrder, type Line, type LineContext, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
 import { OwnRooms } from "./own-rooms.js";
@@ -43,6 +44,8 @@ export function messengerOf(client: Client): Messenger {
 const hasSameFields = (one: Line, other: Line): boolean =>
   one.last === other.last && Object.entries(one).every(([name, value]) => value === other[name as keyof Line]);
 
+const pause = (): Promise<void> => new Promise((resolve) => background(resolve, RETRY_MS));
+
 class MessengerState {
   readonly api: Messenger;
   readonly #store = new Store(
@@ -54,6 +57,8 @@ class MessengerState {
   #user: string | undefined;
   #own: OwnRooms | undefined;
   #stopOwn: Unsubscribe | undefined;
+  #activities = new Activities();
+  #isReading = false;
   #isMuting = false;
   #isChangeDue = false;
 
@@ -61,14 +66,10 @@ class MessengerState {
     this.api = {
       subscribe: this.#store.subscribe,
       getSnapshot: this.#store.getSnapshot,
-      pin: (room, isPinned) => {
-        this.#set("pin", room, isPinned || null);
-        if (isPinned) this.#set("archive", room, null);
-      },
+      pin: (room, isPinned) => this.#set("pin", room, isPinned || null),
       archive: (room, isArchived) => {
         const info = this.#infoOf(room);
-        this.#set("archive", room, isArchived && info ? progressOf(info) : null);
-        if (isArchived) this.#set("pin", room, null);
+        this.#set("archive", room, isArchived && info ? progressOf(info, activityOf(info)) : null);
       },
       mute: (room, isMuted) => this.#mute(room, isMuted),
     };
@@ -105,6 +106,7 @@ class MessengerState {
     const user = internalsOf(this.client).account?.user ?? greeted;
     this.#follow(this.#stops.length > 0 && status !== "signed-out" ? user : undefined);
     this.#store.changed();
+    if (status === "online" && this.#user !== undefined) void this.#readActivity();
     const own = this.#own;
     if (status !== "online" || !own?.settings.isWritable) return;
     const inbox = this.client.grantedRooms.getSnapshot();
@@ -117,6 +119,7 @@ class MessengerState {
     if (user === this.#user) return;
     this.#stopOwn?.();
     this.#user = user;
+    this.#activities = new Activities();
     this.#own = user === undefined ? undefined : OwnRooms.of(this.client, user);
     this.#stopOwn = this.#own?.subscribe(this.#changed);
   }
@@ -132,7 +135,10 @@ class MessengerState {
   #set(setting: Setting, room: string, value: Json): void {
     if (!this.#canOrganize) throw new Error(`${setting}: the user's own room is not available; subscribe, and check canOrganize`);
     const { settings } = this.#own!;
-    if ((settings.get(setting, room) ?? null) !== value) settings.set(setting, room, value);
+    if ((settings.get(setting, room) ?? null) === value) return;
+    settings.set(setting, room, value);
+    // A pin and an archive mark end each other, even if this device has not heard of the other one yet.
+    if (value !== null && setting !== "mute") settings.set(setting === "pin" ? "archive" : "pin", room, null);
   }
 
   /** The server's setting is the only lasting one. The user's own room merely holds a change until there is a connection. */
@@ -157,11 +163,24 @@ class MessengerState {
     this.#isMuting = true;
     const { room, value, time } = waiting;
     const error = await this.#notify(room, value === true).catch((error: RoomkeeperError) => error);
-    if (error?.retry) await new Promise<void>((resolve) => background(resolve, RETRY_MS));
+    if (error?.retry) await pause();
     // A change that was made meanwhile has a later time, and stays. After a refusal, the line shows the server's setting again.
     else if (own === this.#own && this.client.connection.getSnapshot().status !== "closed")
       own.settings.set("mute", room, null, time + 0.5);
     this.#isMuting = false;
+    this.#changed();
+  }
+
+  /** Reads one room at a time. */
+  async #readActivity(): Promise<void> {
+    const { connection } = internalsOf(this.client);
+    if (this.#isReading || !connection) return;
+    const blocked = this.#own?.blocked ?? NOBODY;
+    const room = this.client.grantedRooms.getSnapshot().rooms.find((each) => this.#activities.needsRead(each, hiddenIn(each, blocked)));
+    if (!room) return;
+    this.#isReading = true;
+    await this.#activities.read(connection, room, hiddenIn(room, blocked)).catch(pause);
+    this.#isReading = false;
     this.#changed();
   }
 
@@ -175,13 +194,16 @@ class MessengerState {
       unsent: unsentByRoom(this.client.outbox.getSnapshot().messages),
       setting: (setting, room) => own?.settings.get(setting, room),
     };
-    const lines = rooms.map((room) => {
-      const line = toLine(room, context);
+    const ranked = rooms.map((room) => {
+      const activity = this.#activities.of(room, hiddenIn(room, context.blocked));
+      const current = toLine(room, activity, context);
       const known = this.#lines.get(room);
-      if (known && hasSameFields(line, known)) return known;
+      const line = known && hasSameFields(current, known) ? known : current;
       this.#lines.set(room, line);
-      return line;
+      return { line, activity };
     });
-    return { status, ...(error && { error }), lines: lines.sort(byInboxOrder), blocked: context.blocked, canOrganize: this.#canOrganize };
+    this.#activities.keepOnly(rooms);
+    const lines = ranked.sort(byInboxOrder).map(({ line }) => line);
+    return { status, ...(error && { error }), lines, blocked: context.blocked, canOrganize: this.#canOrganize };
   }
 }

@@ -5,7 +5,7 @@ export type BackendRequest =
   | { readonly type: "open" | "block" | "unblock"; readonly user: string }
   | { readonly type: "create"; readonly title: string; readonly users: readonly string[] }
   | { readonly type: "invite"; readonly room: string; readonly users: readonly string[] }
-  | { readonly type: "leave"; readonly room: string }
+  | { readonly type: "leave" | "appoint"; readonly room: string }
   | { readonly type: "report"; readonly room: string; readonly message: string; readonly reason: string };
 
 /** Posts a request to the backend as JSON, and returns the JSON of its answer. */
