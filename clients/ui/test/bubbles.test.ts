@@ -116,6 +116,25 @@ test.for(["list", "bubbles"])("on a phone, neither the actions nor their menus c
   }
 });
 
+test.for(["list", "bubbles"])("on a phone, the topmost message's actions and a wide menu fit, in the layout %s", async (layout) => {
+  const room = `top:${layout}`;
+  await create(room, { title: "Phone" });
+  const messages = Array.from({ length: 40 }, (_, n) => ({ id: crypto.randomUUID(), data: `Note ${n}.` }));
+  await call("ann", "POST", `${room}/messages`, { messages });
+  const ann = await open("ann", room, { layout, device: PHONE, actions: ["Show everything that this person has ever written here"] });
+  await message(ann, "Note 39.").waitFor();
+  await ann.getByRole("log").evaluate((log) => log.scrollTo(0, 0));
+  await message(ann, "Note 3.").evaluate((article) => article.scrollIntoView());
+  await message(ann, "Note 3.").locator(".rk-bubble").tap();
+  const isReachable = (control) => {
+    const { x, y, width, height } = control.getBoundingClientRect();
+    return control.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+  };
+  await expect.poll(() => button(ann, "More actions").evaluate(isReachable)).toBe(true);
+  await button(ann, "Options").tap();
+  await expect.poll(() => ann.getByRole("menu").evaluate((menu) => menu.offsetWidth)).toBeLessThan(PHONE.viewport.width);
+});
+
 test("the picker adds any emoji to a text or as a reaction", async () => {
   await create("picker:1", { direct: true });
   await post(BOB, "picker:1", "We won!");

@@ -54,6 +54,7 @@ beforeAll(async () => {
   return () => server.close().closeAllConnections();
 });
 
+const adminUrl = () => urlOf(1).replace(/\d+$/, (port) => String(Number(port) + 2));
 const signIn = (user, room = "", options = {}) => open(user, room, { backend: address, ...options });
 const as = (user) => new Backend({ url: urlOf(1), user, token: () => backend.token(user, ["*"]) });
 const line = (page, room) => page.getByRole("listitem").filter({ has: page.locator(`[data-room="${room}"]`) });
@@ -193,10 +194,29 @@ test("a blocked user is reported, hidden in a group and refused in private, unti
   await message(jo, "Sorry").waitFor();
 
   await kai.close();
-  await backend.erase("kai", { adminUrl: urlOf(1).replace(/\d+$/, (port) => String(Number(port) + 2)) });
+  await backend.erase("kai", { adminUrl: adminUrl() });
   await jo.getByRole("heading", { name: "Deleted account" }).waitFor();
   await jo.getByText("This account was deleted.").waitFor();
   await inspect(jo, "erased");
+});
+
+test("after an operator's erasure, a line says so, and a group gets a successor", async () => {
+  await createGroup("zoe", "Choir", ["yan"]);
+  const direct = await backend.direct("zoe", "yan");
+  await as("zoe").publish(direct, { text: "Goodbye" });
+  const token = new SigningKey(SECRET, { secret: true }).sign("operator", {}, { role: "admin" });
+  const headers = { Authorization: `Bearer ${token}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" };
+  const response = await fetch(`${adminUrl()}/v1/erasures/~zoe`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify({ revoke_for_ms: 86_400_000 }),
+  });
+  expect(response.ok, await response.text()).toBe(true);
+  const yan = await signIn("yan");
+  await line(yan, direct).getByText("Deleted account").waitFor();
+  await yan.getByRole("button", { name: "Choir" }).click();
+  await button(yan, "Group details").click();
+  await yan.getByText("You · Admin").waitFor();
 });
 
 test("1,000 conversations scroll through, with few in the page", async () => {

@@ -17,6 +17,7 @@ import type { ChatAction } from "../types.js";
 import { BUBBLE_REACTIONS, REACTIONS, reactionData, reactionsOf, textOf, threadOf } from "./content.js";
 import { Menu } from "./menu.js";
 import type { Scope } from "./message.js";
+import { useLacksRoomAbove } from "./placement.js";
 
 const NAMED_MAX = 10;
 const COPIED_MS = 3000;
@@ -72,6 +73,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
   const { error, run } = useAction();
   const moderation = useModeration(room, message);
   const toolbar = useRef<HTMLDivElement>(null);
+  const isBelow = useLacksRoomAbove(toolbar);
   const picker = useEmojiPicker();
 
   async function copyLink(): Promise<void> {
@@ -124,7 +126,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
           {texts.linkCopied}
         </small>
       )}
-      <div ref={toolbar} className="rk-actions" data-open={picker.shown && ""}>
+      <div ref={toolbar} className="rk-actions" data-below={isBelow ? "" : undefined} data-open={picker.shown && ""}>
         {canEdit && <IconButton icon="edit" label={texts.edit} tabIndex={tabIndex} onClick={onEdit} />}
         {canWrite && <Menu icon="react" label={texts.react} items={reactions} tabIndex={tabIndex} onClosed={onClosed} />}
         {onReply && (

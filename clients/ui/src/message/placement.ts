@@ -1,7 +1,11 @@
-/** Where a menu or a picker opens. */
+/** Where a message's actions, a menu or a picker open. */
+import { type RefObject, useLayoutEffect, useState } from "react";
+
 import { isTouchScreen } from "../input.js";
 
 const GAP_PX = 6;
+/** On a touch screen, with its margin. */
+const TOOLBAR_PX = 56;
 /** A message that leaves less room than this on both sides has to be covered. */
 const ROOM_MIN_PX = 150;
 
@@ -24,4 +28,19 @@ export function placementFor(control: Element | null, heightPx: number): Placeme
   if (Math.max(roomAbove, roomBelow) < Math.min(heightPx, ROOM_MIN_PX)) return usual;
   if (roomAbove >= Math.min(heightPx + 3 * GAP_PX, roomBelow)) return { side: "top", sideOffset: own.top - top + GAP_PX };
   return { side: "bottom", sideOffset: bottom - own.bottom + GAP_PX };
+}
+
+/** Whether the list's upper edge would cut off the actions of a tapped message. */
+export function useLacksRoomAbove(toolbar: RefObject<HTMLElement | null>): boolean {
+  const [lacksRoom, setLacksRoom] = useState(false);
+  useLayoutEffect(() => {
+    const message = toolbar.current!.closest(".rk-message")!;
+    const log = message.closest(".rk-log");
+    if (!log || !isTouchScreen()) return;
+    const measure = () => setLacksRoom(message.getBoundingClientRect().top - log.getBoundingClientRect().top < TOOLBAR_PX);
+    measure();
+    message.addEventListener("focus", measure);
+    return () => message.removeEventListener("focus", measure);
+  }, [toolbar]);
+  return lacksRoom;
 }
