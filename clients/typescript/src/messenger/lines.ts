@@ -65,7 +65,9 @@ export function toLine(room: RoomInfo, activity: Activity, { user, blocked, hasB
   const isPinned = setting("pin", name) === true;
   const mute = setting("mute", name);
   const partner = isDirect(room) && room.memberCount === 2 ? room.firstMembers?.find((member) => member !== user) : undefined;
-  const isUnannounced = isDirect(room) && room.lastTime === undefined && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
+  // An erasure may have emptied the conversation.
+  const isUnused = isDirect(room) && room.lastTime === undefined && !activity.isPartnerErased;
+  const isUnannounced = isUnused && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
   const progress = progressOf(room, activity);
   const isArchived = isStillArchived(progress, setting("archive", name)) && (!unsent || needsDecision(unsent));
   const isBlocked = partner !== undefined && blocked.has(partner);
