@@ -13,6 +13,7 @@ export default defineConfig({
   plugins: [react()],
   resolve: {
     alias: {
+      "@roomkeeper/client/messenger": source("../typescript/src/messenger.ts"),
       "@roomkeeper/client": source("../typescript/src/index.ts"),
       "@roomkeeper/react": source("../react/src/index.ts"),
     },
