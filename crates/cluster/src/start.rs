@@ -356,7 +356,9 @@ impl Shared {
             self.tasks.spawn_loop(balance_shards(leadership.clone(), self.loads.clone(), tuning.clone()));
         }
         self.tasks.spawn_loop(carry_out_plans(leadership.clone()));
-        self.tasks.spawn_loop(restore_owners(leadership.clone(), tuning.clone()));
+        let shared = self.clone();
+        let differing_replicas = move |shard| shared.differing_replicas(shard);
+        self.tasks.spawn_loop(restore_owners(leadership.clone(), tuning.clone(), differing_replicas));
         self.tasks.spawn_loop(elect_missing_leaders(leadership.clone()));
         self.tasks.spawn_loop(pursue_suspects(leadership.clone()));
         self.tasks.spawn_loop(announce(self.announcer.clone(), self.meta.clone(), self.consensus.clone()));

@@ -1,10 +1,11 @@
 //! At a shard's owner: the shard goes back to the node that should own it, once that one is well and stays so. One
 //! after the other, with pauses, so that a node that comes back is not handed everything at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaState, Override};
 use roomkeeper_planner::{OwnerRank, better_owners, has_caught_up};
 use roomkeeper_timing::until_shared_tick;
@@ -21,8 +22,12 @@ const TRIAL_MAX: Duration = Duration::from_secs(600);
 /// A node that fails within this many trial times after it was given a shard gets a longer trial.
 const SOON: u32 = 4;
 
-/// Gives shards back to the nodes that should own them.
-pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuning>) {
+/// Gives shards back to the nodes that should own them, but not to a replica whose rows differ from the others'.
+pub(crate) async fn restore_owners(
+    leadership: Arc<Leadership>,
+    tuning: Arc<Tuning>,
+    differing_replicas: impl Fn(ShardId) -> BTreeSet<Member>,
+) {
     let mut trust = Trust::new(tuning.restore_after);
     loop {
         let (state, now) = (leadership.meta.state(), Instant::now());
@@ -33,7 +38,9 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
             trust.observe(*node, is_well, now);
         }
         let mut pause = until_shared_tick(TICK);
-        let may = |shard, node| trust.gives(shard, node, now);
+        let may = |shard, heir: Member| {
+            !differing_replicas(shard).contains(&heir) && trust.gives(shard, heir.node, now)
+        };
         if let Some((shard, to)) = next(&leadership, &state, &tuning.owner_zones, may) {
             let reason = reason(&state, &tuning.owner_zones, shard, leadership.me, to);
             // Its event tells how it went.
@@ -50,14 +57,14 @@ fn next(
     leadership: &Leadership,
     state: &MetaState,
     owner_zones: &[String],
-    mut may: impl FnMut(ShardId, NodeId) -> bool,
+    mut may: impl FnMut(ShardId, Member) -> bool,
 ) -> Option<(ShardId, NodeId)> {
     leadership.table.held().into_iter().map(|held| held.shard()).find_map(|shard| {
         let better = better_owners(state, owner_zones, state.shard(shard)?, leadership.me);
         better.into_iter().find_map(|to| {
             let status = leadership.shards.get(shard)?.group.status();
             let heir = status.voters.iter().find(|voter| voter.node == to)?;
-            (has_caught_up(heir, &status) && may(shard, to)).then_some((shard, to))
+            (has_caught_up(heir, &status) && may(shard, *heir)).then_some((shard, to))
         })
     })
 }

@@ -115,6 +115,7 @@ async fn mismatch_is_reported_until_an_operator_has_rebuilt_the_node() {
     assert_eq!(verdict.describe(), Some(format!("the rows differ on {}", id(&sites[0]))));
     assert!(has_gap(sites[1].node()));
     assert_eq!(sites.each_ref().map(quarantines), [0; 3]);
+    until(|| owner(&[sites[1].node(), sites[2].node()], SHARD).map(drop)).await;
 
     // As the runbook says.
     sites[0].stop().await;

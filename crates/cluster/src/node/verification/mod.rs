@@ -7,9 +7,11 @@ pub(crate) mod owner;
 pub(crate) mod record;
 pub(crate) mod replica;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use roomkeeper_consensus::versioned;
+use roomkeeper_consensus::{Member, versioned};
 use roomkeeper_meta::RecordTable;
 use roomkeeper_protocol::admin::Gap;
 use roomkeeper_types::{ShardId, Timestamp};
@@ -72,6 +74,12 @@ impl Shared {
     fn verification_records(&self) -> Vec<(ShardId, Record)> {
         let shards = self.identity.shards.iter();
         shards.filter_map(|shard| Some((shard, self.stored_verification(shard).record?))).collect()
+    }
+
+    /// The replicas whose rows differed in the shard's last pass.
+    pub(crate) fn differing_replicas(&self, shard: ShardId) -> BTreeSet<Member> {
+        let verdict = self.stored_verification(shard).record.and_then(|record| record.last);
+        verdict.map(|verdict| verdict.findings.differing).unwrap_or_default()
     }
 
     /// The mismatches, the damage that stays, and the overdue passes.

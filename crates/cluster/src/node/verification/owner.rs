@@ -47,6 +47,7 @@ pub(crate) async fn verify_replicas(shared: Arc<Shared>) {
         }
         let mut has_failed = false;
         for ownership in verifier.node.shared.table.held() {
+            verifier.node.shared.hand_over_if_differing(ownership.shard()).await;
             if let Err(why) = verifier.visit(&ownership).await {
                 tracing::debug!(shard = %ownership.shard(), why, "the verification waits");
                 has_failed = true;
@@ -194,6 +195,20 @@ impl Shared {
         match self.ask_replica(node, Request::HashRows(request)).await? {
             Answer::Hashed(hashed) => Ok(hashed),
             _ => Err(format!("{node} sent an unexpected answer")),
+        }
+    }
+
+    /// Clients read an owner's rows, and backups and new replicas copy them. Without a majority, every replica differs, and the owner stays.
+    async fn hand_over_if_differing(&self, shard: ShardId) {
+        let differing = self.differing_replicas(shard);
+        let own =
+            self.shards.get(shard).filter(|own| differing.iter().any(|it| it.replica == own.group.replica()));
+        let Some(own) = own else { return };
+        for heir in own.group.status().voters.iter().filter(|voter| !differing.contains(voter)) {
+            match self.leadership.hand_over(shard, heir.node, "the owner's rows differ").await {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%shard, %error, "an owner whose rows differ stays for now"),
+            }
         }
     }
 
