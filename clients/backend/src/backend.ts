@@ -5,7 +5,7 @@ import { findSubstitute } from "./bursts.js";
 import { fetchSecret, hashPair } from "./direct.js";
 import { isRefusal } from "./errors.js";
 import { notificationsOf } from "./hooks.js";
-import { checkUser } from "./input.js";
+import { checkDelay, checkUser } from "./input.js";
 import { type Caller, Nodes, pathOfRoom } from "./nodes.js";
 import { answerRequest } from "./requests.js";
 import { appointSuccessor } from "./successors.js";
@@ -147,8 +147,11 @@ export class Backend {
    * Like the function `notificationsOf`, but another message of the burst replaces a blocked sender's, if there is one. That needs `key`.
    * @param delayMs the webhook's `--delay`
    */
-  async notificationsOf<Data>(event: WebhookEvent<Data>, { delayMs = NOTIFY_DELAY_MS } = {}): Promise<Notification<Data>[]> {
-    if (!Number.isInteger(delayMs) || delayMs <= 0) throw new TypeError("delayMs: expected a positive integer");
+  async notificationsOf<Data>(
+    event: WebhookEvent<Data>,
+    { delayMs = NOTIFY_DELAY_MS }: { delayMs?: number | undefined } = {},
+  ): Promise<Notification<Data>[]> {
+    checkDelay(delayMs);
     const applyBlocks = async (notification: Notification<Data>) => {
       const blocked = this.#key ? await this.blocked(notification.user) : [];
       return blocked.includes(notification.message.from) ? findSubstitute(this.#nodes, notification, blocked, delayMs) : notification;

@@ -2,6 +2,7 @@
  * A notification covers a whole burst, and shows one of its messages. If the user has blocked that message's sender, another message of the
  * burst must take its place. The Python package has the same rule.
  */
+import { hasContent, withoutContent } from "./content.js";
 import { isRefusal } from "./errors.js";
 import { type Nodes, pathOfRoom } from "./nodes.js";
 import type { Message, Notification, Recipient } from "./types.js";
@@ -80,13 +81,4 @@ async function search<Data>(
     if (level === "all") found ??= substitute;
   }
   return found;
-}
-
-/** False if the webhook leaves content out. */
-function hasContent({ data, data_b64, files, parts }: Message<unknown>): boolean {
-  return [data, data_b64, files, parts].some((content) => content !== undefined);
-}
-
-function withoutContent<Data>({ id, offset, from, time, ref, thread }: Message<Data>): Message<Data> {
-  return { id, offset, from, time, ...(ref && { ref }), ...(thread && { thread }) };
 }

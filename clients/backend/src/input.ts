@@ -6,6 +6,10 @@ export function isUser(user: unknown): user is string {
   return typeof user === "string" && user !== "" && Buffer.byteLength(user) <= 128 && !/[\p{Cc}\p{Cs}]/u.test(user);
 }
 
+export function checkDelay(delayMs: number): void {
+  if (!Number.isInteger(delayMs) || delayMs <= 0) throw new TypeError("delayMs: expected a positive integer");
+}
+
 export function checkUser(user: string): void {
   if (!isUser(user)) throw new TypeError("user: expected a string of 1 to 128 bytes without control characters");
 }

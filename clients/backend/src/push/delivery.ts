@@ -19,6 +19,7 @@ interface Settings<Data> {
   dispatcher: Dispatcher;
   render: PushOptions<Data>["render"];
   badgePrefix: string;
+  delayMs: number | undefined;
   onError(error: Error): void;
 }
 
@@ -58,9 +59,9 @@ export class Delivery<Data> {
   }
 
   async #compose(job: Job, badge: number | undefined): Promise<Payload | undefined> {
-    const { backend, render } = this.#settings;
+    const { backend, render, delayMs } = this.#settings;
     if (job.type === "cleared") return clearingPayload(job, badge);
-    const notification = await readNotification<Data>(backend, job);
+    const notification = await readNotification<Data>(backend, job, delayMs);
     const text = notification && (await within(RENDER_MS, "render", render(notification)));
     return notification && text ? alertPayload(job, badge, notification, text) : undefined;
   }

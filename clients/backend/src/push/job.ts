@@ -1,4 +1,5 @@
 /** What the queue stores: neither text nor addresses, so that redaction and erasure need not reach it. */
+import { hasContent } from "../content.js";
 import { notificationsOf } from "../hooks.js";
 import type { Recipient, WebhookEvent } from "../types.js";
 
@@ -35,7 +36,6 @@ export function jobsOf(event: WebhookEvent<unknown>): Job[] {
     return users.map(({ user, offset }) => ({ type: "cleared", user, room, life, tag, offset, time }));
   }
   return notificationsOf(event).map(({ user, room, life, tag, offset, reason, replaces, message }) => {
-    const hasContent = [message.data, message.data_b64, message.files, message.parts].some((content) => content !== undefined);
-    return { type: "unread", user, room, life, tag, offset, time, reason, replaces, hasContent };
+    return { type: "unread", user, room, life, tag, offset, time, reason, replaces, hasContent: hasContent(message) };
   });
 }

@@ -1,5 +1,6 @@
 /** Reads the present state of a notification. It reads as the recipient, so the node applies their grant. */
 import { type Backend, internalsOf } from "../backend.js";
+import { withoutContent } from "../content.js";
 import { isRefusal } from "../errors.js";
 import { type Nodes, pathOfRoom } from "../nodes.js";
 import type { Action, Message, Meta, Notification, RoomUnread } from "../types.js";
@@ -25,9 +26,15 @@ interface Summary<Data> {
 }
 
 /** Returns nothing if the user has read the message, can no longer see it, has silenced the room or has blocked the sender. */
-export async function readNotification<Data>(backend: Backend, job: UnreadJob): Promise<Notification<Data> | undefined> {
+export async function readNotification<Data>(
+  backend: Backend,
+  job: UnreadJob,
+  delayMs: number | undefined,
+): Promise<Notification<Data> | undefined> {
   const data = await readUnread<Data>(internalsOf(backend).nodes, job);
-  return data && (await backend.notificationsOf({ type: "room.unread", timestamp: new Date().toISOString(), data }))[0];
+  if (!data) return undefined;
+  const [notification] = await backend.notificationsOf({ type: "room.unread", timestamp: new Date().toISOString(), data }, { delayMs });
+  return notification;
 }
 
 /** Returns the event that the webhook would send now. */
@@ -70,10 +77,6 @@ async function readUnread<Data>(nodes: Nodes, job: UnreadJob): Promise<RoomUnrea
     if (isRoomGone(error) || isRefusal(error, "forbidden") || isRefusal(error, "trimmed")) return undefined;
     throw error;
   }
-}
-
-function withoutContent<Data>({ id, offset, from, time, ref, thread, via }: Message<Data>): Message<Data> {
-  return { id, offset, from, time, ...(ref && { ref }), ...(thread && { thread }), ...(via && { via }) };
 }
 
 /** Returns nothing if the count is incomplete, so that the device keeps its badge. */

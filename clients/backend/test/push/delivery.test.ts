@@ -133,6 +133,18 @@ test("after an outage and a restart, only what is still unread and visible is se
   expect(shown()).toEqual(["no-history: Soup?", "waits-thread: Reply", "waits: Soup?"]);
 });
 
+test("the search for a friend's message in a blocked sender's burst follows the webhook's delay", async () => {
+  const delayMs = 3_600_000;
+  const { backend, push, room, say, drained, shown } = await start(["kim", "lea"], { delayMs });
+  const notificationsOf = vi.spyOn(backend, "notificationsOf");
+  await backend.block("kim", "ann");
+  await signIn("lea").publish(room, "Lunch?");
+  await push.enqueue(await say(room, "Watches", ["kim"]));
+  await drained();
+  expect(shown()).toEqual(["kim: Lunch?"]);
+  expect(notificationsOf).toHaveBeenCalledWith(expect.anything(), { delayMs });
+});
+
 test("a retry waits for Retry-After, and does not replace a newer notification", async () => {
   const { push, service, room, say, drained, shown } = await start(["dan", "dot"]);
   let isBack = false;
