@@ -165,8 +165,8 @@ components:
     Isolation: {enum: [committed, uncommitted]}
     Command:
       type: object
-      required: [id]
-      minProperties: 2
+      description: "If the server has the feature `compact`, a signal may omit `id`, and then gets no reply."
+      anyOf: [{required: [id], minProperties: 2}, {required: [signal]}]
       maxProperties: 2
       additionalProperties: false
       properties:
@@ -252,7 +252,7 @@ components:
         session: {type: string}
         client: {type: string}
         background: {type: boolean}
-        features: {description: "`files`: the client drops a message's files with its content. Unknown names are ignored.", type: array, items: {type: string}}
+        features: {description: "`files`: the client drops a message's files with its content. `compact`: it leaves unchanged rooms out of heartbeats, reads `changes`, and gets no echo of its signals and read marks. Unknown names are ignored.", type: array, items: {type: string}}
     create:
       type: object
       additionalProperties: false
@@ -608,6 +608,7 @@ components:
         features: {}
         expires: {$ref: "#/components/schemas/Time"}
         hint: {type: string}
+        nodes: {description: "The URLs of all nodes. Only for a connection's first `hello` with `compact`.", type: array, items: {type: string}}
     ok_create:
       type: object
       required: [owner, epoch, life]
@@ -877,8 +878,9 @@ components:
         view: {type: string}
         args: {description: As in the command.}
         value: {description: Any JSON value.}
+        changes: {description: "With `compact`: the fields of a summary that differ from the watch's previous push, with `null` for one that has disappeared.", type: object}
         error: {$ref: "#/components/schemas/Error"}
-      oneOf: [{required: [value]}, {required: [error]}]
+      oneOf: [{required: [value]}, {required: [changes]}, {required: [error]}]
     push_resumed:
       type: object
       required: [room, owner, epoch]

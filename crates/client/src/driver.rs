@@ -49,7 +49,7 @@ pub(crate) fn spawn(
         user: config.user.clone(),
         device: config.device.clone(),
         client: Some(concat!("roomkeeper-rust/", env!("CARGO_PKG_VERSION")).into()),
-        features: roomkeeper_protocol::Features { files: true },
+        features: roomkeeper_protocol::Features { files: true, compact: false },
         ..Default::default()
     };
     let settings =

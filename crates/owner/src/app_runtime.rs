@@ -93,7 +93,7 @@ impl ViewId {
     pub fn event(&self, value: &Result<Bytes, Error>) -> Arc<SharedPush> {
         let Self { room, view, args } = self.clone();
         let (value, error) = (value.as_ref().ok().cloned(), value.as_ref().err().cloned());
-        SharedPush::new(Push::View(ViewPush { room, view, args, value, error }))
+        SharedPush::new(Push::View(ViewPush { room, view, args, value, changes: None, error }))
     }
 }
 

@@ -122,6 +122,9 @@ pub trait Host: Send + Sync + 'static {
     /// Nodes and shards, as this node sees them.
     fn map(&self) -> ClusterMap;
 
+    /// The client URLs of the map's nodes, without the cost of the map.
+    fn client_urls(&self) -> Vec<String>;
+
     /// Whether the node can serve every room, else why not.
     ///
     /// # Errors
@@ -370,6 +373,10 @@ impl Host for cluster::Node {
 
     fn map(&self) -> ClusterMap {
         self.map()
+    }
+
+    fn client_urls(&self) -> Vec<String> {
+        self.client_urls()
     }
 
     fn ready(&self) -> Result<(), String> {

@@ -54,6 +54,8 @@ struct Watch {
     unwritten: Option<NewValue>,
     /// The place of `unwritten`. The view's earlier places may precede the reply to a `watch`, and stay empty.
     ticket: Ticket,
+    /// Identifies the last push that was written since `attempt`. See [`Watches::with_written`].
+    written: Box<[u64]>,
     /// Whether a push was queued for it, under any attempt.
     has_pushed: bool,
     /// `None`: at another node, or not yet.
@@ -97,6 +99,7 @@ impl Watches {
         let watch = views.entry(view.clone()).or_default();
         watch.attempt = Attempt(*attempts);
         watch.charge = charge;
+        watch.written = Box::default();
         Some(Attempt(*attempts))
     }
 
@@ -234,6 +237,11 @@ impl Watches {
         *tickets += 1;
         watch.ticket = Ticket(*tickets);
         Some(watch.ticket)
+    }
+
+    /// Reads and replaces the hashes of the view's last written push in one step, because each new `watch` clears them.
+    pub fn with_written<T>(&self, view: &ViewId, update: impl FnOnce(&mut Box<[u64]>) -> T) -> Option<T> {
+        self.0.lock().views.get_mut(view).map(|watch| update(&mut watch.written))
     }
 
     /// Takes what is to be written of a view.

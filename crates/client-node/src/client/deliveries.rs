@@ -19,7 +19,7 @@ use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Pus
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::sleep;
 
-use super::{Claim, Client, Outgoing, Scope};
+use super::{Claim, Client, Outgoing, Scope, compact};
 use crate::node::ClientNode;
 
 /// One thing for a transport to send.
@@ -86,6 +86,12 @@ impl Deliveries {
                     let id = self.subscriptions.next_due()?;
                     self.turn(id).await
                 }
+            };
+            let delivery = match delivery {
+                Some(Delivery::Push(push)) if self.client.is_compact() => {
+                    compact::shorten(&self.client, push).map(Delivery::Push)
+                }
+                other => other,
             };
             if delivery.is_some() {
                 return delivery;
@@ -194,6 +200,7 @@ impl Deliveries {
                 let resumed = client.resumed();
                 self.subscriptions.update(*self.rooms.get(&room)?, |it| it.beat(*seen, resumed));
             }
+            Outgoing::RepeatBeats(named) => self.subscriptions.repeat_beats(&named),
         }
         None
     }

@@ -5,7 +5,9 @@
 //! - `responder`: the reply to one command.
 //! - `lines`: the summaries that it watches.
 //! - `deliveries`: all that it receives, in order.
+//! - `compact`: leaves out of its pushes what it already knows.
 
+mod compact;
 mod deliveries;
 mod lines;
 mod outstanding;
@@ -33,10 +35,10 @@ use roomkeeper_owner::units::{UNIT_BYTES, UNITS_MAX};
 use roomkeeper_owner::watches::{Ticket, Watches};
 use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
 use roomkeeper_protocol::{
-    CloseCode, Command, CommandId, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push, Reply,
+    CloseCode, Command, CommandId, Commit, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push, Reply,
     ReplySize, Seen,
 };
-use roomkeeper_types::{RoomName, UserId};
+use roomkeeper_types::{ReadMark, RoomName, UserId};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -75,6 +77,8 @@ pub(crate) enum Outgoing {
     Grant(RoomName, Grant),
     /// What the client has received of the room.
     Beat(RoomName, Box<Seen>),
+    /// A heartbeat has named only these rooms. For the others, the last report still holds.
+    RepeatBeats(HashSet<RoomName>),
     /// Ends the connection. Nothing is delivered after it.
     Close(CloseCode, Cow<'static, str>),
 }
@@ -218,6 +222,10 @@ pub struct Client {
     is_in_background: AtomicBool,
     /// Whether any `hello` has named the feature `files`.
     knows_files: AtomicBool,
+    /// Whether any `hello` has named the feature `compact`.
+    is_compact: AtomicBool,
+    /// With that feature: its last read mark, which needs no echo. One is enough, because a user reads one room at a time.
+    last_mark: Mutex<Option<compact::Mark>>,
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
@@ -259,6 +267,8 @@ impl Client {
             sends_heartbeats: AtomicBool::new(false),
             is_in_background: AtomicBool::new(false),
             knows_files: AtomicBool::new(false),
+            is_compact: AtomicBool::new(false),
+            last_mark: Mutex::new(None),
             stop: rooms.stop().child_token(),
             publishes: node.publishes.for_socket(),
             node,
@@ -298,6 +308,18 @@ impl Client {
     #[must_use]
     pub fn is_in_background(&self) -> bool {
         self.is_in_background.load(Ordering::Relaxed)
+    }
+
+    /// Whether the client has named the feature `compact`.
+    pub(crate) fn is_compact(&self) -> bool {
+        self.is_compact.load(Ordering::Relaxed)
+    }
+
+    /// Notes a commit of one of the user's own cursors, before it runs: its summary may overtake the reply.
+    pub(crate) fn note_mark(&self, room: &RoomName, commit: &Commit) {
+        if self.is_compact() && commit.consumer == ReadMark::Room.consumer() {
+            *self.last_mark.lock() = Some(compact::Mark { room: room.clone(), offset: commit.offset });
+        }
     }
 
     /// Counts a command against the connection's rates, for a transport that translates its client's commands.
@@ -389,6 +411,7 @@ impl Client {
         }
         self.is_in_background.store(hello.background, Ordering::Relaxed);
         self.knows_files.fetch_or(hello.features.files, Ordering::Relaxed);
+        self.is_compact.fetch_or(hello.features.compact, Ordering::Relaxed);
         self.renewed.notify_one();
         let Some(peer) = &self.peer else { return Ok(()) };
         peer.authenticated(Party::Client, &self.user()).inspect_err(|error| match error.code {
@@ -623,14 +646,20 @@ impl Client {
         }
     }
 
-    /// The answer to a heartbeat.
+    /// The answer to a heartbeat. Also handles the rooms that it leaves out.
     ///
     /// # Errors
     /// `not_found`: a room of it was deleted since the client joined it.
     pub(crate) fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
         self.sends_heartbeats.store(true, Ordering::Relaxed);
-        let deleted = self.deleted.lock();
         let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
+        // Such a heartbeat comes out of turn, so it says nothing about the other rooms.
+        let is_only_presence = matches!(heartbeat.rooms[..], [(_, Seen { here: false, upto: None, .. })]);
+        if self.is_compact() && !self.is_bound && !is_only_presence {
+            // The heartbeat's units bound these entries.
+            self.send(Outgoing::RepeatBeats(named.clone().cloned().collect()));
+        }
+        let deleted = self.deleted.lock();
         match named.filter(|_| !deleted.is_empty()).find(|room| deleted.contains(*room)) {
             Some(room) => Err(errors::deleted(room)),
             None => Ok(Reply::Heartbeat),

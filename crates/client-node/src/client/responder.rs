@@ -187,6 +187,10 @@ impl Responder {
             self.served_by.note_in(&self.trace);
             self.trace.finish(result.as_ref().err().map(|error| error.code.name()));
         }
+        // A signal without an id gets no reply, even if it fails.
+        if self.id == 0 && self.kind == Some(CommandKind::Signal) {
+            return;
+        }
         let granted = self.credit.take().filter(|_| result.is_ok());
         let mut claim = std::mem::take(&mut self.claim);
         claim.settle(&result);

@@ -263,9 +263,10 @@ fn authorised_target(client: &Client, command: Command, bound: Option<&RoomName>
 /// Runs a `hello`. Calls `rights_changed` before the reply if a new token allows more or less.
 async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_changed: impl FnOnce()) {
     client.rooms.access().find_key(hello.token.as_ref().map(Token::secret)).await;
+    let lists_nodes = hello.features.compact && !client.is_compact();
     let greeted = client.hello(hello, rights_changed);
     client.rooms.limiter().queue_tasks(&client.user());
-    responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
+    responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello, lists_nodes))));
 }
 
 fn search(client: &Client, query: Box<roomkeeper_protocol::Search>, responder: Responder) {

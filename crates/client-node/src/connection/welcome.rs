@@ -1,18 +1,19 @@
 //! The reply to `hello`.
 
 use roomkeeper_protocol::{
-    CONVERSATIONS_FEATURE, FILES_FEATURE, Hello, HelloLimits, HelloOk, SEARCH_FEATURE,
+    COMPACT_FEATURE, CONVERSATIONS_FEATURE, FILES_FEATURE, Hello, HelloLimits, HelloOk, SEARCH_FEATURE,
 };
 use roomkeeper_types::UserId;
 
 use crate::client::Client;
 
-/// Shortest and longest time between a client's heartbeats, milliseconds.
-pub const HEARTBEAT_MS: [u32; 2] = [3_500, 7_000];
+/// Shortest and longest time between a client's heartbeats, milliseconds. A client waits 8 s for the reply, and must leave a frozen node
+/// within 15 s.
+pub const HEARTBEAT_MS: [u32; 2] = [6_500, 7_000];
 /// The same for a client in the background. The HTTP fallback ends a connection after 30 s without a request.
 pub const BACKGROUND_HEARTBEAT_MS: [u32; 2] = [20_000, 25_000];
 
-const FEATURES: [&str; 10] = [
+const FEATURES: [&str; 11] = [
     "apps",
     "views",
     "grants",
@@ -23,10 +24,11 @@ const FEATURES: [&str; 10] = [
     CONVERSATIONS_FEATURE,
     SEARCH_FEATURE,
     FILES_FEATURE,
+    COMPACT_FEATURE,
 ];
 
-/// The reply to a `hello` that was accepted.
-pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
+/// The reply to a `hello` that was accepted. Such a client may also read the nodes' addresses from `GET /v1/cluster`.
+pub(super) fn welcome(client: &Client, hello: &Hello, lists_nodes: bool) -> HelloOk {
     let rooms = &client.rooms;
     let principal = client.principal();
     let user = principal.identity().user().clone();
@@ -41,6 +43,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         limits: HelloLimits { requests: client.limits(), max_file_bytes: Some(rooms.max_file_bytes()) },
         features: FEATURES.map(str::to_owned).into(),
         expires: principal.identity().expires(),
+        nodes: if lists_nodes { rooms.host().client_urls() } else { Vec::new() },
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::channel::mpsc::{self, TrySendError, UnboundedReceiver, UnboundedSender};
@@ -53,8 +52,8 @@ struct PipelineHandle {
 /// What a pipeline shares with its handle.
 #[derive(Default)]
 struct Shared {
-    /// Whether a heartbeat is waiting. At most one waits.
-    has_beat: AtomicBool,
+    /// The heartbeat that is waiting. A newer one replaces it, because a compact client does not repeat what it has reported.
+    beat: Mutex<Option<Box<Seen>>>,
     /// Held to send a command and to close the queue, so that an ending pipeline never gets a command that its successor could overtake.
     /// An ended pipeline leaves the client's join here.
     gate: Mutex<Option<Joined>>,
@@ -80,7 +79,8 @@ impl PipelineHandle {
 /// An entry of a pipeline's queue. Boxed, because even an empty queue has room for one. Tokio's has room for 32.
 enum Work {
     Command(Box<(Command, Responder)>),
-    Beat(Box<Seen>),
+    /// A heartbeat is waiting.
+    Beat,
     /// The client may not have the room's messages any more.
     Forbidden,
     /// Wakes the pipeline, whose client may need a grant from now on.
@@ -194,19 +194,20 @@ impl Multiplexer {
         }
     }
 
-    /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets the next one.
+    /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets only the newest.
     pub(crate) fn beat(&self, heartbeat: Heartbeat) {
         for (room, seen) in heartbeat.rooms {
             // A room without a handle is not joined: nothing can be missing.
             let Some((room, pipeline)) = room.and_then(|room| self.rooms.get_key_value(&room)) else {
                 continue;
             };
-            if pipeline.shared.has_beat.swap(true, Ordering::AcqRel) {
+            if pipeline.shared.beat.lock().replace(Box::new(seen)).is_some() {
                 continue;
             }
-            if let Err(Work::Beat(seen)) = pipeline.send(Work::Beat(Box::new(seen))) {
+            if pipeline.send(Work::Beat).is_err()
+                && let Some(seen) = pipeline.shared.beat.lock().take()
+            {
                 // The subscription has outlasted its pipeline. The heartbeat's units bound these entries.
-                pipeline.shared.has_beat.store(false, Ordering::Release);
                 self.client.send(Outgoing::Beat(room.clone(), seen));
             }
         }
@@ -263,8 +264,8 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                         return;
                     }
                 }
-                Some(Work::Beat(seen)) => {
-                    shared.has_beat.store(false, Ordering::Release);
+                Some(Work::Beat) => {
+                    let seen = shared.beat.lock().take().expect("it was stored before this entry");
                     pipeline.beat(*seen).await;
                 }
                 Some(Work::Forbidden) => pipeline.forbid(),

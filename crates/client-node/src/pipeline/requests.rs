@@ -51,6 +51,7 @@ impl Pipeline {
             && !is_of_another(commit, &self.client.user())
         {
             responder.note_commit(self.room.clone(), commit);
+            self.client.note_mark(&self.room, commit);
         }
         if let Command::Watch(watch) = &command
             && self.is_line(&ViewId::new(&self.room, watch))

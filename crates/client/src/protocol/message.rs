@@ -122,7 +122,7 @@ released! {
         value: Option<Bytes>,
         /// Why it has no value now; `None` where it has one.
         error: Option<Error> => optional,
-    };
+    } + changes;
 
     /// The first command of a connection.
     #[derive(Default)]
@@ -163,7 +163,7 @@ released! {
         expires: Option<Timestamp>,
         /// For developers, where nobody is asked for a token: what of the `hello` had no effect.
         hint: Option<String>,
-    };
+    } + nodes;
 
     /// Receive a room's messages.
     #[derive(Default)]

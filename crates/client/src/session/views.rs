@@ -168,7 +168,7 @@ impl<W> Session<W> {
     }
 
     /// A view has a new value, or none.
-    pub(super) fn view_pushed(&mut self, ViewPush { room, view, args, value, error }: ViewPush) {
+    pub(super) fn view_pushed(&mut self, ViewPush { room, view, args, value, error, .. }: ViewPush) {
         let result = error.map_or_else(|| Ok(value.unwrap_or_default()), |error| Err(error.into()));
         let room = RoomRef { room: self.views.is_multiplexed.then_some(room), life: None };
         let watch = Watch { room, view, args };

@@ -280,6 +280,12 @@ impl Node {
         self.shared.map()
     }
 
+    /// The client URLs of the map's nodes.
+    #[must_use]
+    pub fn client_urls(&self) -> Vec<String> {
+        self.shared.meta.state().nodes.values().map(|record| record.spec.client_url.clone()).collect()
+    }
+
     /// What happened to ownership and replicas here, after the event of this number (0: all that is kept).
     #[must_use]
     pub fn events(&self, after: u64) -> Vec<Recorded> {

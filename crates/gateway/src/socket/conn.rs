@@ -63,6 +63,8 @@ impl Conn {
     }
 }
 
+/// An operator who sets a shorter ping interval wants every client pinged that often, whatever heartbeats it sends.
+const SHORT_PING_INTERVAL: Duration = Duration::from_millis(3_500);
 /// A heartbeat is overdue this long after the one before.
 const BEAT_OVERDUE: Duration = Duration::from_millis(HEARTBEAT_MS[1] as u64 + 250);
 const BACKGROUND_BEAT_OVERDUE: Duration = Duration::from_millis(BACKGROUND_HEARTBEAT_MS[1] as u64 + 250);
@@ -77,19 +79,17 @@ pub(super) struct PingTimeouts {
 }
 
 impl PingTimeouts {
-    /// A client that sends heartbeats is pinged only when the next one is overdue, unless pings are more frequent
-    /// than heartbeats anyway.
+    /// A client that sends heartbeats is pinged only when the next one is overdue.
     pub(super) fn with(interval: Duration, beats: bool) -> Self {
-        let shortest = Duration::from_millis(HEARTBEAT_MS[0].into());
-        if beats && (shortest..BEAT_OVERDUE).contains(&interval) {
+        if beats && (SHORT_PING_INTERVAL..BEAT_OVERDUE).contains(&interval) {
             return Self { quiet: BEAT_OVERDUE, answer: interval / 2 };
         }
         Self { quiet: interval, answer: interval }
     }
 
-    /// The same for a client in the background. An operator who pings more often than clients send heartbeats still decides.
+    /// The same for a client in the background.
     fn in_background(interval: Duration) -> Self {
-        let is_shortened = interval < Duration::from_millis(HEARTBEAT_MS[0].into());
+        let is_shortened = interval < SHORT_PING_INTERVAL;
         let quiet = if is_shortened { interval } else { interval.max(BACKGROUND_BEAT_OVERDUE) };
         Self { quiet, answer: interval }
     }

@@ -86,7 +86,8 @@ async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
                 "summaries",
                 "conversations",
                 "search",
-                "files"
+                "files",
+                "compact"
             ])
         );
         client.ok("publish", publish(room, &[start("a", 1)])).await;

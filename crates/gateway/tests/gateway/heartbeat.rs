@@ -284,7 +284,7 @@ async fn first_heartbeat_is_held_to_the_session_that_is_taken_up_by_every_way_an
 async fn silent_client_is_closed_later_while_it_is_in_the_background() {
     let (_cluster, node) = one_node_with(|config| config.ping_interval = Duration::from_secs(4)).await;
     for (hellos, heartbeat_ms, closed_s) in
-        [(&[true][..], [20_000, 25_000], 25..35), (&[true, false][..], [3_500, 7_000], 4..12)]
+        [(&[true][..], [20_000, 25_000], 25..35), (&[true, false][..], [6_500, 7_000], 4..12)]
     {
         let mut client = node.client("/v1/ws").await;
         let mut welcome = Value::Null;

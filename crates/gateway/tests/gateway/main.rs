@@ -21,6 +21,7 @@ mod channels;
 mod checks;
 mod closing;
 mod common;
+mod compact;
 mod conformance;
 mod connections;
 mod conversations;

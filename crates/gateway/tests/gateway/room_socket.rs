@@ -12,7 +12,7 @@ async fn published_message_reaches_every_subscriber_in_order() {
     let (mut ann, mut bob) = (node.room("a").await, node.room("a").await);
     let hello = ann.ok("hello", json!({ "user": "ann" })).await;
     assert_eq!(hello["user"], "ann");
-    assert_eq!(hello["heartbeat_ms"], json!([3500, 7000]));
+    assert_eq!(hello["heartbeat_ms"], json!([6500, 7000]));
     let joined = bob.ok("join", json!({})).await;
     assert_eq!((&joined["first"], &joined["next"], &joined["from"]), (&json!(1), &json!(1), &json!(1)));
     for n in 1..=20 {

@@ -109,7 +109,8 @@ async fn watcher_is_shown_each_change_whichever_way_it_comes() {
                 "summaries",
                 "conversations",
                 "search",
-                "files"
+                "files",
+                "compact"
             ])
         );
         let ok = client.ok("watch", one(room, "a")).await;

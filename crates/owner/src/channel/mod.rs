@@ -194,6 +194,7 @@ impl Channel {
             features: Vec::new(),
             expires: None,
             hint: None,
+            nodes: Vec::new(),
         }))
     }
 

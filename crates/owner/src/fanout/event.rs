@@ -109,7 +109,7 @@ impl SharedPush {
                 }
                 Push::RolledBack { ids, .. } => ids.len() * size_of::<[u8; 16]>(),
                 Push::Signal(signal) => signal.data.bytes().len(),
-                Push::View(view) => view.value.as_ref().map_or(0, Bytes::len),
+                Push::View(view) => view.value.as_ref().or(view.changes.as_ref()).map_or(0, Bytes::len),
                 _ => 0,
             }
     }

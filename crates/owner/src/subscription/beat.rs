@@ -26,6 +26,8 @@ pub(crate) struct HeartbeatState {
     since: Offset,
     /// The next offset to send at the previous heartbeat.
     handed: Option<Offset>,
+    /// By its last report, the client has all messages below this offset, and no others. `None`: no report, or one with ids.
+    reported: Option<Offset>,
 }
 
 /// A heartbeat that is being answered.
@@ -51,7 +53,7 @@ pub(crate) enum Step {
 
 impl HeartbeatState {
     pub(crate) fn new(begin: Offset) -> Self {
-        Self { begin, since: begin, handed: None }
+        Self { begin, since: begin, handed: None, reported: None }
     }
 
     /// For a client that an earlier subscription sent everything from `since` on.
@@ -62,10 +64,19 @@ impl HeartbeatState {
     /// Handles a heartbeat. `position` is the next offset to send.
     pub(crate) fn beat(&mut self, position: Offset, seen: Seen, resumed: bool) -> Beat {
         let end = self.handed.replace(position).unwrap_or(self.begin);
+        let lacked = seen.upto.map_or(self.begin, |upto| Offset(upto.get().saturating_add(1)));
+        self.reported = seen.seen.is_empty().then_some(lacked.max(self.since));
         let newest = Offset(end.get().saturating_sub(COMPARED_MAX).max(1));
         let low = seen.upto.map_or(newest, |upto| newest.max(Offset(upto.get().saturating_add(1))));
         let (begin, seen) = (self.since, seen.seen.into_iter().collect());
         Beat { seen, low, end, begin, resumed, step: Step::Read(low, Vec::new()) }
+    }
+
+    /// Handles a heartbeat that leaves the room out, and so repeats the last report. `None`: that covers all that was sent.
+    pub(crate) fn repeat(&mut self, position: Offset) -> Option<Beat> {
+        let lacked = self.reported.filter(|lacked| *lacked < position)?;
+        let upto = Some(Offset(lacked.get().saturating_sub(1)));
+        Some(self.beat(position, Seen { here: true, seen: Vec::new(), upto }, false))
     }
 }
 

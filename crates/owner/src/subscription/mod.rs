@@ -205,6 +205,15 @@ impl Subscription {
         self.beat = (!self.skips_items).then_some(beat);
     }
 
+    /// Handles a heartbeat that leaves the room out. Returns whether the caller must queue the subscription.
+    pub fn repeat_beat(&mut self) -> bool {
+        let repeated = self.heartbeats.repeat(self.position).filter(|_| !self.skips_items);
+        let Some(mut beat) = repeated else { return false };
+        beat.go_on_at(self.at_join.start);
+        self.beat = Some(beat);
+        true
+    }
+
     /// Adds credit. The caller must queue the subscription.
     pub fn grant(&mut self, grant: &Grant) {
         if let Some(credit) = &mut self.credit {

@@ -1,10 +1,10 @@
 //! The subscriptions of one client or mirror, and the order of their turns.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_types::IdMap;
+use roomkeeper_types::{IdMap, RoomName};
 use tokio::time::{Instant, sleep_until};
 
 use super::{LogGap, Subscription, Turn};
@@ -66,6 +66,16 @@ impl Subscriptions {
         change(subscription);
         if !std::mem::replace(&mut subscription.is_due, true) {
             self.due.push_back(id);
+        }
+    }
+
+    /// Repeats the last heartbeat of each subscription whose room is not `named` in this one.
+    pub fn repeat_beats(&mut self, named: &HashSet<RoomName>) {
+        for (id, subscription) in &mut self.all {
+            let has_work = !named.contains(subscription.room()) && subscription.repeat_beat();
+            if has_work && !std::mem::replace(&mut subscription.is_due, true) {
+                self.due.push_back(*id);
+            }
         }
     }
 

@@ -120,24 +120,32 @@ pub struct Hello {
     pub unknown: Option<Arc<Vec<String>>>,
 }
 
+/// The name of [`Features::compact`], which servers list too.
+pub const COMPACT_FEATURE: &str = "compact";
+
 /// What a client understands beyond the first version of the protocol. On the wire it is a list of names, and unknown ones are ignored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<String>", into = "Vec<String>")]
 pub struct Features {
     /// It removes a message's files from its copies when the message is redacted. Other JSON clients get `"files": []`.
     pub files: bool,
+    /// It leaves unchanged rooms out of heartbeats, reads [`ViewPush::changes`](crate::ViewPush::changes), and needs no echo of its
+    /// user's signals or its own read marks. It gets [`HelloOk::nodes`](crate::HelloOk::nodes).
+    pub compact: bool,
 }
 
 // `From` is a type of this module, so the trait is written with its path.
 impl std::convert::From<Vec<String>> for Features {
     fn from(names: Vec<String>) -> Self {
-        Self { files: names.iter().any(|name| name == FILES_FEATURE) }
+        let has = |feature| names.iter().any(|name| name == feature);
+        Self { files: has(FILES_FEATURE), compact: has(COMPACT_FEATURE) }
     }
 }
 
 impl std::convert::From<Features> for Vec<String> {
-    fn from(Features { files }: Features) -> Self {
-        files.then(|| FILES_FEATURE.to_owned()).into_iter().collect()
+    fn from(Features { files, compact }: Features) -> Self {
+        let names = [files.then_some(FILES_FEATURE), compact.then_some(COMPACT_FEATURE)];
+        names.into_iter().flatten().map(str::to_owned).collect()
     }
 }
 

@@ -33,8 +33,8 @@ pub type CommandId = u32;
 /// What a client sends: one command and its number.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Request {
-    /// The command's number, which its reply repeats. 0 only for a heartbeat in the short form (`amhere`, `msgSeen`)
-    /// without an id, which is answered only if it fails.
+    /// The command's number, which its reply repeats. 0 stands for none: a signal is then not answered, and a heartbeat in the
+    /// short form (`amhere`, `msgSeen`) only if it fails.
     pub id: CommandId,
     /// What to do.
     #[serde(flatten)]

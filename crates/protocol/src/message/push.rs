@@ -145,6 +145,10 @@ pub struct ViewPush {
     /// The text of a JSON value.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::present_text")]
     pub value: Option<Bytes>,
+    /// In place of `value`: the text of a JSON object with the fields that differ from the watch's previous push. A field that has
+    /// disappeared is `null`.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::text")]
+    pub changes: Option<Bytes>,
     /// Why it has no value now; `None` where it has one.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::error")]
     pub error: Option<Error>,

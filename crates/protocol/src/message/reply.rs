@@ -80,6 +80,9 @@ pub struct HelloOk {
     /// For developers, where nobody is asked for a token: what of the `hello` had no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// The client URLs of all nodes. Only for a connection's first `hello` with [`Features::compact`](crate::Features::compact).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
 }
 
 /// Sizes above which requests are refused.

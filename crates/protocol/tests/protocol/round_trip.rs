@@ -47,7 +47,7 @@ fn command_with_every_field_returns() {
         session: text("s-1"),
         client: text("roomkeeper-rs/0.1"),
         background: true,
-        features: roomkeeper_protocol::Features { files: true },
+        features: roomkeeper_protocol::Features { files: true, compact: true },
         unknown: None,
     }));
     request_returns(Command::Join(Join { skip_items: true, ..Join::default() }));
@@ -185,6 +185,7 @@ fn every_reply_returns() {
         Reply::Hello(HelloOk {
             expires: Some(Timestamp(MAX)),
             hint: Some("no user".to_owned()),
+            nodes: vec!["http://127.0.0.1:7700".to_owned()],
             ..hello_ok()
         }),
         Reply::Join(join_ok()),

@@ -261,6 +261,7 @@ impl Story {
             features: vec![LINEAGE.to_owned()],
             expires,
             hint: None,
+            nodes: Vec::new(),
         };
         self.reply(id, Ok(Reply::Hello(hello)));
     }

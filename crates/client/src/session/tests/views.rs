@@ -23,7 +23,14 @@ impl Story {
 
     fn changes(&mut self, view: &str, result: Result<&'static str, ErrorCode>) {
         let (value, error) = (result.ok().map(Bytes::from), result.err().map(server_error));
-        self.pushed(Push::View(ViewPush { room: room(), view: view.into(), args: None, value, error }));
+        self.pushed(Push::View(ViewPush {
+            room: room(),
+            view: view.into(),
+            args: None,
+            value,
+            changes: None,
+            error,
+        }));
     }
 }
 

@@ -264,6 +264,7 @@ impl Connection {
             features: self.state.features.lock().clone(),
             expires: expires.map(|at| Timestamp(u64::try_from(since_epoch(at)).unwrap())),
             hint: None,
+            nodes: Vec::new(),
         }))
     }
 

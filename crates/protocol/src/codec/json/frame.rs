@@ -154,8 +154,9 @@ impl<'de> Visitor<'de> for RequestVisitor {
                 Command::Heartbeat(Heartbeat { rooms: vec![(None, Seen { here, seen, upto: None })] })
             })
         });
+        let needs_id = !is_short && !matches!(command, Some(Command::Signal(_)));
         match (id, command) {
-            (None, _) if !is_short => Err(A::Error::custom(ID_EXPECTED)),
+            (None, _) if needs_id => Err(A::Error::custom(ID_EXPECTED)),
             (_, None) => Err(A::Error::custom("expected one command beside the id, got none")),
             (id, Some(command)) => Ok(Request { id: id.map_or(0, NonZeroU32::get), command }),
         }

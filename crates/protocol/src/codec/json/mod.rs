@@ -114,7 +114,7 @@ pub(super) fn encode_push(push: &Push) -> Bytes {
             items_len(items)
         }
         Push::Signal(signal) => signal.data.bytes().len(),
-        Push::View(view) => view.value.as_ref().map_or(0, Bytes::len),
+        Push::View(view) => view.value.as_ref().or(view.changes.as_ref()).map_or(0, Bytes::len),
         _ => 0,
     };
     write(len, push)

@@ -68,7 +68,7 @@ messages! {
     WatchOk { value }
     GrantOk { offset }
     GrantsOk { grants, next }
-    ViewPush { room, view, args, value, error }
+    ViewPush { room, view, args, value, changes, error }
     Mentions { users, all }
     NotifySetting { level, muted_until }
     Badge { rooms, messages, mentions }
@@ -326,6 +326,7 @@ impl Convert for HelloOk {
             features: self.features.write(),
             expires: self.expires.write(),
             hint: self.hint.write(),
+            nodes: self.nodes.write(),
         }
     }
 
@@ -342,6 +343,7 @@ impl Convert for HelloOk {
             features: form.features,
             expires: read("expires", form.expires)?,
             hint: form.hint,
+            nodes: form.nodes,
         })
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
 pub(super) fn decode_request(frame: &Bytes, limits: &Limits) -> Result<Request, DecodeError> {
     let pb::ClientFrame { id, command } = pb::ClientFrame::decode(frame.clone())
         .map_err(|error| DecodeError::unreadable(format!("frame: expected a ClientFrame: {error}")))?;
-    if id == 0 {
+    if id == 0 && !matches!(command, Some(WireCommand::Signal(_))) {
         return Err(DecodeError::unreadable(ID_EXPECTED));
     }
     let command = read_command(command, frame).and_then(|command| {

@@ -85,6 +85,7 @@ pub(crate) fn hello_ok() -> HelloOk {
         features: vec!["sync".to_owned()],
         expires: None,
         hint: None,
+        nodes: Vec::new(),
     }
 }
 
@@ -137,7 +138,7 @@ pub(crate) fn watch(args: Option<&'static str>) -> Watch {
 pub(crate) fn view_pushes() -> [ViewPush; 2] {
     let Watch { view, args, .. } = watch(Some(r#"{"day":  1.0}"#));
     let value = Some(Bytes::from_static(b"[ 1 ]"));
-    let full = ViewPush { room: room("general"), view, args, value, error: None };
+    let full = ViewPush { room: room("general"), view, args, value, changes: None, error: None };
     let error = Some(Error::new(ErrorCode::Invalid, "as you wish"));
     [full.clone(), ViewPush { args: None, value: None, error, ..full }]
 }

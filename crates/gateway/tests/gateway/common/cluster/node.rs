@@ -183,6 +183,10 @@ impl Host for FakeNode {
         Some(LocalCopy { replica, applied: Some(applied), view: View::new(state.rows.clone()) })
     }
 
+    fn client_urls(&self) -> Vec<String> {
+        self.map().nodes.into_iter().map(|node| node.url).collect()
+    }
+
     fn map(&self) -> ClusterMap {
         let nodes: Vec<NodeId> =
             self.cluster.0.nodes.lock().iter().map(|(identity, _)| identity.node).collect();
