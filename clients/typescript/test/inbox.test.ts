@@ -168,7 +168,7 @@ it("sends fewer heartbeats in the background, also after a reconnect", async () 
   server.closeSockets(1006, "");
   expect(await beatsPerMinute()).toBeLessThan(4);
   client.setBackground(false);
-  expect(await beatsPerMinute()).toBeGreaterThan(8);
+  expect(await beatsPerMinute()).toBeGreaterThan(7);
 });
 
 describe("with a node that tags summaries", () => {

@@ -1,5 +1,5 @@
 /** What rooms show beside the messages that scenarios are about. */
-import { afterAll, afterEach, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, afterEach, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { createClient, memoryStorage } from "../src/index.js";
 import type { Client, ClientOptions } from "../src/index.js";
@@ -201,13 +201,7 @@ it("messages that the application cannot read are gaps", async () => {
 
 it("a client that was given one node goes on with another when that dies", async () => {
   const name = newRoom();
-  const bodies = vi.spyOn(Response.prototype, "json");
-  const requests = vi.spyOn(globalThis, "fetch");
-  onTestFinished(() => void vi.restoreAllMocks());
   const ann = connect("ann", { url: url(1) });
-  // It reads the list of nodes in the background. Clients of earlier tests may still be reading theirs.
-  const body = () => bodies.mock.settledResults[bodies.mock.contexts.indexOf(requests.mock.settledResults[0]?.value)];
-  await expect.poll(body).toMatchObject({ type: "fulfilled" });
   ann.room(name).send("a");
   await ann.outbox.drained();
   killNode(url(1));

@@ -55,8 +55,8 @@ export interface Client {
   /** Goes offline until `connect`. Messages are queued. */
   readonly disconnect: () => void;
   /**
-   * Call this with `true` while the application is in the background, to save battery: heartbeats slow down from about 5 s to about 22 s.
-   * Messages still arrive at once, but a lost connection is noticed later, and the user's presence ends later.
+   * With `true`, heartbeats slow down from about 7 s to about 22 s. Messages still arrive at once, but a lost connection is noticed later,
+   * and the user's presence ends later. The client calls this itself whenever its page or app is hidden or shown.
    */
   readonly setBackground: (isInBackground: boolean) => void;
   /** Ends the client. Unsent messages stay on the device, and the next client sends them. This one refuses further messages. */

@@ -130,8 +130,11 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly presence: Readable<PresenceSnapshot>;
   /** Makes this user a member until the returned function is called. */
   readonly enter: () => Unsubscribe;
-  /** Sends something to all subscribers without storing it. Rejects with a `RoomkeeperError` if it fails. */
-  readonly signal: (data: Json) => Promise<void>;
+  /**
+   * Sends something to all subscribers without storing it. Rejects with a `RoomkeeperError` if it fails.
+   * With `reply: false`, the node saves its reply, so a refusal may go unnoticed.
+   */
+  readonly signal: (data: Json, options?: { readonly reply?: boolean }) => Promise<void>;
   /** Calls `listener` for each signal of another user. */
   readonly onSignal: (listener: (signal: Signal) => void) => Unsubscribe;
   /**

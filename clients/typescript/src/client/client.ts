@@ -228,6 +228,7 @@ class ClientState {
     this.#searches = new Searches(this.#connection, this.#account);
     this.api = this.#makeApi();
     this.#stopListening = lifecycle?.listen((event) => this.#wake(event, lifecycle.isHidden()));
+    if (lifecycle) this.#connection.setBackground(lifecycle.isHidden());
     void this.#queue.loaded;
     void this.#expiry.sweep();
     this.#tabs.open(this.#account.writer);
@@ -518,7 +519,7 @@ class ClientState {
     return name;
   }
 
-  /** Checks the connection when the application returns or the network changes, and saves when it is hidden. */
+  /** Checks the connection when the application returns or the network changes, and saves and slows down when it is hidden. */
   #wake(event: LifecycleEvent, isHidden: boolean): void {
     const { type } = event;
     if (this.#isEnded) return;
@@ -531,8 +532,9 @@ class ClientState {
     }
     if (type === "online") this.#connection.transports.networkChanged();
     this.#expiry.check();
+    const hasWoken = type === "visibilitychange" && this.#connection.setBackground(isHidden);
     // Each page gets `pageshow` when it has loaded, which says nothing about its first attempt.
-    if (!isHidden) return this.#connection.wake(type === "pageshow");
+    if (!isHidden) return hasWoken ? undefined : this.#connection.wake(type === "pageshow");
     this.#flushMarks();
     this.#inbox.park();
     void this.#vault.flush();

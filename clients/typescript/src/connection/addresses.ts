@@ -36,16 +36,18 @@ export class Addresses {
     return this.#all.size;
   }
 
-  /** Asks a node for the addresses of the others, unless they are known. */
-  async learn(url: string, token: string | undefined): Promise<void> {
+  /** Adds the addresses of the other nodes, unless they are known. It asks the node for them if its `hello` has not `listed` them. */
+  async learn(url: string, token: string | undefined, listed?: string[]): Promise<void> {
     this.shouldLearnAgain = false;
     if (this.#hasLearned) return;
     try {
-      const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-      const answer = await this.#fetch(`${url}/v1/cluster`, { headers, timeoutMs: LEARN_MS });
-      if (answer.status >= 400 && answer.status < 500) return;
-      const { nodes } = (await answer.json()) as { nodes: { url: string }[] };
-      const others = nodes.map((node) => node.url.replace(/\/$/, ""));
+      if (!listed) {
+        const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+        const answer = await this.#fetch(`${url}/v1/cluster`, { headers, timeoutMs: LEARN_MS });
+        if (answer.status >= 400 && answer.status < 500) return;
+        listed = ((await answer.json()) as { nodes: { url: string }[] }).nodes.map((node) => node.url);
+      }
+      const others = listed.map((other) => other.replace(/\/$/, ""));
       // If this address is a load balancer's, clients may not reach the nodes' own addresses.
       if (!others.includes(url)) return;
       const { protocol } = new URL(url);

@@ -19,7 +19,7 @@ import type { Platform } from "../platform/platform.js";
 import { byteLength } from "../base/json.js";
 
 /** What every `hello` says about this client. */
-const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files"] } as const;
+const CLIENT = { client: "roomkeeper-ts 0.1.0", features: ["files", "compact"] } as const;
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
 /** How long a call waits for the first connection, or the next one after a planned close. That leaves time for a second node if the first is silent. */
@@ -40,6 +40,8 @@ const RETRY_MS_MIN = 300;
 const RETRY_MS_MAX = 20_000;
 /** Shortest time between two attempts to renew a token. */
 const RENEW_MS_MIN = 1_000;
+/** A client in the background sends a heartbeat when a command has waited this long. A hidden tab may be sending for a visible one. */
+const OVERDUE_MS = 5_000;
 /** The retry delay starts over after a connection that lasted this long. */
 const STABLE_MS = 5_000;
 
@@ -87,6 +89,10 @@ interface Link {
   greetedAt?: number;
   /** The last error that concerns the connection itself; it explains the close code. */
   lastError?: RoomkeeperError;
+  /** What the heartbeats have said of each room since its last join. */
+  seen: ReturnType<Host["beat"]>;
+  /** In the background: checks for an overdue reply. */
+  timer?: ReturnType<typeof setTimeout> | undefined;
   readonly watchdog: Watchdog;
   /** Whether the socket was given up as silent. */
   isSilent: boolean;
@@ -251,18 +257,18 @@ export class Connection {
     }
   }
 
-  /** Asks for slower heartbeats, or returns to the usual ones. */
-  setBackground(isInBackground: boolean): void {
-    if (isInBackground === this.#isInBackground) return;
+  /** Asks for slower heartbeats, or returns to the usual ones and checks the connection. Returns whether that is a change. */
+  setBackground(isInBackground: boolean): boolean {
+    if (isInBackground === this.#isInBackground) return false;
     this.#isInBackground = isInBackground;
-    if (this.#link && this.isOnline) this.#askForPace(this.#link);
+    if (this.isOnline) this.#askForPace(this.#link!);
     if (!isInBackground) this.wake();
+    return true;
   }
 
   /** An older node answers with its usual interval. */
   #askForPace(link: Link): void {
-    const schedule = ({ heartbeat_ms }: HelloOk) => this.#scheduleBeat(heartbeat_ms);
-    this.#send(link, "hello", { ...CLIENT, background: this.#isInBackground }, schedule).catch(() => {
+    this.#send(link, "hello", { ...CLIENT, background: this.#isInBackground }, (hello) => this.#scheduleBeat(hello.heartbeat_ms)).catch(() => {
       // The former interval stays. The node pings a client that is slower than it expects.
     });
   }
@@ -276,6 +282,15 @@ export class Connection {
     }
     const reply = this.#send(this.#link, command, fields, taken);
     return "life" in fields ? reply.catch((error) => explain(this, fields as Target, error)) : reply;
+  }
+
+  /** Sends a signal without an id, which gets no reply. Returns false if the signal has to be sent as a usual command. */
+  signal(signal: Commands["signal"][0]): boolean {
+    const text = JSON.stringify({ signal });
+    // The node would answer a long one with an error that seems to concern the connection.
+    const mayPost = this.isOnline && this.has("compact") && byteLength(text) < this.limits.max_message;
+    if (mayPost) this.#link!.socket.send(text);
+    return mayPost;
   }
 
   /** Sends a command of the application, which needs these features. Unlike `request`, it follows the rules of `afterStart`. */
@@ -326,13 +341,20 @@ export class Connection {
     if (text.length * 3 > this.limits.max_frame && byteLength(text) > this.limits.max_frame) {
       return Promise.reject(new RoomkeeperError("too_large", `${command}: a command has at most ${this.limits.max_frame} bytes`, false));
     }
+    if (this.#isInBackground) {
+      link.timer ??= background(() => {
+        link.timer = undefined;
+        if (link === this.#link && link.waiting.size) this.#beat();
+      }, OVERDUE_MS);
+    }
     return new Promise((resolve, reject) => {
+      const { room, life } = fields as Partial<Target>;
       const settle = (ok: Commands[C][1]) => {
+        if (command === "join") delete link.seen[room!];
         taken?.(ok);
         resolve(ok);
       };
       const fail = (error: RoomkeeperError) => {
-        const { room, life } = fields as Partial<Target>;
         const isExpected = life === NO_LIFE && error.code === "recreated";
         if (error instanceof ServerError && !isExpected) this.log({ level: "debug", message: `${command} failed`, room, error });
         reject(error);
@@ -424,13 +446,13 @@ export class Connection {
       unanswered: () => [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0),
       silent: () => this.#timeOut(link, "the node does not answer"),
     });
-    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, watchdog, isSilent: false, onSilence: new Set() };
+    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, seen: {}, watchdog, isSilent: false, onSilence: new Set() };
     this.#link = link;
     this.#retryTimer = setTimeout(() => this.#abandon(link, `${url} does not answer`), OPEN_MS);
     new Promise<HelloOk>((resolve, reject) => link.waiting.set(id, { size: hello.length, resolve, reject })).then(
       (ok) => {
         this.#greeted(link, url, ok, token);
-        void this.#addresses.learn(url, token);
+        void this.#addresses.learn(url, token, ok.nodes);
       },
       (error: RoomkeeperError) => {
         link.lastError = error;
@@ -589,20 +611,25 @@ export class Connection {
       if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
       if (link && link.socket.transport !== this.main?.state.getSnapshot().transport) this.transports.probeIfDue(link.endpoint);
       if (link && this.#addresses.shouldLearnAgain) void this.#addresses.learn(link.endpoint.url, this.credentials?.token);
-      this.#beat(this.#silenceLimit.ms);
+      this.#beat();
       this.#scheduleBeat([min, max]);
     }, wait);
   }
 
   /** Sends a heartbeat. The connection is lost unless a reply arrives in time. */
-  #beat(withinMs: number): void {
+  #beat(withinMs = this.#silenceLimit.ms): void {
     const link = this.#link;
     if (!link) return;
     const sentAt = performance.now();
     const adapt = () => this.#silenceLimit.measured(performance.now() - sentAt);
     link.watchdog.expectReply(withinMs);
-    this.#send(link, "heartbeat", { rooms: this.host.beat() }, adapt).catch(() => {
-      // Fails if a room was deleted, which the push `deleted` reports. Any reply shows that the node is alive.
+    const rooms = this.host.beat();
+    const news = Object.entries(rooms).filter(([room, seen]) => JSON.stringify(seen) !== JSON.stringify(link.seen[room]));
+    // Such a node repeats the last report of each room that is left out.
+    if (this.has("compact")) link.seen = rooms;
+    this.#send(link, "heartbeat", { rooms: Object.fromEntries(news) }, adapt).catch(() => {
+      // A rate was exceeded, or a room was deleted, which the push `deleted` reports. Any reply shows that the node is alive.
+      link.seen = {};
     });
   }
 
@@ -624,7 +651,7 @@ export class Connection {
       // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
       if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
       const fields = { token, ...CLIENT };
-      const hello = await this.#send(link, "hello", { ...fields, ...(this.#isInBackground && { background: true }) });
+      const hello = await this.#send(link, "hello", { ...fields, background: this.#isInBackground });
       link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
       if (link !== this.#link) return;
       if (hello.user !== this.#snapshot.user) return reconnect();

@@ -36,8 +36,9 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
     fileUrl: async (id) => host.downloads.url(target(), toId(id, "id", "file")),
     showFile: (id, element, options) => host.downloads.show(target, toId(id, "id", "file"), element, options),
     download: async (id, options) => (await host.downloads.download(target(), toId(id, "id", "file"), options?.signal)) as Blob,
-    signal: async (data) => {
-      await connection.call("signal", { ...target(), data: toJson(data, "data") });
+    signal: async (data, options) => {
+      const signal = { ...target(), data: toJson(data, "data") };
+      if (options?.reply !== false || !connection.signal(signal)) await connection.call("signal", signal);
     },
     hold: async (data, ms) => {
       const messages = toMessages(data).map((message) => ({ ...message, id: uuid() }));

@@ -262,8 +262,8 @@ export class RoomState<T> {
   }
 
   /** A view has a new value. */
-  view({ view, args, ...news }: ViewPush): void {
-    this.#views.get(keyOf(view, args))?.push(news);
+  view(push: ViewPush): void {
+    this.#views.get(keyOf(push.view, push.args))?.push(push);
   }
 
   messages(items: readonly Row[]): void {

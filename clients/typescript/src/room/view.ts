@@ -6,8 +6,9 @@ import type { Retry } from "../connection/retry.js";
 import { Store } from "../base/store.js";
 import { LEAVE_MS } from "../base/time.js";
 import type { ViewSnapshot } from "../types/room.js";
+import type { Json } from "../types/values.js";
 import type { Feature, ViewPush, ViewRef } from "../wire/protocol.js";
-import { isGone, isNoGrant, isUnknown, ServerError } from "../wire/protocol.js";
+import { isGone, isNoGrant, isUnknown, ServerError, valueAfter } from "../wire/protocol.js";
 
 /** Pauses before asking again for a view that was refused. They double from the first to the second. */
 const REFUSED_MS = [250, 4_000] as const;
@@ -24,6 +25,8 @@ export class View {
   #watches = 0;
   /** Whether the room has answered. Only a first watch may create it. */
   #hasExisted = false;
+  /** The value of the current watch's last push. */
+  #pushed: Json | undefined;
 
   constructor(
     private readonly ref: ViewRef,
@@ -65,6 +68,7 @@ export class View {
   /** Replaces the current watch. The result tells whether the new one has ended too. */
   #begin(): () => boolean {
     const watch = (this.#watch = ++this.#watches);
+    this.#pushed = undefined;
     return () => watch !== this.#watch || !this.connection.isOnline;
   }
 
@@ -80,7 +84,7 @@ export class View {
     try {
       const { room } = this.ref;
       // Taken at once: the next push may arrive before a promise goes on.
-      const watch = async (life?: string) => isOver() || this.connection.request("watch", { ...this.ref, life }, (ok) => isOver() || this.push(ok));
+      const watch = async (life?: string) => isOver() || this.connection.request("watch", { ...this.ref, life }, (ok) => isOver() || this.#take(ok.value));
       await retry.track(this.#hasExisted || this.known.has(room) ? this.known.ifExists(room, watch) : watch());
     } catch (error) {
       if (isOver() || !(error instanceof RoomkeeperError)) return;
@@ -94,7 +98,12 @@ export class View {
     }
   }
 
-  push({ value, error }: Pick<ViewPush, "value" | "error">): void {
+  push(push: ViewPush): void {
+    this.#pushed = valueAfter(this.#pushed, push);
+    if (this.#pushed || !push.changes) this.#take(this.#pushed, push.error);
+  }
+
+  #take(value: Json | undefined, error?: ViewPush["error"]): void {
     if (this.#watch === 0) return;
     this.#hasExisted = true;
     if (!error) return this.#show({ status: "live", value: value as never });

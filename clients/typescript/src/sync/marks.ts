@@ -60,7 +60,13 @@ export class ReadMarks<T> {
       this.flush({ isLazy: true });
     }, this.pauseMs);
     this.#sent = this.#host.connection.request("commit", { room: this.#room, life, consumer: READER, offset, lazy: isLazy }).then(
-      () => copy.meta.life === life && copy.meta.read === offset && copy.save({ isReadUnsent: undefined }),
+      () => {
+        const { log, meta } = copy;
+        if (life !== meta.life) return;
+        // No summary follows a mark that leaves nothing unread.
+        if (log.counted?.isExact && log.counted.next <= offset) log.counted = { unread: 0, next: offset + 1, isExact: true };
+        if (meta.read === offset) copy.save({ isReadUnsent: undefined });
+      },
       // After a refusal, the next join tries again.
       (error: RoomkeeperError) => error.retry && this.commit(),
     );

@@ -3,7 +3,8 @@
 import { atLeast, background, recheckDelay } from "../base/time.js";
 import type { Connection } from "../connection/connection.js";
 import { RoomkeeperError } from "../types/errors.js";
-import { type Commands, isGone, isNoGrant, ServerError, type Summary, type ViewPush, type ViewRef } from "../wire/protocol.js";
+import type { Json } from "../types/values.js";
+import { type Commands, isGone, isNoGrant, ServerError, type Summary, type ViewPush, type ViewRef, valueAfter } from "../wire/protocol.js";
 
 export const SUMMARY_VIEW = "~cluster:summary";
 /** Pauses before looking again for a missing room, which a restore may be replacing. After the last, only a notice or a reconnect does. */
@@ -27,6 +28,8 @@ interface Watch {
   hasTags?: boolean;
   /** Set while the server keeps it current. */
   value?: Summary | undefined;
+  /** The value of the last push. A reply may have changed `value` since. */
+  pushed?: Json | undefined;
   /** Set until a watch that was begun in a batch has a value, or ends. Called then. */
   awaited?: (() => void) | undefined;
   /** The last request. */
@@ -125,11 +128,13 @@ export class Summaries {
     if (watch.watchers.has("inbox")) watch.timer = background(() => void this.#start(watch), Math.random() * retryAfterMs);
   }
 
-  push({ room, args, value, error }: ViewPush): void {
+  push(push: ViewPush): void {
+    const { room, error } = push;
     const watch = this.#watches.get(room);
-    if (!watch?.ref || JSON.stringify(args) !== JSON.stringify(watch.ref.args)) return;
+    if (!watch?.ref || JSON.stringify(push.args) !== JSON.stringify(watch.ref.args)) return;
+    watch.pushed = valueAfter(watch.pushed, push);
     if (!error) {
-      this.#take(watch, value);
+      if (watch.pushed) this.#take(watch, watch.pushed);
       return;
     }
     const cause = new ServerError(error);
@@ -254,7 +259,7 @@ export class Summaries {
     this.#stopAwaiting(watch);
     clearTimeout(watch.timer);
     this.#refused.delete(watch);
-    watch.ref = watch.named = watch.value = undefined;
+    watch.ref = watch.named = watch.value = watch.pushed = undefined;
   }
 
   #sendUnwatch({ ref }: Watch): void {

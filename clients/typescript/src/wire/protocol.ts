@@ -140,7 +140,7 @@ export interface NewMessage {
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits" | "pages" | "conversations" | "search" | "files";
+export type Feature = "grants" | "edits" | "pages" | "conversations" | "search" | "files" | "compact";
 
 export interface HelloOk {
   node: number;
@@ -148,6 +148,8 @@ export interface HelloOk {
   time?: number;
   expires?: number;
   features?: string[];
+  /** The addresses of all nodes. */
+  nodes?: string[];
   heartbeat_ms: [number, number];
   limits: { max_frame: number; max_message: number; max_batch: number; max_file_bytes?: number };
 }
@@ -297,8 +299,16 @@ export interface Presence {
 
 export interface ViewPush extends ViewRef {
   value?: Json;
+  /** In place of `value`: the fields that differ from the watch's previous push, with `null` for one that has disappeared. */
+  changes?: Record<string, Json>;
   /** Why it has no value now. */
   error?: WireError;
+}
+
+/** The whole value of a push, given that of the previous one. `undefined` if it has an error, or continues a watch that has ended. */
+export function valueAfter(previous: Json | undefined, { value, changes }: Pick<ViewPush, "value" | "changes">): Json | undefined {
+  if (!changes || !previous) return value;
+  return Object.fromEntries(Object.entries({ ...(previous as object), ...changes }).filter(([, field]) => field !== null));
 }
 
 /** A push; it has one of these fields. */

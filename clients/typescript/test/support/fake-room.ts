@@ -220,7 +220,7 @@ export class FakeRoom {
         user: session.user,
         expires: this.tokenMs && Date.now() + this.tokenMs,
         features: this.features,
-        heartbeat_ms: fields.background ? [20_000, 25_000] : [3_500, 7_000],
+        heartbeat_ms: fields.background ? [20_000, 25_000] : [6_500, 7_000],
         limits,
       };
     }
