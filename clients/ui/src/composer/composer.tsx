@@ -90,7 +90,7 @@ function Draft({ info, thread, field, quoted, onUnquote, onSent, onUp }: Compose
   const { send } = useClient()!.room(info.name);
   const { title } = useHeading(info);
   const candidates = useCandidates(info);
-  const signalTyping = useTypingSignal(info.name);
+  const typing = useTypingSignal(info.name);
   const { text: draft, chosen, picked, pick, setText, setChosen } = useDraft(info.name, thread);
   const [problem, setProblem] = useState("");
   const picker = useRef<HTMLInputElement>(null);
@@ -126,7 +126,8 @@ function Draft({ info, thread, field, quoted, onUnquote, onSent, onUp }: Compose
 
   function keepDraft(text: string): void {
     setText(text);
-    signalTyping(text !== "");
+    if (text === "") typing.cancel();
+    else typing.announce();
   }
 
   function insert(emoji: string): void {
@@ -152,7 +153,8 @@ function Draft({ info, thread, field, quoted, onUnquote, onSent, onUp }: Compose
     }
     setChosen([]);
     setProblem("");
-    keepDraft("");
+    setText("");
+    typing.sent();
     if (quoted) onUnquote?.();
     onSent?.();
   }

@@ -1,28 +1,42 @@
-/** "Is typing". Signals are not stored, so an indicator expires by itself. */
-import { useClient, useHiddenUsers, useSignals } from "@roomkeeper/react";
+/** "Is typing". Signals are not stored, so an indicator expires by itself. The user's next message ends it too. */
+import type { Message } from "@roomkeeper/client";
+import { useClient, useHiddenUsers, useMessages, useSignals } from "@roomkeeper/react";
 import { memo, useEffect, useRef, useState } from "react";
 
 import { useChat } from "../context.js";
 import { usePeople } from "../people.js";
 
-const TYPING_INTERVAL_MS = 2000;
+/** Components up to release 32edbe5 send the same signals every 2 s, and show one for 4 s. */
+const TYPING_INTERVAL_MS = 8000;
+const SHOWN_MS = 10_000;
 const TYPISTS_MAX = 3;
+
+interface Typist {
+  readonly until: number;
+  /** The offset of the room's newest message when the signal arrived. */
+  readonly after: number;
+}
 
 export const Typing = memo(function Typing({ room }: { room: string }) {
   const { texts } = useChat();
-  const [until, setUntil] = useState<ReadonlyMap<string, number>>(new Map());
+  const [typists, setTypists] = useState<ReadonlyMap<string, Typist>>(new Map());
   const hidden = useHiddenUsers(room);
+  const { getSnapshot } = useClient()!.room(room);
+  const { messages } = useMessages(room);
   useSignals(room, ({ from, data }) => {
     if (hidden.has(from) || (data !== "typing" && data !== "idle")) return;
-    const time = data === "typing" ? Date.now() + 2 * TYPING_INTERVAL_MS : 0;
-    setUntil((old) => withoutExpired(new Map(old).set(from, time)));
+    const until = data === "typing" ? Date.now() + SHOWN_MS : 0;
+    // A message that came just before the signal is not rendered yet.
+    const current = getSnapshot().messages;
+    const after = current.findLast(({ offset }) => offset)?.offset ?? 0;
+    setTypists((old) => stillTyping(new Map(old).set(from, { until, after }), current));
   });
   useEffect(() => {
-    if (until.size === 0) return;
-    const timer = setTimeout(() => setUntil(withoutExpired), 500);
+    if (typists.size === 0) return;
+    const timer = setTimeout(() => setTypists((old) => stillTyping(old, getSnapshot().messages)), 500);
     return () => clearTimeout(timer);
-  }, [until]);
-  const users = [...until.keys()];
+  }, [typists, getSnapshot]);
+  const users = [...stillTyping(typists, messages).keys()];
   const personOf = usePeople(users);
   return (
     <small className="rk-typing" role="status">
@@ -31,18 +45,39 @@ export const Typing = memo(function Typing({ room }: { room: string }) {
   );
 });
 
-function withoutExpired(until: ReadonlyMap<string, number>): ReadonlyMap<string, number> {
-  return new Map([...until].filter(([, time]) => time > Date.now()).slice(0, TYPISTS_MAX));
+function stillTyping(typists: ReadonlyMap<string, Typist>, messages: readonly Message[]): ReadonlyMap<string, Typist> {
+  const hasWritten = (user: string, after: number) =>
+    messages.some(({ from, offset = 0, unread = true }) => offset > after && from === user && unread);
+  return new Map([...typists].filter(([user, { until, after }]) => until > Date.now() && !hasWritten(user, after)).slice(0, TYPISTS_MAX));
 }
 
-/** Returns a function that tells the others whether the user is typing. */
-export function useTypingSignal(room: string): (isTyping: boolean) => void {
+interface TypingSignal {
+  /** The user has changed the draft. */
+  readonly announce: () => void;
+  /** The user has emptied it. */
+  readonly cancel: () => void;
+  /** The user has sent it. That needs no signal. */
+  readonly sent: () => void;
+}
+
+/** Tells the others whether the user is typing. */
+export function useTypingSignal(room: string): TypingSignal {
   const { signal } = useClient()!.room(room);
   const announced = useRef(0);
-  return (isTyping) => {
-    if (isTyping && Date.now() - announced.current < TYPING_INTERVAL_MS) return;
-    announced.current = isTyping ? Date.now() : 0;
+  const tell = (state: "typing" | "idle") => {
+    announced.current = state === "typing" ? Date.now() : 0;
     // Fails while offline, when nobody needs to know.
-    signal(isTyping ? "typing" : "idle").catch(console.debug);
+    signal(state, { reply: false }).catch(console.debug);
+  };
+  return {
+    announce: () => {
+      if (Date.now() - announced.current >= TYPING_INTERVAL_MS) tell("typing");
+    },
+    cancel: () => {
+      if (Date.now() - announced.current < SHOWN_MS) tell("idle");
+    },
+    sent: () => {
+      announced.current = 0;
+    },
   };
 }
