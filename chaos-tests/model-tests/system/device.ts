@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Client, Room, RoomWindow, Storage, StreamWriter } from "@roomkeeper/client";
 import { tracesIn } from "../attachments.js";
 import { type Text, textsIn } from "../text.js";
-import { filteredSocket, sdk } from "./sdk.js";
+import { filteredSocket, releasedSdk, sdk } from "./sdk.js";
 
 interface DeviceOptions {
   folder: string;
@@ -12,6 +12,8 @@ interface DeviceOptions {
   room: string;
   hasApp: boolean;
   isConversation: boolean;
+  /** Whether it runs the previous release's SDK. */
+  isReleased: boolean;
   token: () => string;
 }
 
@@ -47,7 +49,8 @@ export class Device {
     const { url, token } = options;
     this.#options = options;
     this.#storage = sdk.fileStorage(options.folder);
-    this.client = sdk.createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
+    const { createClient } = options.isReleased ? releasedSdk : sdk;
+    this.client = createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
     this.room = this.client.room(options.room, { page: 1000 });
     this.window = this.room.window({ only: "roots", page: 3 });
     this.client.grantedRooms.subscribe(() => {});

@@ -1,4 +1,4 @@
-/** The built SDK: that of this repository, or the one in the folder MODEL_SDK. */
+/** The built SDK: that of this repository, or the one in the folder MODEL_SDK. Beside it, the previous release's bundle. */
 import assert from "node:assert/strict";
 import { join, resolve } from "node:path";
 import type { WebSocketConstructor } from "@roomkeeper/client";
@@ -6,18 +6,21 @@ import { vi } from "vitest";
 import { WebSocket } from "ws";
 
 const SDK = resolve(process.env["MODEL_SDK"] ?? join(import.meta.dirname, "../../../clients/typescript/dist"));
+const RELEASED = join(import.meta.dirname, "../../tests/releases/32edbe5/npm/client.js");
 
 async function load(): Promise<typeof import("@roomkeeper/client") & typeof import("@roomkeeper/client/node")> {
   return { ...(await import(join(SDK, "index.js"))), ...(await import(join(SDK, "node.js"))) };
 }
 
 export let sdk = await load();
+export let releasedSdk: typeof import("@roomkeeper/client") = await import(RELEASED);
 
 /** The times in the SDK's ids never go back, so a jump of the clock would reach into later sequences. */
 export async function reloadSdk(): Promise<void> {
   const former = sdk;
   vi.resetModules();
   sdk = await load();
+  releasedSdk = await import(RELEASED);
   assert(sdk.createClient !== former.createClient, "the SDK is not loaded anew");
 }
 

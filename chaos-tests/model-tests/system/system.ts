@@ -120,6 +120,7 @@ export class System {
         room: this.room,
         hasApp,
         isConversation,
+        isReleased: user === "eve",
         token,
       });
     };

@@ -22,6 +22,9 @@ const DURATION_MS = parseDuration(BROWSERS_DURATION);
 /** Only ends a run that hangs outside the waits, which have their own limit. */
 const RUN_MS_MAX = DURATION_MS + parseDuration("20m");
 const FOLDER = new URL(`../../../../chaos-runs/browsers-${DURATION_MS === 0 ? "short" : "soak"}-${TEST_SEED}`, import.meta.url);
+/** This user's device runs the previous release's SDK. */
+const RELEASED_USER = "bob";
+const RELEASED_SDK = new URL("../../../../chaos-tests/tests/releases/32edbe5/npm/client.js", import.meta.url);
 
 async function startCluster(recorder: Recorder): Promise<Cluster> {
   const cluster = new Cluster(await freePorts(), recorder.folder);
@@ -36,11 +39,12 @@ async function startCluster(recorder: Recorder): Promise<Cluster> {
 }
 
 async function openDevices({ nodes }: Cluster, recorder: Recorder): Promise<Device[]> {
-  const site = await Site.serve<ChatOptions, Chat>(new URL("page.ts", import.meta.url));
-  onTestFinished(() => site.close());
   const browser = await launchChromium();
   onTestFinished(() => browser.close());
   const open = async (user: string, index: number): Promise<Device> => {
+    const sdk = user === RELEASED_USER ? fileURLToPath(RELEASED_SDK) : undefined;
+    const site = await Site.serve<ChatOptions, Chat>(new URL("page.ts", import.meta.url), sdk);
+    onTestFinished(() => site.close());
     const proxies = nodes.map(({ port }) => new TcpProxy(port));
     for (const proxy of proxies) {
       await proxy.open();

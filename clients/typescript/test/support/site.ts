@@ -21,9 +21,11 @@ export type Remote<T> = {
 export class Site<Options, Program> {
   private constructor(private readonly server: Server) {}
 
-  /** @param script a module that exports `start(options: Options): Program` */
-  static async serve<Options, Program>(script: URL): Promise<Site<Options, Program>> {
-    const sdk = process.env["BROWSERS_SDK"];
+  /**
+   * @param script a module that exports `start(options: Options): Program`
+   * @param sdk the path of a module to use in place of the SDK's source
+   */
+  static async serve<Options, Program>(script: URL, sdk = process.env["BROWSERS_SDK"]): Promise<Site<Options, Program>> {
     const { output } = await build({
       input: { page: fileURLToPath(script) },
       plugins: [{ name: "sdk", resolveId: (source) => (sdk && source.endsWith("/src/index.js") ? resolve(sdk) : null) }],
