@@ -11,6 +11,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
+use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::raft::{ReadPolicy, TransferLeaderError, TransferLeaderRequest};
 use openraft::{Raft, RaftState, ServerState};
 use roomkeeper_storage::ReplicaStore;
@@ -214,9 +215,22 @@ impl Group {
     ///
     /// # Errors
     /// This replica does not lead, or cannot reach a quorum.
-    pub async fn read_index(&self) -> Result<(), GroupError> {
+    pub fn read_index(&self) -> impl Future<Output = Result<(), GroupError>> {
+        self.confirm(ReadPolicy::ReadIndex.into())
+    }
+
+    /// The same, but it sends nothing. It waits until a quorum has answered a heartbeat or an entry that is sent after the call.
+    ///
+    /// # Errors
+    /// As [`Group::read_index`].
+    pub fn lazy_read_index(&self) -> impl Future<Output = Result<(), GroupError>> {
+        // Any age above zero would be a lease.
+        self.confirm(LinearizerOption::new(Some(Duration::ZERO), false))
+    }
+
+    async fn confirm(&self, option: LinearizerOption) -> Result<(), GroupError> {
         for _ in 0..LEASE_RETRIES {
-            match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
+            match self.raft.ensure_linearizable(option.clone()).await {
                 Ok(_) => return Ok(()),
                 Err(RaftError::APIError(error)) => {
                     let unheard = matches!(

@@ -225,6 +225,11 @@ pub trait Ownership: Send + Sync + 'static {
     /// A view that holds everything acked before the call.
     fn read(&self) -> BoxFuture<'_, Result<View, SubmitError>>;
 
+    /// The same, but it may wait for the shard's next heartbeat.
+    fn read_lazily(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
+        self.read()
+    }
+
     /// A view of what is applied here, without a check.
     fn view(&self) -> View;
 
@@ -484,6 +489,10 @@ impl Ownership for cluster::Ownership {
 
     fn read(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
         Box::pin(async move { Ok(View::new(self.read().await?.view())) })
+    }
+
+    fn read_lazily(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
+        Box::pin(async move { Ok(View::new(self.read_lazily().await?.view())) })
     }
 
     fn view(&self) -> View {

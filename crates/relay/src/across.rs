@@ -59,6 +59,7 @@ fn list_path(shards: String, query: &Rooms) -> String {
         ("granted", flag(query.granted)),
         ("consumer", query.consumer.as_ref().map(ToString::to_string)),
         ("last", flag(query.last)),
+        ("partial", flag(query.partial)),
     ];
     let given = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
     format!("/v1/rooms?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())

@@ -51,6 +51,11 @@ pub(crate) trait ShardGroup: Send + Sync + 'static {
 
     /// See [`Group::read_index`].
     fn read_index(&self) -> BoxFuture<'_, Result<(), GroupError>>;
+
+    /// See [`Group::lazy_read_index`].
+    fn lazy_read_index(&self) -> BoxFuture<'_, Result<(), GroupError>> {
+        self.read_index()
+    }
 }
 
 impl ShardGroup for Group {
@@ -60,6 +65,10 @@ impl ShardGroup for Group {
 
     fn read_index(&self) -> BoxFuture<'_, Result<(), GroupError>> {
         Box::pin(Group::read_index(self))
+    }
+
+    fn lazy_read_index(&self) -> BoxFuture<'_, Result<(), GroupError>> {
+        Box::pin(Group::lazy_read_index(self))
     }
 }
 

@@ -7,6 +7,7 @@ mod contention;
 mod cost;
 mod erased;
 mod fences;
+mod lazy_reads;
 pub(crate) mod local;
 pub(crate) mod machine;
 pub(crate) mod meta_view;

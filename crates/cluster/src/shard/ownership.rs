@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_consensus::{Role, Status};
+use futures::future::BoxFuture;
+use roomkeeper_consensus::{GroupError, Role, Status};
 use roomkeeper_meta::{Format, MetaState};
 use roomkeeper_room::{CONVERSATIONS_NEED_FORMAT_5, Command, Outcome, Refusal};
 use roomkeeper_sabotage::{self as sabotage, Bug};
@@ -19,6 +20,7 @@ use crate::config::Tuning;
 use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
 use crate::shard::completion::Completion;
 use crate::shard::fences::Fences;
+use crate::shard::lazy_reads::LazyReads;
 use crate::shard::meta_view::MetaView;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
@@ -56,6 +58,7 @@ struct Inner {
     is_handing_over: AtomicBool,
     until: Until,
     read_timeout: Duration,
+    lazy_reads: LazyReads,
     /// For the cluster's format.
     meta: watch::Receiver<Arc<MetaState>>,
     view: Arc<MetaView>,
@@ -112,6 +115,7 @@ impl Ownership {
             is_handing_over,
             until,
             read_timeout,
+            lazy_reads: LazyReads::new(tuning.shard.heartbeat),
             meta,
             view,
             fences: Fences::default(),
@@ -236,6 +240,27 @@ impl Ownership {
     /// # Errors
     /// [`SubmitError::NotProposed`] if this node is not the owner, [`SubmitError::Unknown`] if no quorum said so.
     pub async fn read(&self) -> Result<ReplicaStore, SubmitError> {
+        let began = Instant::now();
+        let store = self.read_after(self.inner.group.read_index()).await?;
+        self.inner.lazy_reads.note_confirmation(began.elapsed());
+        Ok(store)
+    }
+
+    /// The same, but it may wait for the shard's next heartbeat or entry, which confirms it without further messages.
+    ///
+    /// # Errors
+    /// As [`Ownership::read`].
+    pub async fn read_lazily(&self) -> Result<ReplicaStore, SubmitError> {
+        match self.inner.lazy_reads.try_wait() {
+            Some(_place) => self.read_after(self.inner.group.lazy_read_index()).await,
+            None => self.read().await,
+        }
+    }
+
+    async fn read_after(
+        &self,
+        confirmation: BoxFuture<'_, Result<(), GroupError>>,
+    ) -> Result<ReplicaStore, SubmitError> {
         if !self.is_current() {
             return Err(SubmitError::NotProposed);
         }
@@ -243,7 +268,7 @@ impl Ownership {
             return Ok(self.inner.store.clone());
         }
         let confirmed = tokio::select! {
-            confirmed = self.inner.group.read_index() => confirmed.map_err(|error| error.to_string()),
+            confirmed = confirmation => confirmed.map_err(|error| error.to_string()),
             () = self.lost() => return Err(SubmitError::NotProposed),
             () = tokio::time::sleep(self.inner.read_timeout) => Err("no quorum answered".to_owned()),
         };

@@ -4,7 +4,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::poll;
+use futures::future::select_ok;
+use futures::{FutureExt, poll};
 use roomkeeper_types::NodeId;
 
 use crate::support::{Cluster, Flow, PATIENCE, elect, eventually, switch_to_a_shard};
@@ -41,9 +42,9 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
     eventually("the entry at both followers", have_entry).await;
 
     valves.iter().for_each(|valve| valve.set(Flow::Nothing));
-    let mut read = pin!(group.read_index());
+    let mut read = select_ok([group.read_index().boxed(), group.lazy_read_index().boxed()]);
     assert!(poll!(&mut read).is_pending());
-    // Raft handles requests in order, so the read has begun when this returns.
+    // Raft handles requests in order, so both reads have begun when this returns.
     group.last_position().await.unwrap();
 
     // The first ack commits the entry. The leader tells the other follower so, in a request that its old ack seems to answer.
@@ -52,7 +53,25 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
     valves[1].set(Flow::AnswersOnly);
     let answer = tokio::time::timeout(Duration::from_secs(1), read).await;
     assert!(
-        !matches!(answer, Ok(Ok(()))),
+        !matches!(answer, Ok(Ok(_))),
         "confirmed, though no follower has heard from the leader since the read began"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lazy_read_sends_nothing_and_ends_with_the_next_answers() {
+    let mut cluster = Cluster::new();
+    cluster.timing.heartbeat = cluster.timing.election_min / 2;
+    let nodes = cluster.begin(&[1, 2, 3]).await;
+    let group = &nodes[elect(&nodes).await].group;
+    // A heartbeat or an entry of the election may still confirm one.
+    let mut read = group.lazy_read_index().boxed();
+    let waiting = async {
+        while tokio::time::timeout(Duration::from_millis(200), &mut read).await.is_ok() {
+            read = group.lazy_read_index().boxed();
+        }
+    };
+    tokio::time::timeout(PATIENCE, waiting).await.expect("each read has asked the quorum");
+    group.read_index().await.unwrap();
+    tokio::time::timeout(PATIENCE, read).await.unwrap().unwrap();
 }

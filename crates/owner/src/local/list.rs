@@ -14,9 +14,9 @@ use roomkeeper_room::{CursorId, RowsError, read};
 use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
 
 use super::across::{Across, Answers, Partial};
-use super::current_view;
 use super::cursors::Cursor;
 use super::read::counting;
+use super::view_in_time;
 use crate::fanout::to_protocol;
 use crate::host::{Owned, View};
 use crate::limits::{Payer, REPLY_BYTES, room_size};
@@ -58,7 +58,10 @@ async fn own_rooms(
     let node = rooms.host.identity().node;
     let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
     let bill = rooms.limiter.work.admit_read(Payer::of(reader)).await?;
-    let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
+    // The first page of an inbox. Programs that page through rooms would wait for a heartbeat each time.
+    let is_lazy = ask.granted && ask.partial && ask.after.is_none();
+    let readings = shards.iter().map(|owned| if is_lazy { owned.read_lazily() } else { owned.read() });
+    let views = try_join_all(readings.map(|reading| view_in_time(rooms, reading))).await?;
     let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
     let user = reader.user();
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());

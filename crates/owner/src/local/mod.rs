@@ -40,7 +40,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::TaskTracker;
 
 use crate::errors;
-use crate::host::{Owned, View};
+use crate::host::{Owned, SubmitError, View};
 use crate::limits::{Bill, Pause, Payer};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
@@ -237,7 +237,14 @@ impl LocalRoom {
 /// # Errors
 /// `unavailable` without a quorum, `timeout`.
 async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
-    match tokio::time::timeout(rooms.config().command_timeout, owned.read()).await {
+    view_in_time(rooms, owned.read()).await
+}
+
+async fn view_in_time(
+    rooms: &Rooms,
+    reading: impl Future<Output = Result<View, SubmitError>>,
+) -> Result<View, Error> {
+    match tokio::time::timeout(rooms.config().command_timeout, reading).await {
         Ok(view) => view.map_err(|error| errors::unsubmitted(&error)),
         Err(_) => Err(errors::timed_out()),
     }
