@@ -25,7 +25,8 @@ const NAMES_MAX: usize = 10_000;
 const LISTED_MAX: usize = 1_000;
 
 /// A room's newest messages: whose they are, and whom they address. It reaches only as far back as its users need. It notices an
-/// erasure only at its last step. Replace it after an error.
+/// erasure only at its last step. Replace it after an error, unless that is [`RowsError::NotInMemory`] and the call is repeated
+/// with the same rows.
 #[derive(Debug, Default)]
 pub struct Tail {
     life: Option<LifeId>,
@@ -56,6 +57,8 @@ pub struct Tail {
     stream_ends: BTreeMap<MessageId, Offset>,
     /// The newest item that gives or changes each user's grant.
     grants: HashMap<UserId, Stored>,
+    /// Where a failed [`Tail::grow`] began, and what it has found.
+    unfinished: Option<Box<(Offset, Growth)>>,
 }
 
 /// Where and when an item was stored.
@@ -174,10 +177,27 @@ impl Tail {
     /// # Errors
     /// The rows could not be read.
     pub fn grow<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<Option<Growth>, RowsError> {
-        let from = self.covered.end;
-        let mut growth = Growth::default();
+        let (from, mut growth) =
+            self.unfinished.take().map_or_else(|| (self.covered.end, Growth::default()), |begun| *begun);
+        match self.add_growth(rows, room, from, &mut growth) {
+            Ok(continues) => Ok(continues.then_some(growth)),
+            Err(error) => {
+                self.unfinished = Some(Box::new((from, growth)));
+                Err(error)
+            }
+        }
+    }
+
+    /// Returns false if the tail begins again.
+    fn add_growth<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        from: Offset,
+        growth: &mut Growth,
+    ) -> Result<bool, RowsError> {
         if !self.read_forward(rows, room, 2 * BYTES_MAX, |item| growth.add(item))? {
-            return Ok(None);
+            return Ok(false);
         }
         let new: Vec<_> = self.addressed.range(from..).map(|(offset, it)| (*offset, it.reference)).collect();
         for (offset, reference) in new {
@@ -187,7 +207,7 @@ impl Tail {
                 concerned.add(self.addressees(rows, room, offset)?);
             }
         }
-        Ok(Some(growth))
+        Ok(true)
     }
 
     /// Returns false if the tail begins again.

@@ -77,10 +77,12 @@ impl Thread {
         life: LifeId,
         id: MessageId,
     ) -> Result<usize, RowsError> {
-        if std::mem::replace(&mut self.has_root, true) {
+        if self.has_root {
             return Ok(0);
         }
-        let Some(root) = message(rows, life, id)? else { return Ok(LOOKUP_BYTES) };
+        let root = message(rows, life, id)?;
+        self.has_root = true;
+        let Some(root) = root else { return Ok(LOOKUP_BYTES) };
         self.root = root.author().map(|author| (root.offset, author.clone()));
         Ok(LOOKUP_BYTES + root.size())
     }
@@ -94,7 +96,7 @@ impl Thread {
         within: Range<Offset>,
     ) -> Result<Cost, RowsError> {
         let mut cost = Cost::default();
-        if std::mem::replace(&mut self.has_earlier_replies, true) {
+        if self.has_earlier_replies {
             return Ok(cost);
         }
         let log = MessageLog::new(life);
@@ -107,6 +109,7 @@ impl Thread {
                 break;
             }
         }
+        self.has_earlier_replies = true;
         Ok(cost)
     }
 

@@ -1,7 +1,10 @@
 //! What is new for a user.
 
+use std::cell::Cell;
+use std::ops::ControlFlow;
+
 use roomkeeper_room::read::{News, PageReader, Tail};
-use roomkeeper_room::{CURSOR_IDLE_MS, Commit, CursorId};
+use roomkeeper_room::{CURSOR_IDLE_MS, Commit, CursorId, Rows, RowsError, Visitor};
 use roomkeeper_types::{ReadMark, UnreadCounts, UnreadThread};
 
 use super::mentions::{in_thread, mention};
@@ -134,6 +137,63 @@ fn reply_finds_the_users_of_an_old_thread() {
     assert_eq!(Vec::from_iter(growth.by_replies.users), ["ann", "bob", "eve"].map(user));
     assert_eq!(Vec::from_iter(growth.in_room.users), ["kim", "lea"].map(user));
     assert_eq!(chat.news("bob").counts.thread_unread, 1);
+}
+
+/// Rows of which only the first few reads, and rows of scans, are in memory.
+struct Scarce<'r, R>(&'r R, Cell<usize>);
+
+impl<R> Scarce<'_, R> {
+    fn take(&self) -> Result<(), RowsError> {
+        self.1.set(self.1.get().checked_sub(1).ok_or(RowsError::NotInMemory)?);
+        Ok(())
+    }
+
+    fn visit(
+        &self,
+        visit: Visitor<'_>,
+        scan: impl FnOnce(Visitor<'_>) -> Result<(), RowsError>,
+    ) -> Result<(), RowsError> {
+        let mut taken = Ok(());
+        scan(&mut |key, value| {
+            taken = self.take();
+            if taken.is_ok() { visit(key, value) } else { ControlFlow::Break(()) }
+        })?;
+        taken
+    }
+}
+
+impl<R: Rows> Rows for Scarce<'_, R> {
+    fn get(&self, key: &[u8]) -> Result<Option<bytes::Bytes>, RowsError> {
+        self.take().and_then(|()| self.0.get(key))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.visit(visit, |visit| self.0.scan(from, to, visit))
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.visit(visit, |visit| self.0.scan_back(from, to, visit))
+    }
+}
+
+#[test]
+fn tail_continues_wherever_a_row_was_not_in_memory() {
+    let mut chat = Chat::with(RoomOptions::default());
+    chat.shard.run(&[say("ann", 1, ""), in_thread("bob", 2, 1, &[]), mention("kim", 3, &["bob"])]);
+    let before = chat.shard.info();
+    chat.shard.run(&[in_thread("eve", 4, 1, &[]), mention("kim", 5, &["lea"]), say("ann", 6, "")]);
+    let (rows, info) = (&chat.shard.rows, chat.shard.info());
+    let read = |in_memory| {
+        let scarce = Scarce(rows, Cell::new(in_memory));
+        let mut tail = Tail::default();
+        tail.advance(rows, &before).unwrap();
+        let growth = tail.grow(&scarce, &info).or_else(|_| tail.grow(rows, &info)).unwrap();
+        let bob = mark_of("bob");
+        (growth, tail.news(&scarce, &info, &bob).or_else(|_| tail.news(rows, &info, &bob)).unwrap())
+    };
+    for in_memory in 0..40 {
+        assert_eq!(read(in_memory), read(usize::MAX), "{in_memory}");
+    }
 }
 
 #[test]
