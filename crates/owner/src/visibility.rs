@@ -41,6 +41,11 @@ impl Reader {
         Self { user: user.clone(), token, is_exempt: false }
     }
 
+    /// A user whom only the grant restricts.
+    pub(crate) fn member(user: UserId) -> Self {
+        Self { user, token: Actions::ALL, is_exempt: false }
+    }
+
     /// Whether the token allows nothing in the room.
     pub(crate) fn is_shut_out(&self) -> bool {
         self.token.is_empty()

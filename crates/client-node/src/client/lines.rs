@@ -78,7 +78,8 @@ impl ClientNode {
             Some(user) => Box::new(move || Reader::of_user(who.lock().identity(), &room, &user)),
             None => Box::new(move || Reader::new(who.lock().identity(), &room)),
         };
-        let line = NewLine { view, args, life, payer, viewer: Viewer { reader, first, show }, orphaned };
+        let viewer = Viewer { reader, first, show };
+        let line = NewLine { view, args, life, payer, is_lazy: false, viewer, orphaned };
         Some(self.summaries.watch(shard, line, self.rooms.config().hold))
     }
 }

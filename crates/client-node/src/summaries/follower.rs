@@ -207,11 +207,12 @@ impl State {
     }
 
     /// Without `calls`, the report may be outdated.
-    fn apply(&mut self, Report { room: name, update, answers }: Report, calls: Option<&mut Calls>) {
+    fn apply(&mut self, Report { room: name, update, marks, answers }: Report, calls: Option<&mut Calls>) {
         let Some(room) = self.rooms.get_mut(&name) else { return };
         if let Some(update) = update {
             room.lines.update(update);
         }
+        marks.into_iter().for_each(|mark| room.lines.mark(mark));
         match calls {
             Some(calls) => answers.into_iter().for_each(|answer| room.lines.answer(answer, calls)),
             None => answers.into_iter().for_each(|answer| room.lines.answer_late(answer)),

@@ -14,7 +14,7 @@ use roomkeeper_owner::limits::Payer;
 use roomkeeper_owner::summaries::schedule::Due;
 use roomkeeper_owner::summaries::value::{LineArgs, Shared};
 use roomkeeper_owner::summaries::wire::{
-    Answer, Ask, Conversation, Counts, FirstAsk, Interest, Position, Update,
+    Answer, Ask, Conversation, Counts, FirstAsk, Interest, Mark, Position, Update,
 };
 use roomkeeper_owner::{CurrentReader, FirstValue, NextValue, Reader, ViewId, Viewer, errors};
 use roomkeeper_protocol::{Error, SummaryArgs};
@@ -37,6 +37,8 @@ pub(crate) struct NewLine {
     pub(crate) life: Option<LifeId>,
     /// Who pays for the first value.
     pub(crate) payer: Payer,
+    /// Whether the first value may wait for the shard's next heartbeat.
+    pub(crate) is_lazy: bool,
     pub(crate) viewer: Viewer,
     /// Called whenever the shard has had no owner for too long.
     pub(crate) orphaned: Arc<dyn Fn() + Send + Sync>,
@@ -84,6 +86,8 @@ struct Known {
     generation: u64,
     /// Raised by the user's own messages since.
     counted: u64,
+    /// Whether a message since has changed the position in a way that only the owner counts.
+    is_mentioned: bool,
     position: Result<Position, Box<Error>>,
 }
 
@@ -122,7 +126,7 @@ pub(super) struct Lines {
 
 impl Lines {
     pub(super) fn add(&mut self, number: u64, new: NewLine) -> LineId {
-        let NewLine { view, args, life, payer: Payer { user, visit }, viewer, orphaned } = new;
+        let NewLine { view, args, life, payer: Payer { user, visit }, is_lazy, viewer, orphaned } = new;
         let args = LineArgs::from(args);
         let Viewer { reader, first, show } = viewer;
         let id = LineId { user: reader().user, number };
@@ -133,7 +137,7 @@ impl Lines {
             view,
             args,
             reader,
-            first: Some(Box::new(First { life, ask: FirstAsk { user, visit }, answer: first })),
+            first: Some(Box::new(First { life, ask: FirstAsk { user, visit, is_lazy }, answer: first })),
             show,
             orphaned,
             basis: Basis::Unknown,
@@ -164,6 +168,7 @@ impl Lines {
         let interest = Interest {
             has_inboxes: self.inboxes > 0,
             wants_seen: self.seen_lines > 0,
+            takes_marks: true,
             readers: self.readers,
         };
         (!self.all.is_empty()).then_some(interest)
@@ -270,9 +275,8 @@ impl Lines {
             }
         }
         // An inbox asks in its next turn, and a joined line only when something else gives it one.
-        let earlier = self.generation.wrapping_sub(1);
         for user in mentioned {
-            self.known_of(user).for_each(|known| known.generation = earlier);
+            self.known_of(user).for_each(|known| known.is_mentioned = true);
         }
     }
 
@@ -282,6 +286,28 @@ impl Lines {
             Basis::Known(known) => Some(known),
             Basis::Unknown | Basis::Asked(_) => None,
         })
+    }
+
+    /// Applies a mark of a report, after its update. The user's lines for which it does not hold have to ask.
+    pub(super) fn mark(&mut self, Mark { user, position }: Mark) {
+        let room_first = self.room.as_ref().map(|room| room.state.first);
+        // A token that needs no grant may read from an earlier offset.
+        let reads_the_same =
+            |former: &Position| room_first.map(|it| it.max(former.first)) == Some(position.first);
+        for (id, line) in self.all.range_mut(lines_of(user)) {
+            // An answer that is still to come reflects the move.
+            let Basis::Known(known) = &mut line.basis else { continue };
+            let is_allowed =
+                known.generation == self.generation && known.position.as_ref().is_ok_and(reads_the_same);
+            if is_allowed && follows_read_mark(&line.args) {
+                known.position = Ok(position.clone());
+                known.counted = self.counted;
+                known.is_mentioned = false;
+            } else {
+                line.basis = Basis::Unknown;
+            }
+            self.urgent.insert(id.clone());
+        }
     }
 
     /// Applies an answer of a report, after its update.
@@ -306,8 +332,8 @@ impl Lines {
         let line = self.all.get_mut(&id)?;
         if let Basis::Asked(reader) = std::mem::replace(&mut line.basis, Basis::Unknown) {
             let position = position.map_err(Box::new);
-            line.basis =
-                Basis::Known(Known { reader, generation: self.generation, counted: self.counted, position });
+            let Self { generation, counted, .. } = *self;
+            line.basis = Basis::Known(Known { reader, generation, counted, is_mentioned: false, position });
         }
         Some(id)
     }
@@ -315,6 +341,10 @@ impl Lines {
     /// Gives their turn to the lines that are due. Returns the asks of those that cannot be computed here.
     pub(super) fn round(&mut self, now: Instant, calls: &mut Calls) -> Vec<Ask> {
         let mut ids: Vec<_> = std::iter::from_fn(|| self.urgent.pop_first()).take(ROUND_MAX).collect();
+        if self.urgent.is_empty() {
+            // An emptied tree keeps its root.
+            self.urgent = BTreeSet::new();
+        }
         if self.has_backlog() && self.paused_until.is_none_or(|until| until <= now) {
             if self.queued.is_empty() {
                 self.queue_stale_lines();
@@ -351,7 +381,7 @@ impl Lines {
     /// The line's present value. `None`: only the owner can tell it.
     fn value(&self, line: &Line) -> Option<Result<Position, Error>> {
         let Basis::Known(known) = &line.basis else { return None };
-        if known.generation != self.generation || known.reader != (line.reader)() {
+        if known.generation != self.generation || known.is_mentioned || known.reader != (line.reader)() {
             return None;
         }
         let position = match &known.position {
@@ -408,5 +438,9 @@ fn lines_of(user: UserId) -> RangeInclusive<LineId> {
 }
 
 fn is_reader(args: &LineArgs) -> bool {
-    args.joined && args.consumer == SummaryArgs::default().consumer()
+    args.joined && follows_read_mark(args)
+}
+
+fn follows_read_mark(args: &LineArgs) -> bool {
+    args.consumer == SummaryArgs::default().consumer()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_owner::limits::Payer;
-use roomkeeper_owner::summaries::wire::{Ask, Counts, Position, Preview, RoomState, Update};
+use roomkeeper_owner::summaries::wire::{Ask, Counts, Mark, Position, Preview, RoomState, Update};
 use roomkeeper_owner::{Reader, ViewId, Viewer, errors};
 use roomkeeper_protocol::{ErrorCode, Push, SUMMARY_VIEW, SummaryArgs};
 use roomkeeper_types::{Action, Actions, LifeId, Offset, ShardId};
@@ -96,7 +96,10 @@ impl Trace {
         let view = Arc::new(ViewId { room: "a".parse().unwrap(), view: SUMMARY_VIEW.to_owned(), args: None });
         let args = SummaryArgs::default();
         let payer = Payer { user: "ann".parse().unwrap(), visit: None };
-        trace.lines.add(1, NewLine { view, args, life: None, payer, viewer, orphaned: Arc::new(|| {}) });
+        trace.lines.add(
+            1,
+            NewLine { view, args, life: None, payer, is_lazy: false, viewer, orphaned: Arc::new(|| {}) },
+        );
         let ask = trace.ask();
         assert!(ask.first.is_some());
         trace.lines.update(update(1, 4, &[]));
@@ -157,6 +160,34 @@ fn line_asks_after_each_change_that_it_cannot_count() {
         assert!(ask.first.is_none());
         trace.answer(ask, Ok(Position { first, unread: 7, ..BEHIND }));
         assert_eq!(trace.shown(), json!([[7, 4]]));
+    }
+}
+
+/// Ann has read up to offset 3, and may read from `first` on.
+fn mark(first: u64, unread: u64) -> Mark {
+    let position = Position { first: Offset(first), committed: Offset(3), unread, ..BEHIND };
+    Mark { user: "ann".parse().unwrap(), position }
+}
+
+#[test]
+fn line_continues_from_a_mark_without_asking() {
+    let mut trace = Trace::new();
+    trace.lines.update(mentioning("ann"));
+    trace.lines.mark(mark(1, 1));
+    trace.lines.update(update(1, 6, &["bob"]));
+    assert!(trace.round().is_empty());
+    assert_eq!(trace.shown(), json!([[2, 5]]));
+}
+
+#[test]
+fn line_asks_after_a_mark_if_its_rights_may_differ() {
+    let unchanged = update(1, 4, &[]);
+    let uncounted = Update { counts: None, ..unchanged.clone() };
+    for (change, first) in [(unchanged.clone(), 2), (uncounted, 1), (naming_ann(unchanged), 1)] {
+        let mut trace = Trace::new();
+        trace.lines.update(change);
+        trace.lines.mark(mark(first, 0));
+        trace.ask();
     }
 }
 

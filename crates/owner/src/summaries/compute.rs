@@ -3,26 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{Error, SummaryArgs, encode_message_json};
+use roomkeeper_protocol::{Error, SummaryArgs};
+use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, Growth, RoomInfo, Tail};
-use roomkeeper_room::{CursorId, RowsError};
-use roomkeeper_types::{Access, Action, ConsumerId, RoomName, ShardId, Timestamp, UserId};
-use serde_json::value::RawValue;
+use roomkeeper_types::{RoomName, ShardId, Timestamp, UserId};
 use tokio::time::Instant;
 
 use super::conversation::SentConversation;
-use super::value::{LineArgs, Shared};
+use super::parts::{read_position, read_preview, state_of};
+use super::user_filter::UserFilter;
 use super::wire::{
-    Answer, Ask, Conversation, Counts, Granted, Interest, Position, Preview, Replies, Report, RoomState,
-    Settings, Update,
+    Answer, Ask, Conversation, Counts, Interest, Mark, Position, Preview, Report, RoomState, Update,
 };
 use crate::errors;
-use crate::fanout::current_to_protocol;
 use crate::host::View;
-use crate::limits::{Payer, WorkAccounts};
+use crate::limits::{Bill, Payer, WorkAccounts};
 use crate::visibility::Reader;
+
+/// Most marks of one job. The lines of further users ask.
+const MARKS_MAX: usize = 250;
+/// A position may visit the whole tail without reading a row. A light job visits at most this many of its bytes.
+const LIGHT_TAIL_BYTES: usize = 4 << 20;
 
 /// Names the stream of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,15 +42,35 @@ pub(super) struct Memory {
     /// The followers that have this preview.
     previewed: BTreeSet<FollowerId>,
     sent: Option<Box<SentConversation>>,
+    /// The users for whom each follower has asked. It has no lines of others, so their cursors do not concern it.
+    askers: BTreeMap<FollowerId, UserFilter>,
 }
 
 impl Memory {
     /// The follower has no lines in the room any more.
     pub(super) fn forget(&mut self, follower: FollowerId) {
         self.previewed.remove(&follower);
+        self.askers.remove(&follower);
         if let Some(sent) = &mut self.sent {
             sent.forget(follower);
         }
+    }
+
+    /// Adds the long parts that the follower lacks. The result must be sent.
+    fn complete(&mut self, mut update: Update, follower: FollowerId, interest: Interest) -> Update {
+        if !interest.has_inboxes {
+            self.previewed.remove(&follower);
+        } else if self.previewed.insert(follower) {
+            update.preview.clone_from(&self.preview);
+        } else {
+            update.keeps_preview = true;
+        }
+        update.conversation = self.sent.as_mut().map(|sent| Box::new(sent.update_for(follower, interest)));
+        update
+    }
+
+    fn may_have_lines(&self, follower: FollowerId, user: &UserId) -> bool {
+        self.askers.get(&follower).is_some_and(|askers| askers.may_contain(user))
     }
 
     fn conversation(&self) -> Option<&Conversation> {
@@ -64,10 +85,24 @@ pub(super) struct Job {
     pub(super) asks: Vec<(FollowerId, Ask)>,
     /// See [`Update::users`].
     pub(super) users: BTreeSet<UserId>,
+    /// The users whose cursors have moved.
+    pub(super) moved: BTreeSet<UserId>,
     pub(super) is_rewritten: bool,
     /// Whether its `meta` may have changed.
     pub(super) is_described: bool,
     pub(super) memory: Box<Memory>,
+    pub(super) progress: Progress,
+}
+
+/// What a job has done that it cannot repeat.
+#[derive(Default)]
+pub(super) struct Progress {
+    answers: BTreeMap<FollowerId, Vec<Answer>>,
+    /// Set while the job is interrupted. Its askers are admitted once, and pay for both parts together.
+    bill: Option<Arc<Bill>>,
+    /// Whether the tail has reached the snapshot's end, and has returned `growth`.
+    has_grown: bool,
+    growth: Option<Growth>,
 }
 
 /// What a job has read.
@@ -82,32 +117,60 @@ struct Found {
     conversation: Option<Conversation>,
     /// One for each ask.
     positions: Vec<Result<Position, Error>>,
+    /// For some of the users whose cursors have moved.
+    marks: BTreeMap<UserId, Position>,
 }
 
-type Answers = BTreeMap<FollowerId, Vec<Answer>>;
-
 impl Job {
+    /// Whether it may be tried on a thread of the runtime. After a rewrite, the room has to be scanned again.
+    pub(super) fn is_light(&self) -> bool {
+        let positions = self.asks.len() + self.moved.len();
+        !self.is_rewritten
+            && !self.memory.awaits_asks
+            && positions * self.memory.tail.size() <= LIGHT_TAIL_BYTES
+    }
+
     /// Returns a report for each follower that has news.
+    ///
+    /// # Errors
+    /// Only [`RowsError::NotInMemory`]. A light job then continues in another call, with the same snapshot.
     pub(super) fn run(
         &mut self,
         rows: &View,
         work: &Arc<WorkAccounts>,
         now: Timestamp,
-    ) -> Vec<(FollowerId, Report)> {
-        let mut answers = self.refuse_debtors(work);
+    ) -> Result<Vec<(FollowerId, Report)>, RowsError> {
+        if self.progress.bill.is_none() {
+            for (follower, ask) in &self.asks {
+                self.memory.askers.entry(*follower).or_default().add(&ask.reader.user);
+            }
+            self.refuse_debtors(work);
+        }
         if self.asks.is_empty() && !self.memory.is_known {
-            let report = |answers| Report { room: self.room.clone(), update: None, answers };
-            return answers.into_iter().map(|(follower, answers)| (follower, report(answers))).collect();
+            let refusals = std::mem::take(&mut self.progress.answers);
+            let report =
+                |answers| Report { room: self.room.clone(), update: None, marks: Vec::new(), answers };
+            return Ok(refusals.into_iter().map(|(follower, answers)| (follower, report(answers))).collect());
         }
-        let payers = self.payers();
-        let mut found = self.read(&work.bill(payers).meter(rows.clone()), now).unwrap_or_else(|error| {
-            let positions = vec![Err(errors::unreadable(&error)); self.asks.len()];
-            Found { positions, ..Found::default() }
-        });
+        let bill = self.progress.bill.take().unwrap_or_else(|| work.bill(self.payers()));
+        let mut found = match self.read(&bill.meter(rows.clone()), now) {
+            Ok(found) => found,
+            Err(RowsError::NotInMemory) => {
+                self.progress.bill = Some(bill);
+                return Err(RowsError::NotInMemory);
+            }
+            Err(error) => {
+                let positions = vec![Err(errors::unreadable(&error)); self.asks.len()];
+                Found { positions, ..Found::default() }
+            }
+        };
+        if found.state.is_none() {
+            self.memory.tail = Tail::default();
+        }
         for ((follower, ask), position) in self.asks.drain(..).zip(found.positions.drain(..)) {
-            answers.entry(follower).or_default().push(ask.answer(position));
+            self.progress.answers.entry(follower).or_default().push(ask.answer(position));
         }
-        self.report(found, answers)
+        Ok(self.report(found))
     }
 
     /// The users who get their first value pay, as the others have not asked. After a redaction all pay, or its sender could have
@@ -121,22 +184,21 @@ impl Job {
         self.asks.iter().filter_map(|(_, ask)| payer(ask)).collect()
     }
 
-    fn refuse_debtors(&mut self, work: &WorkAccounts) -> Answers {
+    fn refuse_debtors(&mut self, work: &WorkAccounts) {
         let now = Instant::now();
-        let mut answers = Answers::new();
+        let answers = &mut self.progress.answers;
         for (follower, ask) in std::mem::take(&mut self.asks) {
             match ask.payer().map_or(Ok(()), |payer| work.check_read(&payer, now)) {
                 Ok(()) => self.asks.push((follower, ask)),
                 Err(exceeded) => answers.entry(follower).or_default().push(ask.answer(Err(exceeded.into()))),
             }
         }
-        answers
     }
 
     fn read(&mut self, rows: &View, now: Timestamp) -> Result<Found, RowsError> {
-        // It is put back only if it is of use to the next job.
-        let former = std::mem::take(&mut self.memory.tail);
-        let mut tail = if self.is_rewritten { Tail::default() } else { former };
+        if self.is_rewritten {
+            self.memory.tail = Tail::default();
+        }
         let Some(room) = read::room(rows, &self.room)? else {
             let forward = read::forward(rows, &self.room)?;
             let error = |ask: &Ask| match forward.and(ask.first.as_ref()) {
@@ -146,7 +208,11 @@ impl Job {
             let positions = self.asks.iter().map(|(_, ask)| Err(error(ask))).collect();
             return Ok(Found { forward, positions, ..Found::default() });
         };
-        let growth = tail.grow(rows, &room)?;
+        if !self.progress.has_grown {
+            self.progress.growth = self.memory.tail.grow(rows, &room)?;
+            self.progress.has_grown = true;
+        }
+        let growth = &self.progress.growth;
         let has_inboxes = self.interests.values().any(|interest| interest.has_inboxes);
         let is_unchanged = growth.is_some() && self.memory.state == Some(state_of(&room));
         let is_asked_first = self.asks.iter().any(|(_, ask)| ask.first.is_some());
@@ -154,14 +220,16 @@ impl Job {
             _ if !has_inboxes => None,
             // A first value shows a stream that was abandoned meanwhile.
             Some(preview) if is_unchanged && !is_asked_first => Some(preview.clone()),
-            Some(_) | None => read_preview(rows, &room, &mut tail, now)?,
+            Some(_) | None => read_preview(rows, &room, &mut self.memory.tail, now)?,
         };
         let wants_seen = self.interests.values().any(|interest| interest.wants_seen);
         let unchanged = self.unchanged_conversation(&room, growth.as_ref());
-        let conversation = unchanged.complete(rows, &room, wants_seen, &self.users)?;
-        let position = |ask: &Ask| read_position(rows, &room, &mut tail, &ask.reader, ask.consumer.clone());
+        let conversation = unchanged.complete(rows, &room, wants_seen, self.users.union(&self.moved))?;
+        let tail = &mut self.memory.tail;
+        let position = |ask: &Ask| read_position(rows, &room, tail, &ask.reader, ask.consumer.clone());
         let positions = self.asks.iter().map(|(_, ask)| ask).map(position).collect::<Result<_, _>>()?;
-        self.memory.tail = tail;
+        let marks = self.read_marks(rows, &room)?;
+        let growth = self.progress.growth.take();
         let has_replies = room.relations.items > room.relations.parts;
         let has_replies_for_all = growth.as_ref().map_or(has_replies, |growth| growth.by_replies.is_everyone);
         Ok(Found {
@@ -172,7 +240,31 @@ impl Job {
             preview,
             conversation,
             positions,
+            marks,
         })
+    }
+
+    fn read_marks(&mut self, rows: &View, room: &RoomInfo) -> Result<BTreeMap<UserId, Position>, RowsError> {
+        let mut marks = BTreeMap::new();
+        if self.progress.growth.is_none() || self.memory.awaits_asks {
+            // The lines have to ask anyway, and their users pay for the scan.
+            return Ok(marks);
+        }
+        for user in self.moved.iter().take(MARKS_MAX) {
+            let is_wanted = |(follower, interest): (&FollowerId, &Interest)| {
+                interest.takes_marks && self.memory.may_have_lines(*follower, user)
+            };
+            if !self.interests.iter().any(is_wanted) {
+                continue;
+            }
+            let reader = Reader::member(user.clone());
+            let consumer = SummaryArgs::default().consumer();
+            // The lines of a user without a grant ask, because their token may need none.
+            if let Ok(position) = read_position(rows, room, &mut self.memory.tail, &reader, consumer)? {
+                marks.insert(reader.user, position);
+            }
+        }
+        Ok(marks)
     }
 
     /// The remembered conversation, without the parts that have to be read again.
@@ -189,8 +281,8 @@ impl Job {
         kept
     }
 
-    fn report(&mut self, found: Found, mut answers: Answers) -> Vec<(FollowerId, Report)> {
-        let Found { state, forward, growth, has_replies_for_all, preview, conversation, .. } = found;
+    fn report(&mut self, found: Found) -> Vec<(FollowerId, Report)> {
+        let Found { state, forward, growth, has_replies_for_all, preview, conversation, marks, .. } = found;
         let memory = &mut *self.memory;
         let former = std::mem::replace(&mut memory.state, state);
         let was_known = std::mem::replace(&mut memory.is_known, true);
@@ -201,7 +293,10 @@ impl Job {
             memory.preview = preview;
             memory.previewed.clear();
         }
-        let has_new_conversation = conversation.as_ref() != memory.conversation();
+        let (has_new_description, has_new_seen) = match (memory.conversation(), &conversation) {
+            (Some(former), Some(present)) => (!present.is_described_as(former), present.seen != former.seen),
+            (former, present) => (former.is_some() != present.is_some(), false),
+        };
         match conversation {
             Some(conversation) => memory.sent.get_or_insert_default().replace(conversation),
             None => memory.sent = None,
@@ -214,119 +309,31 @@ impl Job {
             // After a mention of everyone, each line asks in its turn.
             (!in_room.is_everyone).then_some(Counts { messages, authors, mentioned: in_room.users })
         });
-        let has_changed = is_rewritten || former != state || has_new_conversation || !users.is_empty();
+        let has_changed = is_rewritten || former != state || has_new_description || !users.is_empty();
         let readers = self.interests.values().map(|interest| interest.readers).sum();
         let update = Update { state, forward, counts, is_rewritten, users, readers, ..Update::default() };
 
         let mut reports = Vec::new();
-        for (follower, interest) in &self.interests {
-            let answers = answers.remove(follower).unwrap_or_default();
-            if !has_changed && answers.is_empty() {
-                continue;
+        for (&follower, &interest) in &self.interests {
+            let answers = self.progress.answers.remove(&follower).unwrap_or_default();
+            let mut report = Report { room: self.room.clone(), update: None, marks: Vec::new(), answers };
+            let mut unmarked = Vec::new();
+            for user in self.moved.iter().filter(|user| memory.may_have_lines(follower, user)).cloned() {
+                match marks.get(&user).filter(|_| interest.takes_marks) {
+                    Some(position) => report.marks.push(Mark { user, position: position.clone() }),
+                    None => unmarked.push(user),
+                }
             }
-            let mut update = update.clone();
-            if !interest.has_inboxes {
-                memory.previewed.remove(follower);
-            } else if memory.previewed.insert(*follower) {
-                update.preview.clone_from(&memory.preview);
-            } else {
-                update.keeps_preview = true;
+            let is_outdated = has_changed || (has_new_seen && interest.wants_seen);
+            if is_outdated || !unmarked.is_empty() || !report.answers.is_empty() {
+                let mut update = update.clone();
+                update.users.extend(unmarked);
+                report.update = Some(memory.complete(update, follower, interest));
             }
-            update.conversation =
-                memory.sent.as_mut().map(|sent| Box::new(sent.update_for(*follower, *interest)));
-            reports.push((*follower, Report { room: self.room.clone(), update: Some(update), answers }));
+            if report.update.is_some() || !report.marks.is_empty() {
+                reports.push((follower, report));
+            }
         }
         reports
     }
-}
-
-/// The value of a summary that nobody watches.
-pub(crate) fn read_once(
-    rows: &View,
-    room: &RoomInfo,
-    reader: &Reader,
-    args: SummaryArgs,
-    now: Timestamp,
-) -> Result<Result<Bytes, Error>, RowsError> {
-    let args = LineArgs::from(args);
-    let mut tail = Tail::default();
-    tail.advance(rows, room)?;
-    let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
-    let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone())? {
-        Ok(position) => position,
-        Err(error) => return Ok(Err(error)),
-    };
-    let conversation =
-        Conversation::default().complete(rows, room, args.seen, &BTreeSet::new())?.map(Box::new);
-    Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
-}
-
-fn state_of(room: &RoomInfo) -> RoomState {
-    RoomState { life: room.life, first: room.first, head: room.next, retain_ms: room.options.retain_ms }
-}
-
-fn read_preview(
-    rows: &View,
-    room: &RoomInfo,
-    tail: &mut Tail,
-    now: Timestamp,
-) -> Result<Option<Preview>, RowsError> {
-    let Some(last) = tail.last(rows, room, now)? else { return Ok(None) };
-    let offset = last.item.offset;
-    let json = serde_json::from_slice::<Box<RawValue>>(&encode_message_json(&current_to_protocol(last)));
-    let json = json.map_err(|error| RowsError::Io(error.into()))?;
-    Ok(Some(Preview { offset, json: json.into() }))
-}
-
-/// An inbox's position needs a tail that has read the preview.
-fn read_position(
-    rows: &View,
-    whole: &RoomInfo,
-    tail: &mut Tail,
-    reader: &Reader,
-    consumer: ConsumerId,
-) -> Result<Result<Position, Error>, RowsError> {
-    if reader.is_shut_out() {
-        return Ok(Err(forbidden(&whole.room)));
-    }
-    let access = whole.options.access;
-    let visibility = reader.visibility(rows, whole.life, access)?;
-    if reader.needs_grant(access) && !visibility.allows_any(&[Action::Subscribe, Action::History]) {
-        return Ok(Err(errors::no_grant(Action::Subscribe)));
-    }
-    let room = visibility.narrow(whole.clone());
-    let cursor = CursorId { user: reader.user.clone(), consumer };
-    let actions = match access {
-        Access::Granted if reader.needs_grant(access) => Some(visibility.grant),
-        Access::Granted => read::grant(rows, room.life, &reader.user)?.map(|grant| grant.actions),
-        Access::Token => None,
-    };
-    let news = tail.news(rows, &room, &cursor)?;
-    let counts = news.counts;
-    let mentions = u32::try_from(counts.mentions).unwrap_or(u32::MAX);
-    let replies = Replies {
-        in_room: counts.replies,
-        in_threads: counts.thread_unread,
-        thread_mentions: counts.thread_mentions,
-        threads: news.threads(),
-    };
-    let replies = (replies != Replies::default()).then(|| Box::new(replies));
-    let settings = Settings {
-        notify: read::notify_setting(rows, &room, &reader.user)?,
-        restricted_until: read::restriction(rows, &room, &reader.user)?,
-    };
-    let settings = (settings != Settings::default()).then(|| Box::new(settings));
-    let granted = actions.and_then(|_| tail.grant_after_last(&room, &reader.user));
-    let granted = granted.map(|grant| Box::new(Granted { offset: grant.offset, time: grant.time }));
-    Ok(Ok(Position {
-        first: room.first,
-        committed: news.committed,
-        read: news.read,
-        unread: counts.unread,
-        actions,
-        mentions,
-        replies,
-        settings,
-        granted,
-    }))
 }

@@ -21,12 +21,12 @@ pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawVa
 
 impl Conversation {
     /// Reads the parts that are empty in `self`, and the cursors of the `moved` users. `None`: all parts would be empty.
-    pub(super) fn complete(
+    pub(super) fn complete<'u>(
         self,
         rows: &View,
         room: &RoomInfo,
         wants_seen: bool,
-        moved: &BTreeSet<UserId>,
+        moved: impl Iterator<Item = &'u UserId>,
     ) -> Result<Option<Self>, RowsError> {
         let default_level =
             Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
@@ -59,11 +59,11 @@ impl Conversation {
     }
 }
 
-fn with_moves(
+fn with_moves<'u>(
     mut seen: Arc<Seen>,
     rows: &View,
     room: &RoomInfo,
-    moved: &BTreeSet<UserId>,
+    moved: impl Iterator<Item = &'u UserId>,
 ) -> Result<Arc<Seen>, RowsError> {
     for user in moved {
         let id = CursorId { user: user.clone(), consumer: SummaryArgs::default().consumer() };

@@ -2,6 +2,8 @@
 //!
 //! A first value reflects everything acked before its `watch`. So its confirmation begins after the request has arrived, and a request never
 //! joins one that is running. The requests that arrive together share one confirmation, and all requests keep their order.
+//!
+//! If all their asks are lazy, the confirmation may wait for the shard's next heartbeat. A later ask that is not lazy ends that wait.
 
 use std::future::ready;
 use std::time::Duration;
@@ -12,7 +14,7 @@ use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until};
 
 use super::compute::FollowerId;
-use super::wire::Request;
+use super::wire::{Ask, Request};
 
 /// Most requests of one batch.
 const REQUESTS_MAX: usize = 1_024;
@@ -24,22 +26,34 @@ const COLLECT: Duration = Duration::from_millis(10);
 /// `None` ends a follower's requests.
 type Taken = (FollowerId, Option<Request>);
 
+/// When a confirmation asks the quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// At once. The answer also ends all earlier confirmations.
+    Immediate,
+    /// Perhaps only with the next heartbeat.
+    Lazy,
+}
+
 /// The requests of one shard's followers.
 pub(super) struct Intake {
     /// Begins a confirmation of the ownership.
-    confirm: Box<dyn Fn() -> BoxFuture<'static, ()> + Send>,
+    confirm: Box<dyn Fn(Urgency) -> BoxFuture<'static, ()> + Send>,
     streams: SelectAll<BoxStream<'static, Taken>>,
     waiting: FuturesOrdered<BoxFuture<'static, Vec<Taken>>>,
     collects_until: Instant,
+    /// Whether the last confirmation of the waiting batches is lazy.
+    is_waiting_lazily: bool,
 }
 
 impl Intake {
-    pub(super) fn new(confirm: impl Fn() -> BoxFuture<'static, ()> + Send + 'static) -> Self {
+    pub(super) fn new(confirm: impl Fn(Urgency) -> BoxFuture<'static, ()> + Send + 'static) -> Self {
         Self {
             confirm: Box::new(confirm),
             streams: SelectAll::new(),
             waiting: FuturesOrdered::new(),
             collects_until: Instant::now(),
+            is_waiting_lazily: false,
         }
     }
 
@@ -67,14 +81,27 @@ impl Intake {
     fn take_batch(&mut self, first: Taken) {
         let arrived = std::iter::from_fn(|| self.streams.next().now_or_never().flatten());
         let batch: Vec<Taken> = std::iter::once(first).chain(arrived).take(REQUESTS_MAX).collect();
-        let mut asks =
-            batch.iter().filter_map(|(_, request)| request.as_ref()).flat_map(|request| &request.asks);
-        let confirmed = match asks.any(|ask| ask.first.is_some()) {
-            true => (self.confirm)(),
-            false => ready(()).boxed(),
+        self.is_waiting_lazily &= !self.waiting.is_empty();
+        let confirmed = match self.urgency(&batch) {
+            Some(urgency) => {
+                self.is_waiting_lazily = urgency == Urgency::Lazy;
+                (self.confirm)(urgency)
+            }
+            None => ready(()).boxed(),
         };
         self.waiting.push_back(confirmed.map(|()| batch).boxed());
         self.collects_until = Instant::now() + COLLECT;
+    }
+
+    /// `None`: the batch needs no confirmation.
+    fn urgency(&self, batch: &[Taken]) -> Option<Urgency> {
+        let asks = || batch.iter().filter_map(|(_, request)| request.as_ref()).flat_map(|it| &it.asks);
+        let has_first = asks().any(|ask| ask.first.is_some());
+        if asks().all(Ask::is_lazy) && self.waiting.len() + 1 < BATCHES_MAX {
+            has_first.then_some(Urgency::Lazy)
+        } else {
+            (has_first || self.is_waiting_lazily).then_some(Urgency::Immediate)
+        }
     }
 }
 
@@ -91,12 +118,19 @@ mod tests {
 
     fn request(room: &str, is_first: bool) -> Request {
         let mut request = Request { room: room.parse().unwrap(), ..Request::ping(NodeId(1)) };
-        request.asks[0].first = is_first.then(|| FirstAsk { user: "ann".parse().unwrap(), visit: None });
+        request.asks[0].first =
+            is_first.then(|| FirstAsk { user: "ann".parse().unwrap(), visit: None, is_lazy: false });
+        request
+    }
+
+    fn lazy(room: &str) -> Request {
+        let mut request = request(room, true);
+        request.asks[0].first.as_mut().unwrap().is_lazy = true;
         request
     }
 
     fn intake() -> (Intake, mpsc::UnboundedSender<Request>) {
-        let mut intake = Intake::new(|| sleep(TRIP).boxed());
+        let mut intake = Intake::new(|_| sleep(TRIP).boxed());
         let (requests, stream) = mpsc::unbounded();
         intake.add(FollowerId(0), stream.boxed());
         (intake, requests)
@@ -118,6 +152,31 @@ mod tests {
         assert_eq!(start.elapsed(), TRIP);
         assert_eq!(next_rooms(&mut intake).await, ["c"]);
         assert_eq!(start.elapsed(), TRIP / 2 + TRIP);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_other_ask_and_no_full_queue_waits_for_a_lazy_one() {
+        use Urgency::{Immediate, Lazy};
+        let without_asks = |_| Request { asks: Vec::new(), ..lazy("b") };
+        for (later, expected) in [
+            (vec![lazy("b")], vec![Lazy, Lazy]),
+            (vec![request("b", true)], vec![Lazy, Immediate]),
+            (vec![request("b", false), request("c", false)], vec![Lazy, Immediate]),
+            ((2..BATCHES_MAX).map(without_asks).collect(), vec![Lazy]),
+            ((1..BATCHES_MAX).map(without_asks).collect(), vec![Lazy, Immediate]),
+        ] {
+            let (mut intake, requests) = intake();
+            let (begun, urgencies) = std::sync::mpsc::channel();
+            intake.confirm = Box::new(move |urgency| {
+                begun.send(urgency).unwrap();
+                std::future::pending().boxed()
+            });
+            for request in std::iter::once(lazy("a")).chain(later) {
+                requests.unbounded_send(request).unwrap();
+                assert!(timeout(TRIP, intake.next()).await.is_err());
+            }
+            assert_eq!(urgencies.try_iter().collect::<Vec<_>>(), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,18 +5,22 @@
 //! not enough does the node ask for a user's position. The owner keeps nothing for a line.
 //!
 //! - `wire`: the requests and reports on the stream.
-//! - `reporter` serves the streams, `intake` takes their requests, `reported` decides which room is due, and `compute` reads its rows.
+//! - `reporter` serves the streams, `intake` takes their requests, and `reported` decides which room is due.
+//! - `reading` runs the jobs of those rooms, `compute` makes their reports, and `parts` reads the rows.
 //! - `conversation`: what a room with `meta` or receipts adds for all its users. Other rooms pay nothing for it.
 
 mod compute;
 mod conversation;
 mod intake;
+mod parts;
+mod reading;
 mod reported;
 mod reporter;
 pub mod schedule;
+mod user_filter;
 pub mod value;
 pub mod wire;
 
-pub(crate) use compute::read_once;
 pub(crate) use conversation::read_meta;
+pub(crate) use parts::read_once;
 pub(crate) use reporter::Reporters;

@@ -1,6 +1,7 @@
 //! Decides which rooms of an owned shard are read for their followers, and when. Does no I/O, and reads no clock.
 //!
-//! An ask is due at once, and a change of a user's cursor, grant or settings almost so. Other changes of a room are reported a few times a second.
+//! An ask is due at once, and a change of a user's grant or settings almost so. Other changes of a room are reported a few times a second,
+//! and moves of cursors once a second.
 //!
 //! An ask may need a long scan. So each user's asks are read one room at a time, beside those of other users and beside the changes.
 
@@ -11,14 +12,16 @@ use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
-use super::compute::{FollowerId, Job, Memory};
+use super::compute::{FollowerId, Job, Memory, Progress};
 use super::schedule::{Due, Schedule};
 use super::wire::{Ask, Interest, Request};
 
 /// Pause after a change of a room was reported.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The same for changes of cursors and grants, of which a busy consumer makes thousands a second.
+/// The same for changes of grants and settings, and for moves of cursors that a line shows as `seen`.
 const USERS_PAUSE: Duration = Duration::from_millis(20);
+/// The same for other moves of cursors, of which a busy consumer makes thousands a second.
+const CURSORS_PAUSE: Duration = Duration::from_secs(1);
 /// Most changed rooms of one step.
 const JOBS_MAX: usize = 64;
 /// Most users whose steps run at once.
@@ -65,6 +68,14 @@ impl Askers {
         }
     }
 
+    fn finish(&mut self, user: UserId) {
+        if self.rooms[&user].due() == Due::Never {
+            self.rooms.remove(&user);
+        } else {
+            self.waiting.push_back(user);
+        }
+    }
+
     fn running(&self) -> usize {
         self.rooms.len() - self.waiting.len()
     }
@@ -77,6 +88,9 @@ struct Room {
     asks: Vec<(FollowerId, Ask)>,
     users: BTreeSet<UserId>,
     users_paused_until: Option<Instant>,
+    /// The users whose cursors have moved.
+    moved: BTreeSet<UserId>,
+    moves_reported: Option<Instant>,
     is_rewritten: bool,
     is_described: bool,
     /// Whether it has changed since the last job.
@@ -93,8 +107,9 @@ struct Room {
 enum Change<'e> {
     Appended(&'e [Item]),
     Trimmed,
-    /// The user's cursor, notification setting or restriction has changed.
+    /// The user's notification setting or restriction has changed.
     OfUser(&'e UserId),
+    CursorMoved(&'e UserId),
     Described,
     Rewritten,
 }
@@ -104,9 +119,8 @@ impl<'e> Change<'e> {
         match effect {
             Effect::Appended { room, items, .. } => Some((room, Self::Appended(items))),
             Effect::Trimmed { room, .. } => Some((room, Self::Trimmed)),
-            Effect::CursorMoved { room, user } | Effect::SettingChanged { room, user } => {
-                Some((room, Self::OfUser(user)))
-            }
+            Effect::SettingChanged { room, user } => Some((room, Self::OfUser(user))),
+            Effect::CursorMoved { room, user } => Some((room, Self::CursorMoved(user))),
             Effect::Described { room, .. } => Some((room, Self::Described)),
             Effect::Redacted { room, .. }
             | Effect::Deleted { room, .. }
@@ -127,14 +141,16 @@ impl Room {
     /// When its changes are reported.
     fn due(&self) -> Due {
         if self.has_job {
-            Due::Never
-        } else if !self.users.is_empty() {
-            Due::after(self.users_paused_until)
-        } else if self.is_stale {
-            Due::after(self.paused_until)
-        } else {
-            Due::Never
+            return Due::Never;
         }
+        let users = (!self.users.is_empty()).then_some(self.users_paused_until);
+        let moves = (!self.moved.is_empty()).then(|| Some(self.moves_reported? + self.cursors_pause()));
+        let others = self.is_stale.then_some(self.paused_until);
+        [users, moves, others].into_iter().flatten().map(Due::after).min().unwrap_or(Due::Never)
+    }
+
+    fn cursors_pause(&self) -> Duration {
+        if self.interests.values().any(|interest| interest.wants_seen) { USERS_PAUSE } else { CURSORS_PAUSE }
     }
 
     fn note(&mut self, change: &Change<'_>) {
@@ -150,6 +166,7 @@ impl Room {
             }
             Change::Trimmed => self.is_stale = true,
             Change::OfUser(user) => drop(self.users.insert(user.clone())),
+            Change::CursorMoved(user) => drop(self.moved.insert(user.clone())),
             Change::Described => {
                 self.is_described = true;
                 self.is_stale = true;
@@ -159,8 +176,9 @@ impl Room {
                 self.is_stale = true;
             }
         }
-        if self.users.len() > USERS_MAX {
+        if self.users.len() + self.moved.len() > USERS_MAX {
             self.users.clear();
+            self.moved.clear();
             self.note(&Change::Rewritten);
         }
     }
@@ -173,14 +191,19 @@ impl Room {
         if !self.users.is_empty() {
             self.users_paused_until = Some(now + USERS_PAUSE);
         }
+        if !self.moved.is_empty() {
+            self.moves_reported = Some(now);
+        }
         Job {
             room: name,
             interests: self.interests.clone(),
             asks: self.asks.drain(..self.asks.len().min(asks_max)).collect(),
             users: std::mem::take(&mut self.users),
+            moved: std::mem::take(&mut self.moved),
             is_rewritten: std::mem::take(&mut self.is_rewritten),
             is_described: std::mem::take(&mut self.is_described),
             memory: self.memory.take().unwrap_or_default(),
+            progress: Progress::default(),
         }
     }
 
@@ -236,7 +259,13 @@ impl ReportedRooms {
 
     /// When there is a step again, without a further request or the end of a step.
     pub(super) fn due(&self) -> Due {
-        if self.is_reading_changes { Due::Never } else { self.schedule.due() }
+        if !self.askers.waiting.is_empty() && self.askers.running() < ASKERS_MAX {
+            Due::Now
+        } else if self.is_reading_changes {
+            Due::Never
+        } else {
+            self.schedule.due()
+        }
     }
 
     /// A step that can begin now. [`ReportedRooms::finish`] must follow.
@@ -282,7 +311,7 @@ impl ReportedRooms {
     /// Takes back a step whose reports have been sent.
     pub(super) fn finish(&mut self, step: Step) {
         match step.asker {
-            Some(user) => self.askers.waiting.push_back(user),
+            Some(user) => self.askers.finish(user),
             None => self.is_reading_changes = false,
         }
         for job in step.jobs {
@@ -341,6 +370,24 @@ mod tests {
         assert!(rooms.take_step(Instant::now()).is_none());
         rooms.finish(changes);
         only_step(rooms, "c", 1);
+    }
+
+    #[test]
+    fn moves_of_cursors_wait_longer_unless_a_line_shows_them_and_hold_up_no_change_of_a_user() {
+        for (wants_seen, pause) in [(false, CURSORS_PAUSE), (true, USERS_PAUSE)] {
+            let now = Instant::now();
+            let user = "ann".parse().unwrap();
+            let interest = Interest { has_inboxes: true, wants_seen, takes_marks: true, readers: 0 };
+            let mut room = Room { interests: [(NODE, interest)].into(), ..Room::default() };
+            room.note(&Change::CursorMoved(&user));
+            assert_eq!(room.due(), Due::Now);
+            room.take_job("a".parse().unwrap(), 0, now);
+            room.has_job = false;
+            room.note(&Change::CursorMoved(&user));
+            assert_eq!(room.due(), Due::At(now + pause));
+            room.note(&Change::OfUser(&user));
+            assert_eq!(room.due(), Due::Now);
+        }
     }
 
     #[test]

@@ -12,11 +12,13 @@ use roomkeeper_fair::{Mutex, RwLock};
 use roomkeeper_room::{Effect, RowsError};
 use roomkeeper_types::ShardId;
 use tokio::sync::{Notify, mpsc};
+use tokio::task::coop::consume_budget;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::compute::FollowerId;
-use super::intake::Intake;
+use super::intake::{Intake, Urgency};
+use super::reading::{ReadStep, Reading};
 use super::reported::{ReportedRooms, Step};
 use super::wire::{Report, Request};
 use crate::fanout::Hub;
@@ -91,7 +93,7 @@ impl Reporters {
             reporters: self.clone(),
             reporter: reporter.clone(),
             followers: BTreeMap::new(),
-            intake: Intake::new(move || confirm(confirmed.clone()).boxed()),
+            intake: Intake::new(move |urgency| confirm(confirmed.clone(), urgency).boxed()),
             arrived: 0,
             steps: JoinSet::new(),
         };
@@ -133,10 +135,8 @@ struct Task {
     intake: Intake,
     arrived: u64,
     /// Tasks, so that none keeps a turn at the disk while a follower is slow.
-    steps: JoinSet<StepResult>,
+    steps: JoinSet<Result<ReadStep, RowsError>>,
 }
-
-type StepResult = Result<(Step, Vec<(FollowerId, Report)>), RowsError>;
 
 impl Task {
     async fn run(mut self, arrivals: mpsc::UnboundedReceiver<Arrival>) {
@@ -169,15 +169,19 @@ impl Task {
                         self.accept(follower, request);
                     }
                 }
-                Some(ended) = self.steps.join_next() => self.report(ended).await?,
+                Some(ended) = self.steps.join_next() => self.report(joined(ended)?).await,
                 () = reporter.changed.notified() => {}
                 () = due.wait() => {}
             }
             while let Some(ended) = self.steps.try_join_next() {
-                self.report(ended).await?;
+                self.report(joined(ended)?).await;
             }
-            for step in std::iter::from_fn(|| reporter.rooms.lock().take_step(Instant::now())) {
-                self.begin(step);
+            // Taken together, so that no user gets a second step before the changes have had theirs.
+            let steps: Vec<_> =
+                std::iter::from_fn(|| reporter.rooms.lock().take_step(Instant::now())).collect();
+            for step in steps {
+                self.run_step(step).await?;
+                consume_budget().await;
             }
         }
     }
@@ -202,23 +206,20 @@ impl Task {
         self.reporter.rooms.lock().forget(follower);
     }
 
-    /// Reads in the asker's turn, so that a long scan pauses for other users' reads.
-    fn begin(&mut self, mut step: Step) {
-        let owned = self.reporter.owned.clone();
-        let reads = self.reporters.reads.clone();
-        let work = self.reporters.work.clone();
+    /// What is not in memory is read in the asker's turn, so that a long scan pauses for other users' reads.
+    async fn run_step(&mut self, step: Step) -> Result<(), RowsError> {
         let asker = step.asker.clone();
-        let read = move || -> StepResult {
-            let rows = owned.view();
-            let now = owned.now();
-            let reports = step.jobs.iter_mut().flat_map(|job| job.run(&rows, &work, now)).collect();
-            Ok((step, reports))
-        };
-        self.steps.spawn(async move { reads.wait_for(asker, read).await });
+        let mut reading = Reading::new(step, &self.reporter.owned, self.reporters.work.clone());
+        if reading.try_in_memory() {
+            self.report(reading.complete()?).await;
+        } else {
+            let reads = self.reporters.reads.clone();
+            self.steps.spawn(async move { reads.wait_for(asker, || reading.complete()).await });
+        }
+        Ok(())
     }
 
-    async fn report(&mut self, ended: Result<StepResult, JoinError>) -> Result<(), RowsError> {
-        let (step, reports) = ended.map_err(|error| RowsError::Io(error.into()))??;
+    async fn report(&mut self, ReadStep { step, reports }: ReadStep) {
         let owned = self.reporter.owned.clone();
         while !owned.is_current() {
             sleep(RETRY).await;
@@ -231,15 +232,23 @@ impl Task {
             }
         }
         self.reporter.rooms.lock().finish(step);
-        Ok(())
     }
+}
+
+fn joined(ended: Result<Result<ReadStep, RowsError>, JoinError>) -> Result<ReadStep, RowsError> {
+    ended.map_err(|error| RowsError::Io(error.into()))?
 }
 
 /// Waits until the rows hold everything acked before the call. A failure ends no stream, because all lines would ask again: either the
 /// ownership recovers, or it ends.
-async fn confirm(owned: Owned) {
-    while let Err(error) = owned.read().await {
+async fn confirm(owned: Owned, urgency: Urgency) {
+    let mut reading = match urgency {
+        Urgency::Immediate => owned.read(),
+        Urgency::Lazy => owned.read_lazily(),
+    };
+    while let Err(error) = reading.await {
         tracing::debug!(shard = %owned.shard(), %error, "the ownership is in doubt");
         sleep(RETRY).await;
+        reading = owned.read();
     }
 }

@@ -16,8 +16,8 @@ pub struct Schedule {
     timers: BTreeSet<(Instant, RoomName)>,
 }
 
-/// When the next room is due.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// When the next room is due. The earlier one is less.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Due {
     /// At once.
     Now,

@@ -45,7 +45,7 @@ impl Request {
         let room: RoomName = PING_ROOM.parse().expect("the name is valid");
         let reader = Reader::new(&node_identity(node), &room);
         let ask = Ask { number: 0, reader, consumer: SummaryArgs::default().consumer(), first: None };
-        let interest = Interest { has_inboxes: false, wants_seen: false, readers: 0 };
+        let interest = Interest { has_inboxes: false, wants_seen: false, takes_marks: true, readers: 0 };
         Self { room, interest: Some(interest), asks: vec![ask] }
     }
 }
@@ -65,6 +65,9 @@ pub struct Interest {
     /// Whether a line has the argument `seen`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wants_seen: bool,
+    /// Whether the node reads [`Report::marks`]. Nodes of 32edbe5 do not.
+    #[serde(default)]
+    pub takes_marks: bool,
     /// How many lines are joined, and watch the read position.
     pub readers: u64,
 }
@@ -85,9 +88,16 @@ pub struct FirstAsk {
     pub user: UserId,
     /// Tells the connections of visitors apart.
     pub visit: Option<NonZeroU32>,
+    /// Whether the answer may wait for the shard's next heartbeat.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lazy: bool,
 }
 
 impl Ask {
+    pub fn is_lazy(&self) -> bool {
+        self.first.as_ref().is_some_and(|first| first.is_lazy)
+    }
+
     pub fn payer(&self) -> Option<Payer> {
         self.first.as_ref().map(|first| Payer { user: first.user.clone(), visit: first.visit })
     }
@@ -101,9 +111,20 @@ impl Ask {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Report {
     pub room: RoomName,
-    /// `None`: all asks were refused, so the room was not read.
+    /// `None`: only cursors have moved. Or all asks were refused, so the room was not read.
     pub update: Option<Update>,
+    /// They apply after the update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub marks: Vec<Mark>,
     pub answers: Vec<Answer>,
+}
+
+/// Says that a cursor of a user has moved, and answers the ask that most of the user's lines would send.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Mark {
+    pub user: UserId,
+    /// For the consumer `read`, and a token that needs a grant.
+    pub position: Position,
 }
 
 /// The room, and how it differs from the last report.
@@ -120,7 +141,7 @@ pub struct Update {
     /// Whether stored items, its options or its life have changed, which concerns every line.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rewritten: bool,
-    /// The users whose cursor, grant, settings or unread replies have changed.
+    /// The users whose grant, settings or unread replies have changed, and those whose cursor has moved without a [`Mark`].
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub users: BTreeSet<UserId>,
     /// Whether the last report's preview still holds, and is left out.

@@ -117,6 +117,25 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn watcher_pays_for_the_scan_after_a_redaction_also_if_its_cursor_moves() {
+    let (cluster, node) = one_node_with(|config| config.rates = RateLimits::NONE).await;
+    let mut bob = Writer::new(&node, "bob").await;
+    let ids = bob.fill(5_000, 1, json!({})).await;
+    let mut eve = Writer::new(&node, "eve").await;
+    eve.client.ok("watch", json!({ "room": "a", "view": "~cluster:summary" })).await;
+    limit_work(&node, 1);
+    // One report covers both commands.
+    cluster.set_log(cluster.shard_of("a"), Log::Stalls);
+    eve.client.send("commit", json!({ "room": "a", "consumer": "read", "offset": 1 })).await;
+    bob.client.send("redact", json!({ "room": "a", "messages": [{ "id": uuid(), "ref": ids[9] }] })).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.set_log(cluster.shard_of("a"), Log::Works);
+    assert_eq!(eve.client.push().await.unwrap()["view"]["value"]["unread"], 4_998);
+    let units = debt(&node).await;
+    assert!(units > 100, "{units} units");
+}
+
+#[tokio::test(start_paused = true)]
 async fn heavy_visitor_is_refused_and_other_visitors_are_served() {
     for is_relayed in [false, true] {
         let (_cluster, owner, other) = two_nodes().await;

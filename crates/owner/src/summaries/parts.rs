@@ -1,0 +1,107 @@
+//! Reads the parts of a summary: the room's state, its preview, and one user's position.
+
+use bytes::Bytes;
+use roomkeeper_identity::forbidden;
+use roomkeeper_protocol::{Error, SummaryArgs, encode_message_json};
+use roomkeeper_room::read::{self, RoomInfo, Tail};
+use roomkeeper_room::{CursorId, RowsError};
+use roomkeeper_types::{Access, Action, ConsumerId, Timestamp};
+use serde_json::value::RawValue;
+
+use super::value::{LineArgs, Shared};
+use super::wire::{Conversation, Granted, Position, Preview, Replies, RoomState, Settings};
+use crate::errors;
+use crate::fanout::current_to_protocol;
+use crate::host::View;
+use crate::visibility::Reader;
+
+/// The value of a summary that nobody watches.
+pub(crate) fn read_once(
+    rows: &View,
+    room: &RoomInfo,
+    reader: &Reader,
+    args: SummaryArgs,
+    now: Timestamp,
+) -> Result<Result<Bytes, Error>, RowsError> {
+    let args = LineArgs::from(args);
+    let mut tail = Tail::default();
+    tail.advance(rows, room)?;
+    let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
+    let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone())? {
+        Ok(position) => position,
+        Err(error) => return Ok(Err(error)),
+    };
+    let conversation =
+        Conversation::default().complete(rows, room, args.seen, std::iter::empty())?.map(Box::new);
+    Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
+}
+
+pub(super) fn state_of(room: &RoomInfo) -> RoomState {
+    RoomState { life: room.life, first: room.first, head: room.next, retain_ms: room.options.retain_ms }
+}
+
+pub(super) fn read_preview(
+    rows: &View,
+    room: &RoomInfo,
+    tail: &mut Tail,
+    now: Timestamp,
+) -> Result<Option<Preview>, RowsError> {
+    let Some(last) = tail.last(rows, room, now)? else { return Ok(None) };
+    let offset = last.item.offset;
+    let json = serde_json::from_slice::<Box<RawValue>>(&encode_message_json(&current_to_protocol(last)));
+    let json = json.map_err(|error| RowsError::Io(error.into()))?;
+    Ok(Some(Preview { offset, json: json.into() }))
+}
+
+/// An inbox's position needs a tail that has read the preview.
+pub(super) fn read_position(
+    rows: &View,
+    whole: &RoomInfo,
+    tail: &mut Tail,
+    reader: &Reader,
+    consumer: ConsumerId,
+) -> Result<Result<Position, Error>, RowsError> {
+    if reader.is_shut_out() {
+        return Ok(Err(forbidden(&whole.room)));
+    }
+    let access = whole.options.access;
+    let visibility = reader.visibility(rows, whole.life, access)?;
+    if reader.needs_grant(access) && !visibility.allows_any(&[Action::Subscribe, Action::History]) {
+        return Ok(Err(errors::no_grant(Action::Subscribe)));
+    }
+    let room = visibility.narrow(whole.clone());
+    let cursor = CursorId { user: reader.user.clone(), consumer };
+    let actions = match access {
+        Access::Granted if reader.needs_grant(access) => Some(visibility.grant),
+        Access::Granted => read::grant(rows, room.life, &reader.user)?.map(|grant| grant.actions),
+        Access::Token => None,
+    };
+    let news = tail.news(rows, &room, &cursor)?;
+    let counts = news.counts;
+    let mentions = u32::try_from(counts.mentions).unwrap_or(u32::MAX);
+    let replies = Replies {
+        in_room: counts.replies,
+        in_threads: counts.thread_unread,
+        thread_mentions: counts.thread_mentions,
+        threads: news.threads(),
+    };
+    let replies = (replies != Replies::default()).then(|| Box::new(replies));
+    let settings = Settings {
+        notify: read::notify_setting(rows, &room, &reader.user)?,
+        restricted_until: read::restriction(rows, &room, &reader.user)?,
+    };
+    let settings = (settings != Settings::default()).then(|| Box::new(settings));
+    let granted = actions.and_then(|_| tail.grant_after_last(&room, &reader.user));
+    let granted = granted.map(|grant| Box::new(Granted { offset: grant.offset, time: grant.time }));
+    Ok(Ok(Position {
+        first: room.first,
+        committed: news.committed,
+        read: news.read,
+        unread: counts.unread,
+        actions,
+        mentions,
+        replies,
+        settings,
+        granted,
+    }))
+}
