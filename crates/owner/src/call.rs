@@ -232,7 +232,11 @@ impl Rooms {
     /// Waits until `deadline` for the room's owner, and returns the queue for its reads. `None`: there is no owner, and the request
     /// fails by itself.
     pub async fn read_queue(&self, room: &RoomName, deadline: Deadline) -> Option<Arc<Queue>> {
-        let shard = self.router.find(room).await.shard;
+        self.read_queue_of(self.router.find(room).await.shard, deadline).await
+    }
+
+    /// The same for a shard.
+    pub async fn read_queue_of(&self, shard: ShardId, deadline: Deadline) -> Option<Arc<Queue>> {
         let owner = match self.host.wait_route(shard, None, deadline.owner).await {
             Route::Owned(_) => self.host.identity().node,
             Route::Elsewhere(owner) => owner.node,

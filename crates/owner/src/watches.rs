@@ -60,7 +60,9 @@ struct Watch {
     has_pushed: bool,
     /// `None`: at another node, or not yet.
     here: Option<WatchGuard>,
-    /// Set for a summary that needs no upstream.
+    /// Whether it is a summary that needs no upstream.
+    is_line: bool,
+    /// `None`: it is no line, or not yet.
     line: Option<Box<dyn Line>>,
     /// For its arguments.
     charge: Option<Charge>,
@@ -87,6 +89,15 @@ pub enum Unwritten {
 impl Watches {
     /// Adds a view, unless it is there. `None`: there are `most` others. Summaries are counted apart from the views of apps.
     pub fn begin(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
+        self.add(view, most, charge, false)
+    }
+
+    /// The same for a summary that needs no upstream.
+    pub fn begin_line(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
+        self.add(view, most, charge, true)
+    }
+
+    fn add(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>, is_line: bool) -> Option<Attempt> {
         let State { views, summaries, attempts, .. } = &mut *self.0.lock();
         if !views.contains_key(view) {
             let others = if view.is_summary() { *summaries } else { views.len() - *summaries };
@@ -100,6 +111,7 @@ impl Watches {
         watch.attempt = Attempt(*attempts);
         watch.charge = charge;
         watch.written = Box::default();
+        watch.is_line = is_line;
         Some(Attempt(*attempts))
     }
 
@@ -174,8 +186,7 @@ impl Watches {
     /// Returns the views of a room that need an upstream, and lets go of those that this node served. The client still watches them.
     pub fn release(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
         let mut state = self.0.lock();
-        let of_room =
-            state.views.iter_mut().filter(|(view, watch)| view.room == *room && watch.line.is_none());
+        let of_room = state.views.iter_mut().filter(|(view, watch)| view.room == *room && !watch.is_line);
         let (views, guards): (Vec<_>, Vec<_>) =
             of_room.map(|(view, watch)| (view.clone(), watch.here.take())).unzip();
         drop(state);
@@ -190,12 +201,12 @@ impl Watches {
 
     /// Whether the client watches a view of a room that needs an upstream.
     pub fn has_upstream(&self, room: &RoomName) -> bool {
-        self.0.lock().views.iter().any(|(view, watch)| view.room == *room && watch.line.is_none())
+        self.0.lock().views.iter().any(|(view, watch)| view.room == *room && !watch.is_line)
     }
 
     /// Whether the client watches this view, and it needs an upstream.
     pub fn is_upstream(&self, view: &ViewId) -> bool {
-        self.0.lock().views.get(view).is_some_and(|watch| watch.line.is_none())
+        self.0.lock().views.get(view).is_some_and(|watch| !watch.is_line)
     }
 
     /// Whether the client watches this view, and a push was queued for it.

@@ -15,14 +15,23 @@ use super::{Client, NewValue, Outgoing};
 use crate::node::ClientNode;
 use crate::summaries::{LineGuard, NewLine};
 
+/// How a line gets its first value.
+#[derive(Clone, Copy)]
+pub(crate) struct LineStart {
+    pub(crate) shard: ShardId,
+    /// The value must be of this life.
+    pub(crate) life: Option<LifeId>,
+    /// Whether it may wait for the shard's next heartbeat.
+    pub(crate) is_lazy: bool,
+}
+
 impl Client {
     /// Shows a summary to the client from now on. `None`: its arguments are bad, and `first` got the error. No value is written after
     /// the end of `owned`.
     pub(crate) fn watch_summary(
         self: &Arc<Self>,
-        shard: ShardId,
         view: &Arc<ViewId>,
-        life: Option<LifeId>,
+        LineStart { shard, life, is_lazy }: LineStart,
         first: FirstValue,
         owned: Option<Owned>,
     ) -> Option<LineGuard> {
@@ -48,7 +57,7 @@ impl Client {
             first,
             show: Arc::new(show),
         };
-        self.node.begin_line(watch, Arc::new(orphaned))
+        self.node.begin_line(watch, is_lazy, Arc::new(orphaned))
     }
 
     /// Ends the client's lines in a room without an owner, and its subscription, because `moved` says both.
@@ -62,7 +71,12 @@ impl Client {
 }
 
 impl ClientNode {
-    fn begin_line(&self, watch: SummaryWatch, orphaned: Arc<dyn Fn() + Send + Sync>) -> Option<LineGuard> {
+    fn begin_line(
+        &self,
+        watch: SummaryWatch,
+        is_lazy: bool,
+        orphaned: Arc<dyn Fn() + Send + Sync>,
+    ) -> Option<LineGuard> {
         let SummaryWatch { shard, view, life, who, first, show } = watch;
         let args = match decode_summary_args_json(view.args.as_ref()) {
             Ok(args) => args,
@@ -79,7 +93,7 @@ impl ClientNode {
             None => Box::new(move || Reader::new(who.lock().identity(), &room)),
         };
         let viewer = Viewer { reader, first, show };
-        let line = NewLine { view, args, life, payer, is_lazy: false, viewer, orphaned };
+        let line = NewLine { view, args, life, payer, is_lazy, viewer, orphaned };
         Some(self.summaries.watch(shard, line, self.rooms.config().hold))
     }
 }
@@ -87,6 +101,6 @@ impl ClientNode {
 impl SummaryLines for ClientNode {
     fn watch(&self, watch: SummaryWatch) -> Option<WatchGuard> {
         // The channel ends the watch as soon as this node loses the room.
-        Some(Box::new(self.begin_line(watch, Arc::new(|| {}))?))
+        Some(Box::new(self.begin_line(watch, false, Arc::new(|| {}))?))
     }
 }

@@ -47,6 +47,7 @@ use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
 use crate::node::ClientNode;
 
 pub use deliveries::{Deliveries, Delivery};
+pub(crate) use lines::LineStart;
 pub(crate) use outstanding::{Outstanding, Returned, Sent};
 pub(crate) use responder::Responder;
 pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::outstanding::Retry;
 use super::{Claim, Client, Outgoing};
-use crate::limits::{CheckedUnits, SharedSlots};
+use crate::limits::CheckedUnits;
 
 /// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
 pub(crate) struct Responder {
@@ -29,8 +29,6 @@ pub(crate) struct Responder {
     claim: Claim,
     /// Held until the reply, also while another node makes it.
     pub(crate) slot: Option<Arc<Slot>>,
-    /// Set for a watch of a `summaries`.
-    pub(crate) shared_slots: Option<Arc<SharedSlots>>,
     /// What a publish to a checked room holds until its reply.
     pub(crate) checked: Option<Box<CheckedUnits>>,
     /// Set while the command would go to the next owner if the present one did not run it.
@@ -63,7 +61,6 @@ impl Responder {
             client,
             claim,
             slot: None,
-            shared_slots: None,
             checked: None,
             retry: None,
             answered: false,

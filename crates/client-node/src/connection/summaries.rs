@@ -1,22 +1,24 @@
 //! Runs a `summaries` as one `watch` for each of its rooms, and makes pushes and one reply of their outcomes.
 //!
-//! Each watch is authorised and counted as if the client had sent it. Those of one shard are admitted together, so they reach its owner
-//! together, and share a confirmation there.
+//! Each watch is authorised and counted as if the client had sent it. All run in one task, and those of one owning node are admitted
+//! together. So they reach that node together, and those of one shard share a confirmation there.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_owner::ViewId;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, FailedRoom, Reply, SUMMARY_UNCHANGED, Summaries, SummariesOk, WatchOk,
 };
-use tokio::time::{Instant, timeout};
-use tokio_util::task::TaskTracker;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{Client, Responder};
 use crate::limits::SharedSlots;
-use crate::pipeline::Multiplexer;
+use crate::pipeline::{LAST_OUTCOMES, Multiplexer};
 
 /// How long the reply waits for the slowest room. Only the reply tells the client that the other rooms are unchanged.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -42,7 +44,7 @@ pub(super) fn needs_multiplexing() -> Error {
     Error::bad_request("summaries: only allowed on a multiplexed socket; use watch")
 }
 
-/// Hands a watch to each room's pipeline. A task replies, so that other commands do not wait.
+/// Begins a line for each room. A task does that and replies, so that other commands do not wait.
 pub(super) fn watch(
     client: &Arc<Client>,
     pipelines: &mut Multiplexer,
@@ -52,29 +54,33 @@ pub(super) fn watch(
     let pending = rooms.iter().map(|(room, _)| room.clone()).collect();
     let reply = Mutex::new(Some(SummariesOk { failed: Vec::new(), pending }));
     let batch = Arc::new(Batch { client: client.clone(), reply });
-    let running = TaskTracker::new();
-    let slots = Arc::<SharedSlots>::default();
+    let mut lines = Vec::new();
     for (room, tag) in rooms {
+        let has_value = !tag.is_empty();
         let watch = Summaries::watch(room.clone(), tag);
         let view = ViewId::new(&room, &watch);
         let batch = batch.clone();
-        let token = running.token();
-        let mut part = responder.part(CommandKind::Watch, move |outcome| {
-            batch.settle(&view, outcome);
-            drop(token);
-        });
-        part.shared_slots = Some(slots.clone());
-        let command = Command::Watch(watch);
-        match allow(client, &command) {
-            Ok(()) => pipelines.send(room, command, part),
+        let settled = view.clone();
+        let part = responder.part(CommandKind::Watch, move |outcome| batch.settle(&settled, outcome));
+        match allow(client, &Command::Watch(watch)) {
+            Ok(()) => lines.push((pipelines.take_turn(view), has_value, part)),
             Err(error) => part.answer(Err(error)),
         }
     }
-    running.close();
     client.rooms.spawn_for_client(async move {
-        // The rooms that take longer stay pending.
-        drop(timeout(WAIT_MAX, running.wait()).await);
+        let client = &batch.client;
+        let slots = SharedSlots::default();
+        let beginning: FuturesUnordered<_> = lines
+            .into_iter()
+            .map(|(turn, has_value, part)| turn.begin_line(client, &slots, has_value, part))
+            .collect();
+        let given_up = client.stop.cancelled().then(|()| sleep(LAST_OUTCOMES));
+        let mut all_begun = pin!(beginning.take_until(given_up).collect::<()>());
+        let is_pending = timeout(WAIT_MAX, &mut all_begun).await.is_err();
         batch.answer(responder);
+        if is_pending {
+            all_begun.await;
+        }
     });
 }
 

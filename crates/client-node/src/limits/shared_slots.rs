@@ -1,28 +1,39 @@
-//! Admits the watches of one `summaries` once for each shard. The owner reads one user's rooms of a shard in turn, so they are one read.
+//! Admits the watches of one `summaries` once for each owning node.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use roomkeeper_owner::limits::Slot;
-use roomkeeper_types::ShardId;
+use roomkeeper_owner::limits::{Priority, Queue, Slot};
+use roomkeeper_types::UserId;
 
 /// The slots of one command. Each is freed with the last watch that holds it.
 #[derive(Default)]
 pub(crate) struct SharedSlots {
-    shards: Mutex<HashMap<ShardId, Arc<tokio::sync::Mutex<Weak<Slot>>>>>,
+    queues: Mutex<Vec<(Arc<Queue>, SharedSlot)>>,
 }
 
+type SharedSlot = Arc<tokio::sync::Mutex<Weak<Slot>>>;
+
 impl SharedSlots {
-    /// The shard's slot. If it has none, one watch waits for `entering`, and the others wait for that watch. Cancel-safe.
-    pub(crate) async fn enter(&self, shard: ShardId, entering: impl Future<Output = Slot>) -> Arc<Slot> {
-        let shared = self.shards.lock().entry(shard).or_default().clone();
+    /// The command's slot in this queue. If it has none, one watch enters the queue, and the others wait for that watch. Cancel-safe.
+    pub(crate) async fn enter(&self, queue: &Arc<Queue>, user: UserId) -> Arc<Slot> {
+        let shared = self.slot_in(queue);
         let mut shared = shared.lock().await;
         if let Some(slot) = shared.upgrade() {
             return slot;
         }
-        let slot = Arc::new(entering.await);
+        let slot = Arc::new(queue.enter(Priority::Low, Some(user)).await);
         *shared = Arc::downgrade(&slot);
+        slot
+    }
+
+    fn slot_in(&self, queue: &Arc<Queue>) -> SharedSlot {
+        let mut queues = self.queues.lock();
+        if let Some((_, slot)) = queues.iter().find(|(known, _)| Arc::ptr_eq(known, queue)) {
+            return slot.clone();
+        }
+        let slot = SharedSlot::default();
+        queues.push((queue.clone(), slot.clone()));
         slot
     }
 }

@@ -11,12 +11,13 @@ use roomkeeper_owner::limits::{Priority, Slot};
 use roomkeeper_owner::units::{READ_UNITS, summary_units};
 use roomkeeper_owner::{Deadline, errors};
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, ShardId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::Pipeline;
 use crate::client::{Client, Responder};
+use crate::limits::SharedSlots;
 
 /// How long a waiting read may hold up urgent commands.
 const HOLD_UP_MAX: Duration = Duration::from_secs(2);
@@ -73,27 +74,16 @@ impl Pipeline {
             _ if is_summary => Priority::Low,
             _ => Priority::Normal,
         };
-        let shared_slots = match responder.shared_slots.take() {
-            Some(slots) => Some((slots, client.rooms.router().find(&self.room).await.shard)),
-            None => None,
-        };
         let value_units = if is_summary { summary_units(client.limits().max_message) } else { READ_UNITS };
         let entering = async {
             let (value, _queued) = match reply {
                 ReplySize::Short => (None, client.reads.joins.acquire().await.ok()),
-                // The value becomes a push, which the budget for unread replies bounds.
-                ReplySize::Varying if shared_slots.is_some() => (None, None),
                 ReplySize::Varying => (client.reads.reserve_value(value_units).await, None),
                 // The connection's own units bound these.
                 ReplySize::Page => (None, None),
             };
             let Some(queue) = &queue else { return (value, None) };
-            let entering = queue.enter(priority, Some(client.user()));
-            let slot = match &shared_slots {
-                Some((slots, shard)) => slots.enter(*shard, entering).await,
-                None => Arc::new(entering.await),
-            };
-            (value, Some(slot))
+            (value, Some(Arc::new(queue.enter(priority, Some(client.user())).await)))
         };
         let holds_up = async {
             if !client.is_bound {
@@ -109,10 +99,7 @@ impl Pipeline {
         let Some((value, slot)) = entered else {
             return Err(queue.map_or_else(errors::timed_out, |queue| queue.refuse().into()));
         };
-        // Otherwise clients that gave up and reconnected would keep the queue full.
-        if client.is_gone() && responder.taken().elapsed() > HOLD_UP_MAX {
-            return Err(errors::timed_out());
-        }
+        check_still_wanted(client, responder)?;
         responder.slot = slot;
         responder.reserve_value(value);
         // Only now, or the pages that queue for a frozen owner would use up the node's budget.
@@ -121,6 +108,31 @@ impl Pipeline {
         }
         Ok(())
     }
+}
+
+/// Waits until a watch of a `summaries` may run. It reserves nothing for its value, because that becomes a push, which the budget for
+/// unread replies bounds. Returns whether it may keep its slot for a heartbeat's time.
+///
+/// # Errors
+/// As [`Pipeline::admit_read`].
+pub(super) async fn admit_line(
+    client: &Client,
+    shard: ShardId,
+    slots: &SharedSlots,
+    responder: &mut Responder,
+    deadline: &mut Deadline,
+) -> Result<bool, Error> {
+    let Some(queue) = client.rooms.read_queue_of(shard, *deadline).await else { return Ok(false) };
+    let slot = deadline.queue(slots.enter(&queue, client.user())).await.ok_or_else(|| queue.refuse())?;
+    check_still_wanted(client, responder)?;
+    responder.slot = Some(slot);
+    Ok(queue.has_spare_slots())
+}
+
+/// Otherwise clients that gave up and reconnected would keep the queue full.
+fn check_still_wanted(client: &Client, responder: &Responder) -> Result<(), Error> {
+    let is_abandoned = client.is_gone() && responder.taken().elapsed() > HOLD_UP_MAX;
+    if is_abandoned { Err(errors::timed_out()) } else { Ok(()) }
 }
 
 /// Waits until the node may repeat a client's watches of one room. They run one after the other, so they take one slot.

@@ -11,7 +11,7 @@
 //! - `views`, `lines`, `first_value`: how watches begin and end. `exemption`: tokens that lose `manage`.
 //! - `upstream`: where commands go. `moves`: finding the owner, and following the room.
 //! - `resume`: continuing views under the next owner.
-//! - `multiplexer`: all pipelines of a client.
+//! - `multiplexer`: all pipelines of a client. `table`: what it keeps of them.
 
 mod admit;
 mod exemption;
@@ -24,6 +24,7 @@ mod multiplexer;
 mod publishes;
 mod requests;
 mod resume;
+mod table;
 mod upstream;
 mod views;
 mod window;
@@ -57,7 +58,7 @@ use window::Window;
 pub(crate) use multiplexer::Multiplexer;
 
 /// How long a client that this node disconnects waits for the outcomes in flight.
-const LAST_OUTCOMES: Duration = Duration::from_secs(2);
+pub(crate) const LAST_OUTCOMES: Duration = Duration::from_secs(2);
 
 /// Whether the connection stays open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -242,6 +243,12 @@ impl Pipeline {
             return self.close();
         }
         Flow::On
+    }
+
+    /// Waits until nothing that takes another way to the owner can overtake the commands so far.
+    async fn finish_earlier_commands(&mut self) {
+        self.conclude(None).await;
+        self.await_earlier_commands().await;
     }
 
     /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says

@@ -1,23 +1,23 @@
 //! Distributes a client's commands over one pipeline for each room. Each pipeline is a task, so a room without an owner holds up no other.
 
-use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::channel::mpsc::{self, TrySendError, UnboundedReceiver, UnboundedSender};
+use futures::channel::mpsc::{self, UnboundedReceiver};
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
+use roomkeeper_owner::ViewId;
 use roomkeeper_owner::metrics::Limit;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
 use roomkeeper_types::RoomName;
+use tokio::sync::oneshot;
 use tokio::task::coop::cooperative;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use super::admit::Urgent;
-use super::exemption::Exemption;
-use super::joins::Joined;
+use super::table::{LineTurn, PipelineHandle, Table, Work};
 use super::upstream::RelayPool;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::client::{Client, Outgoing, Responder};
@@ -30,81 +30,25 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct Multiplexer {
     client: Arc<Client>,
     relays: Arc<RelayPool>,
-    rooms: HashMap<RoomName, PipelineHandle>,
-    /// The size of `rooms` at which the handles of ended pipelines are removed.
-    prune_at: usize,
+    table: Arc<Mutex<Table>>,
     running: TaskTracker,
     /// Made for the first publish to a checked room.
     checked: Option<Box<CheckedPublishes>>,
 }
 
-/// The sending side of a pipeline's queue.
-struct PipelineHandle {
-    /// Unbounded by type; the client's units bound the commands in all pipelines together.
-    work: UnboundedSender<Work>,
-    shared: Arc<Shared>,
-    /// Whether the pipeline was last told that its client may not have the room's messages.
-    is_forbidden: bool,
-    exemption: Arc<Exemption>,
-    urgent: Arc<Urgent>,
-}
-
-/// What a pipeline shares with its handle.
-#[derive(Default)]
+/// What a pipeline's task shares with its multiplexer.
 struct Shared {
-    /// The heartbeat that is waiting. A newer one replaces it, because a compact client does not repeat what it has reported.
-    beat: Mutex<Option<Box<Seen>>>,
-    /// Held to send a command and to close the queue, so that an ending pipeline never gets a command that its successor could overtake.
-    /// An ended pipeline leaves the client's join here.
-    gate: Mutex<Option<Joined>>,
-}
-
-impl PipelineHandle {
-    /// Whether the pipeline runs, or the client has joined its room.
-    fn is_in_use(&self) -> bool {
-        // In this order, because the pipeline stores the join before it closes its queue.
-        !self.work.is_closed() || self.shared.gate.lock().is_some()
-    }
-
-    /// Returns the command if the pipeline has ended.
-    fn send(&self, command: Work) -> Result<(), Work> {
-        let _gate = self.shared.gate.lock();
-        if command.is_urgent() {
-            self.urgent.add();
-        }
-        self.work.unbounded_send(command).map_err(TrySendError::into_inner)
-    }
-}
-
-/// An entry of a pipeline's queue. Boxed, because even an empty queue has room for one. Tokio's has room for 32.
-enum Work {
-    Command(Box<(Command, Responder)>),
-    /// A heartbeat is waiting.
-    Beat,
-    /// The client may not have the room's messages any more.
-    Forbidden,
-    /// Wakes the pipeline, whose client may need a grant from now on.
-    Recheck,
-}
-
-impl Work {
-    fn is_urgent(&self) -> bool {
-        matches!(self, Self::Command(next) if Urgent::includes(&next.0))
-    }
+    /// See [`PipelineHandle::beat`].
+    beat: Arc<Mutex<Option<Box<Seen>>>>,
+    /// Weak, so that the queues close with the multiplexer.
+    table: Weak<Mutex<Table>>,
 }
 
 impl Multiplexer {
     /// A multiplexer without pipelines. They start with their first command.
     pub(crate) fn new(client: Arc<Client>) -> Self {
         let relays = RelayPool::new(client.clone());
-        Self {
-            client,
-            relays,
-            rooms: HashMap::new(),
-            prune_at: 0,
-            running: TaskTracker::new(),
-            checked: None,
-        }
+        Self { client, relays, table: Arc::default(), running: TaskTracker::new(), checked: None }
     }
 
     /// Hands a command to its room's pipeline.
@@ -114,7 +58,36 @@ impl Multiplexer {
         {
             return responder.answer(Err(error));
         }
+        if let Command::Watch(watch) | Command::Unwatch(watch) = &command {
+            self.await_line(&ViewId::new(&room, watch));
+        }
         self.dispatch(room, Work::Command(Box::new((command, responder))));
+    }
+
+    /// Puts a line that begins without a pipeline behind the room's earlier commands.
+    pub(crate) fn take_turn(&mut self, view: Arc<ViewId>) -> LineTurn {
+        self.await_line(&view);
+        let (may_begin, joined_life) = oneshot::channel();
+        let (running, ended) = oneshot::channel();
+        let table = &mut *self.table.lock();
+        if let Some(pipeline) = table.pipelines.get_mut(&view.room) {
+            pipeline.is_forbidden = false;
+            // If the pipeline has stopped, the turn learns that.
+            drop(pipeline.send(Work::LetLineBegin(may_begin)));
+        } else {
+            let life = table.joins.get(&view.room).map(|joined| joined.delivered.life);
+            may_begin.send(life).expect("the receiver is still here");
+        }
+        table.beginning.insert(view.clone(), ended);
+        LineTurn { view, joined_life, running: Some(running), table: Arc::downgrade(&self.table) }
+    }
+
+    /// Makes the room's later commands wait, if this line has yet to get its first value.
+    fn await_line(&mut self, view: &ViewId) {
+        let ended = self.table.lock().beginning.remove(view);
+        if let Some(ended) = ended {
+            self.dispatch(view.room.clone(), Work::AwaitLine(ended));
+        }
     }
 
     /// Counts a publish to a checked room. That precedes the pipeline's queue, because a pipeline may itself wait for a check.
@@ -130,64 +103,75 @@ impl Multiplexer {
     }
 
     fn dispatch(&mut self, room: RoomName, work: Work) {
-        let work = match self.rooms.get_mut(&room) {
+        let mut table = self.table.lock();
+        let work = match table.pipelines.get_mut(&room) {
             None => work,
             Some(pipeline) => match pipeline.send(work) {
                 Ok(()) => return pipeline.is_forbidden = false,
                 Err(work) => work,
             },
         };
-        let joined = self.rooms.remove(&room).and_then(|ended| ended.shared.gate.lock().take());
-        let is_full = matches!(work, Work::Command(_))
-            && joined.is_none()
-            && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
-        if is_full || self.rooms.len() >= self.prune_at {
-            self.rooms.retain(|_, pipeline| pipeline.is_in_use());
-            self.prune_at = 2 * self.rooms.len();
-        }
-        if is_full && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
-            self.client.rooms.metrics().limited(Limit::SocketRooms);
-            let text = "too many rooms on one socket: leave some first";
-            if let Work::Command(work) = work {
-                let (_, responder) = *work;
-                responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
+        table.pipelines.remove(&room);
+        let joined = table.joins.remove(&room);
+        let others = table.pipelines.len() + table.joins.len();
+        let is_full = joined.is_none() && others >= self.client.rooms.config().max_rooms_per_socket;
+        let work = match work {
+            Work::Command(refused) if is_full => {
+                drop(table);
+                self.client.rooms.metrics().limited(Limit::SocketRooms);
+                let text = "too many rooms on one socket: leave some first";
+                return refused.1.answer(Err(Error::new(ErrorCode::RateLimited, text)));
             }
-            return;
-        }
+            work => work,
+        };
         let (sender, receiver) = mpsc::unbounded();
         let pipeline = Pipeline {
             joined,
             ..Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone())
         };
-        let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
-        let urgent = pipeline.urgent.clone();
-        let handle =
-            PipelineHandle { work: sender, shared: shared.clone(), is_forbidden: false, exemption, urgent };
+        let handle = PipelineHandle {
+            work: sender,
+            beat: Arc::default(),
+            is_forbidden: false,
+            exemption: pipeline.exemption.clone(),
+            urgent: pipeline.urgent.clone(),
+        };
+        let shared = Shared { beat: handle.beat.clone(), table: Arc::downgrade(&self.table) };
         // Cannot fail: the receiver is still here.
         drop(handle.send(work));
+        table.pipelines.insert(room, handle);
+        drop(table);
         let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared));
         self.client.rooms.spawn_for_client(running);
-        self.rooms.insert(room, handle);
     }
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
     /// as only commands subscribe.
     pub(crate) fn forbid(&mut self) {
-        let mut ended = self.client.watches.recheck_lines();
-        for (room, pipeline) in &mut self.rooms {
-            if !pipeline.is_forbidden && !self.client.may_receive(room) {
-                pipeline.is_forbidden = true;
-                match pipeline.send(Work::Forbidden) {
-                    Ok(()) => ended.remove(room),
-                    Err(_) => ended.insert(room.clone()),
-                };
-            }
-            if pipeline.exemption.note_token(&self.client, room) {
-                drop(pipeline.work.unbounded_send(Work::Recheck));
+        // First, because a line that has left this list is among the watches.
+        let beginning: Vec<_> = self.table.lock().beginning.keys().cloned().collect();
+        let mut rooms = self.client.watches.recheck_lines();
+        for view in beginning {
+            if !self.client.may_receive(&view.room) {
+                self.await_line(&view);
+                rooms.insert(view.room.clone());
             }
         }
-        // A line or a subscription may have outlasted its pipeline.
-        for room in ended {
+        let mut table = self.table.lock();
+        rooms.extend(table.joins.keys().cloned());
+        for (room, pipeline) in &mut table.pipelines {
+            rooms.remove(room);
+            if !pipeline.is_forbidden && !self.client.may_receive(room) {
+                pipeline.is_forbidden = true;
+                drop(pipeline.send(Work::Forbidden));
+            }
+            if pipeline.exemption.note_token(&self.client, room) {
+                drop(pipeline.send(Work::Recheck));
+            }
+        }
+        drop(table);
+        // These lines and subscriptions have no pipeline.
+        for room in rooms {
             if !self.client.may_receive(&room) {
                 self.dispatch(room, Work::Forbidden);
             }
@@ -196,27 +180,24 @@ impl Multiplexer {
 
     /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets only the newest.
     pub(crate) fn beat(&self, heartbeat: Heartbeat) {
+        let table = self.table.lock();
         for (room, seen) in heartbeat.rooms {
-            // A room without a handle is not joined: nothing can be missing.
-            let Some((room, pipeline)) = room.and_then(|room| self.rooms.get_key_value(&room)) else {
-                continue;
-            };
-            if pipeline.shared.beat.lock().replace(Box::new(seen)).is_some() {
-                continue;
-            }
-            if pipeline.send(Work::Beat).is_err()
-                && let Some(seen) = pipeline.shared.beat.lock().take()
-            {
+            let Some(room) = room else { continue };
+            if let Some(pipeline) = table.pipelines.get(&room) {
+                if pipeline.beat.lock().replace(Box::new(seen)).is_none() {
+                    drop(pipeline.send(Work::Beat));
+                }
+            } else if table.joins.contains_key(&room) {
                 // The subscription has outlasted its pipeline. The heartbeat's units bound these entries.
-                self.client.send(Outgoing::Beat(room.clone(), seen));
+                self.client.send(Outgoing::Beat(room, Box::new(seen)));
             }
         }
     }
 
     /// Waits briefly for the outcomes of the commands in flight, and then closes the client.
-    pub(crate) async fn finish(mut self) {
+    pub(crate) async fn finish(self) {
         let until = Instant::now() + LAST_OUTCOMES;
-        self.rooms.clear();
+        self.table.lock().pipelines.clear();
         self.running.close();
         self.running.wait().await;
         // Other owners may still have to answer.
@@ -226,7 +207,7 @@ impl Multiplexer {
 
 /// Runs a pipeline until its client is gone, or it is idle. If this node disconnects the client, queued commands are still
 /// served, for up to [`LAST_OUTCOMES`].
-async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<Work>, shared: Arc<Shared>) {
+async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<Work>, shared: Shared) {
     let stop = pipeline.client.stop.clone();
     {
         let serving = serve_pipeline(&mut pipeline, &mut work, &shared);
@@ -269,6 +250,13 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                     pipeline.beat(*seen).await;
                 }
                 Some(Work::Forbidden) => pipeline.forbid(),
+                Some(Work::LetLineBegin(line)) => {
+                    // Boxed, because an idle pipeline's task is as large as its largest future.
+                    Box::pin(pipeline.finish_earlier_commands()).await;
+                    // The line's connection may have stopped.
+                    line.send(pipeline.life()).ok();
+                }
+                Some(Work::AwaitLine(ended)) => drop(ended.await),
                 // `watch` returns it next.
                 Some(Work::Recheck) => {}
                 None => break,
@@ -288,15 +276,16 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
     }
 }
 
-/// Closes the queue if nothing is lost by that. Returns whether it did.
-fn end_if_idle(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) -> bool {
-    let mut gate = shared.gate.lock();
+/// Takes the pipeline out of its multiplexer if nothing is lost by that. Returns whether it did.
+fn end_if_idle(pipeline: &mut Pipeline, work: &UnboundedReceiver<Work>, shared: &Shared) -> bool {
+    // Without a multiplexer, the queue is closed.
+    let Some(table) = shared.table.upgrade() else { return false };
+    let mut table = table.lock();
     let (queued, _) = work.size_hint();
     let ends = queued == 0 && pipeline.is_unused() && !pipeline.awaits_reply();
     if ends {
-        *gate = pipeline.joined.take();
+        table.end_pipeline(&pipeline.room, pipeline.joined.take());
         pipeline.release();
-        work.close();
     }
     ends
 }

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_owner::ViewId;
+use roomkeeper_owner::limits::Charge;
 use roomkeeper_owner::metrics::Limit;
+use roomkeeper_owner::watches::Watches;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, Watch};
 
 use super::Pipeline;
 use super::upstream::{Notice, Unanswered};
-use crate::client::{Attempt, Responder};
+use crate::client::{Attempt, Client, Responder};
 
 /// A socket may watch thousands of summaries. Longer arguments than any summary needs count as unread bytes while it is watched.
 const SUMMARY_ARGS_BYTES: usize = 256;
@@ -19,7 +21,7 @@ impl Pipeline {
     /// Answers with a view's value. Each new one follows, until the client ends the view or is told that the room has moved.
     pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
         let view = ViewId::new(&self.room, &watch);
-        let attempt = match self.add_view(&view) {
+        let attempt = match add_view(&self.client, &view, Watches::begin) {
             Ok(attempt) => attempt,
             Err(error) => {
                 responder.answer(Err(error));
@@ -34,24 +36,6 @@ impl Pipeline {
         Some(unanswered)
     }
 
-    /// Counts a view against the client's limits.
-    ///
-    /// # Errors
-    /// `rate_limited`.
-    pub(super) fn add_view(&self, view: &Arc<ViewId>) -> Result<Attempt, Error> {
-        let config = self.client.rooms.config();
-        let most =
-            if view.is_summary() { config.max_rooms_per_socket } else { config.max_watches_per_socket };
-        let padding =
-            view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
-        let charge = padding.map(|bytes| self.client.charge(bytes)).transpose()?;
-        self.client.watches.begin(view, most, charge).ok_or_else(|| {
-            self.client.rooms.metrics().limited(Limit::SocketWatches);
-            let text = format!("too many views on one socket, which has at most {most}: end some first");
-            Error::new(ErrorCode::RateLimited, text)
-        })
-    }
-
     /// Ends a view, and answers. Nothing of it follows.
     pub(super) fn end_view(&mut self, watch: &Watch, responder: Responder) {
         let view = ViewId::new(&self.room, watch);
@@ -63,4 +47,25 @@ impl Pipeline {
         }
         responder.answer(Ok(Reply::Unwatch));
     }
+}
+
+/// Counts a view against the client's limits, and adds it with `begin`.
+///
+/// # Errors
+/// `rate_limited`.
+pub(super) fn add_view(
+    client: &Client,
+    view: &Arc<ViewId>,
+    begin: fn(&Watches, &Arc<ViewId>, usize, Option<Charge>) -> Option<Attempt>,
+) -> Result<Attempt, Error> {
+    let config = client.rooms.config();
+    let most = if view.is_summary() { config.max_rooms_per_socket } else { config.max_watches_per_socket };
+    let padding =
+        view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
+    let charge = padding.map(|bytes| client.charge(bytes)).transpose()?;
+    begin(&client.watches, view, most, charge).ok_or_else(|| {
+        client.rooms.metrics().limited(Limit::SocketWatches);
+        let text = format!("too many views on one socket, which has at most {most}: end some first");
+        Error::new(ErrorCode::RateLimited, text)
+    })
 }

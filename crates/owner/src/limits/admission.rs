@@ -219,6 +219,12 @@ impl Queue {
         slot
     }
 
+    /// Whether a request may keep its slot while it waits for a heartbeat, because enough remain for joins.
+    pub fn has_spare_slots(&self) -> bool {
+        let state = self.state.lock();
+        state.running <= state.slots / 2
+    }
+
     /// While joins wait: the earliest time at which that counts as over.
     pub fn backlogged_until(&self) -> Option<Instant> {
         self.state.lock().backlogged_until.filter(|until| Instant::now() < *until)

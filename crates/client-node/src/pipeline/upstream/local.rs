@@ -10,7 +10,7 @@ use roomkeeper_owner::{Deadline, RoomHandle, SharedPush, ViewId, Viewer, WatchGu
 use roomkeeper_protocol::{Command, Error, Join, Publish, Watch};
 
 use super::{Joining, Notice, Status, Unanswered, Upstream};
-use crate::client::{Attempt, Client, NewValue, Responder};
+use crate::client::{Attempt, Client, LineStart, NewValue, Responder};
 use crate::pipeline::first_value::first_value;
 use crate::pipeline::window::InFlight;
 
@@ -110,8 +110,8 @@ impl Upstream for LocalUpstream {
             let (first, outcome) = first_value(&client, &view, responder);
             let owned = self.room.owned().clone();
             let guard = if view.is_summary() {
-                Some(Box::new(client.watch_summary(owned.shard(), &view, life, first, Some(owned))?)
-                    as WatchGuard)
+                let start = LineStart { shard: owned.shard(), life, is_lazy: false };
+                Some(Box::new(client.watch_summary(&view, start, first, Some(owned))?) as WatchGuard)
             } else {
                 let to = Arc::downgrade(&client);
                 let shown = view.clone();

@@ -271,3 +271,24 @@ async fn summary_ends_also_when_its_room_has_had_no_command_for_long() {
         assert!(ann.is_quiet_for(QUIET).await, "{way:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn summary_ends_also_if_it_has_no_value_yet() {
+    let (cluster, owner, other) = nodes().await;
+    let shard = cluster.shard_of("chat");
+    cluster.append(shard, "chat", json!(1));
+    for way in Way::sessions() {
+        let mut ann = way.open((&owner, &other), &master("ann")).await;
+        cluster.set_owner(shard, None);
+        ann.send("summaries", json!({ "rooms": { "chat": "" } })).await;
+        ann.send("hello", json!({ "token": narrower() })).await;
+        assert!(ann.reply().await["ok"].is_object());
+        cluster.set_owner(shard, Some(owner.id()));
+        ann.reply().await;
+        while !ann.is_quiet_for(QUIET).await {
+            ann.push().await.unwrap();
+        }
+        cluster.append(shard, "chat", json!("not for ann"));
+        assert!(ann.is_quiet_for(QUIET).await, "{way:?}");
+    }
+}

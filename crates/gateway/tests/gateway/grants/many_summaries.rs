@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{QUIET, assert_no_grant, column, create_team, socket};
-use crate::common::{Client, Way, one_node, one_node_with, two_nodes};
+use crate::common::{Client, Log, Way, one_node, one_node_with, two_nodes};
 
 fn summary(room: &str, tag: &Value) -> Value {
     json!({ "room": room, "view": "~cluster:summary", "args": { "known": tag } })
@@ -105,4 +105,45 @@ async fn room_without_an_owner_is_pending_and_its_outcome_is_pushed() {
             false => assert_eq!(view["error"]["retry"], true),
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn list_and_known_summaries_ask_no_quorum_and_hold_up_no_join() {
+    let (cluster, first, second) = two_nodes().await;
+    let mut desk = socket(&first, "bob").await;
+    let mut rooms = json!({});
+    for room in (0..20).map(|number| format!("r{number}")) {
+        rooms[&room] = fill(&mut desk, &room).await;
+    }
+    for node in [&first, &second] {
+        let mut phone = socket(node, "bob").await;
+        cluster.take_confirmations();
+        phone.ok("rooms", json!({ "granted": true, "partial": true })).await;
+        let inbox = phone.send("summaries", json!({ "rooms": rooms })).await;
+        let join = phone.send("join", json!({ "room": "r0" })).await;
+        assert_eq!(phone.reply().await["id"], join);
+        assert_eq!(phone.reply().await, json!({ "id": inbox, "ok": {} }));
+        assert_eq!(cluster.take_confirmations(), 1, "only the join's");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_room_keeps_its_place_among_the_commands_of_its_socket() {
+    let (cluster, first, second) = two_nodes().await;
+    let mut ann = socket(&second, "ann").await;
+    cluster.set_log(cluster.shard_of("team"), Log::Stalls);
+    ann.send("create", json!({ "room": "team" })).await;
+    for _ in 0..2 {
+        ann.send("summaries", json!({ "rooms": { "team": "old" } })).await;
+    }
+    ann.send("unwatch", summary("team", &json!("old"))).await;
+    tokio::time::sleep(QUIET / 2).await;
+    cluster.set_log(cluster.shard_of("team"), Log::Works);
+    for _ in 0..4 {
+        let reply = ann.reply().await;
+        assert!(reply["ok"].is_object() && reply["ok"]["failed"].is_null(), "{reply}");
+    }
+    ann.so_far();
+    socket(&first, "bob").await.publish(Some("team"), json!("news")).await;
+    assert!(ann.is_quiet_for(QUIET).await);
 }

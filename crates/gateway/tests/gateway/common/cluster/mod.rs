@@ -59,6 +59,7 @@ struct Shared {
     is_streamless: AtomicBool,
     /// How long an owner waits for its quorum.
     quorum_trip: Mutex<Option<Duration>>,
+    confirmations: Mutex<usize>,
     quotas: Mutex<Quotas>,
     apps: watch::Sender<Arc<Apps>>,
     removed_apps: watch::Sender<Arc<RemovedApps>>,
@@ -135,6 +136,7 @@ impl Cluster {
             idle: Mutex::default(),
             is_streamless: AtomicBool::new(false),
             quorum_trip: Mutex::default(),
+            confirmations: Mutex::default(),
             quotas: Mutex::default(),
             apps: watch::Sender::default(),
             removed_apps: watch::Sender::default(),
@@ -227,6 +229,11 @@ impl Cluster {
     /// Each commit and each confirmation of an ownership takes this long from now on.
     pub(crate) fn set_quorum_trip(&self, trip: Duration) {
         *self.0.quorum_trip.lock() = Some(trip);
+    }
+
+    /// How many reads have asked a quorum themselves since the last call.
+    pub(crate) fn take_confirmations(&self) -> usize {
+        std::mem::take(&mut self.0.confirmations.lock())
     }
 
     async fn ask_quorum(&self) {

@@ -299,6 +299,9 @@ impl Host for FakeNode {
     }
 }
 
+/// How long each lazy read waits.
+const UNTIL_HEARTBEAT: std::time::Duration = std::time::Duration::from_millis(200);
+
 struct FakeOwnership {
     cluster: Cluster,
     node: NodeId,
@@ -354,17 +357,14 @@ impl Ownership for FakeOwnership {
     }
 
     fn read(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
+        *self.cluster.0.confirmations.lock() += 1;
+        Box::pin(self.confirm())
+    }
+
+    fn read_lazily(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
         Box::pin(async {
-            self.cluster.ask_quorum().await;
-            if !self.is_current() {
-                return Err(SubmitError::NotProposed);
-            }
-            let rows = self.rows();
-            let is_lost = std::mem::take(&mut self.cluster.shard(self.shard).state.lock().is_lost_by_read);
-            if is_lost {
-                self.cluster.set_owner(self.shard, None);
-            }
-            Ok(rows)
+            tokio::time::sleep(UNTIL_HEARTBEAT).await;
+            self.confirm().await
         })
     }
 
@@ -383,6 +383,19 @@ impl Ownership for FakeOwnership {
 }
 
 impl FakeOwnership {
+    async fn confirm(&self) -> Result<View, SubmitError> {
+        self.cluster.ask_quorum().await;
+        if !self.is_current() {
+            return Err(SubmitError::NotProposed);
+        }
+        let rows = self.rows();
+        let is_lost = std::mem::take(&mut self.cluster.shard(self.shard).state.lock().is_lost_by_read);
+        if is_lost {
+            self.cluster.set_owner(self.shard, None);
+        }
+        Ok(rows)
+    }
+
     fn rows(&self) -> View {
         let rows = self.cluster.shard(self.shard).state.lock().rows.clone();
         View::new(CountedRows { rows, counter: self.cluster.0.counter.clone() })
