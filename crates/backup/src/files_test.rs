@@ -85,7 +85,7 @@ fn rows(object: &str) -> MemRows {
     let mut rows = MemRows::default();
     for (index, step) in (1..).zip(steps) {
         let commands = vec![Command::Import(Import { room: room(), placed: false, step: step.encode() })];
-        let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format6, commands };
+        let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format7, commands };
         let mut applier = Applier::new(&rows, ShardId(0), ShardCount::new(1).unwrap());
         let at = LogPosition { epoch: Epoch(1), index: LogIndex(index) };
         let outcomes = applier.apply(at, batch, &mut Vec::new()).unwrap();

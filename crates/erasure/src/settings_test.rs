@@ -18,7 +18,7 @@ pub(crate) fn eve() -> UserId {
 }
 
 pub(crate) fn apply(rows: &mut MemRows, index: u64, commands: Vec<Command>) {
-    let batch = Batch { time: Timestamp(index), quotas: Quotas::NONE, rules: Rules::Format6, commands };
+    let batch = Batch { time: Timestamp(index), quotas: Quotas::NONE, rules: Rules::Format7, commands };
     let at = LogPosition { epoch: Epoch(1), index: LogIndex(index) };
     let mut applier = Applier::new(&*rows, ShardId(0), ShardCount::new(1).unwrap());
     applier.apply(at, batch, &mut Vec::new()).unwrap();

@@ -19,16 +19,40 @@ fn hash(put: impl FnOnce(&mut &mut [u8]), data: &[u8], behind: &[u8]) -> blake3:
     let mut free = &mut head[..];
     put(&mut free);
     let len = HEAD_MAX - free.len();
+    if data.is_empty() && behind.is_empty() {
+        // Needs no hasher, whose state has 2 KiB.
+        return blake3::hash(&head[..len]);
+    }
     blake3::Hasher::new().update(&head[..len]).update(data).update(behind).finalize()
 }
 
 /// A room's rolling hash: BLAKE3 over the hash before and the message appended. Equal hashes at equal
-/// `next` prove equal logs on two replicas.
+/// `next` prove that two replicas have applied the same log. Only their verification reads the stored data again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RoomHash(pub [u8; 32]);
 
 impl RoomHash {
-    /// The hash after `item` was appended. A room without messages has the default hash, 32 zeros.
+    /// The hash after `item` was appended, from format 7 on. A room without messages has the default hash, 32 zeros.
+    /// `content` is the digest of the item as it is stored, so the hash reveals nothing about an app's private input.
+    ///
+    /// BLAKE3 of, numbers big-endian:
+    ///
+    /// ```text
+    /// hash before (32) │ offset u64 │ epoch u64 │ id (16) │ 0 │ time u64 │ sent: 0, or 1 and u64 │ digest (16)
+    /// ```
+    #[must_use]
+    pub fn append_digest(self, item: &Item, content: Digest) -> Self {
+        let head = |head: &mut &mut [u8]| {
+            self.put_place(head, item);
+            head.put_name("");
+            head.put_time(item.time);
+            head.put_option(item.sent, WriteExt::put_time);
+            head.put_slice(&content.0);
+        };
+        Self(*hash(head, &[], &[]).as_bytes())
+    }
+
+    /// The same before format 7.
     ///
     /// BLAKE3 of, numbers big-endian:
     ///
@@ -40,10 +64,7 @@ impl RoomHash {
     pub fn append(self, item: &Item) -> Self {
         let data = &item.payload.bytes;
         let head = |head: &mut &mut [u8]| {
-            head.put_slice(&self.0);
-            head.put_u64(item.offset.get());
-            head.put_u64(item.epoch.get());
-            head.put_slice(&item.id.0);
+            self.put_place(head, item);
             head.put_name(item.from.as_str());
             head.put_time(item.time);
             head.put_option(item.sent, WriteExt::put_time);
@@ -55,6 +76,13 @@ impl RoomHash {
             via.put_via(item.via);
         }
         Self(*hash(head, data, &via).as_bytes())
+    }
+
+    fn put_place(self, head: &mut &mut [u8], item: &Item) {
+        head.put_slice(&self.0);
+        head.put_u64(item.offset.get());
+        head.put_u64(item.epoch.get());
+        head.put_slice(&item.id.0);
     }
 }
 
@@ -80,6 +108,15 @@ impl Digest {
     #[must_use]
     pub fn of_redacted(sender: (&UserId, Via)) -> Self {
         Self::of(sender, &Payload { kind: PayloadKind::Extended, bytes: Bytes::new() })
+    }
+
+    /// The digest of a message as it is stored, which may be without its content.
+    #[must_use]
+    pub fn of_stored(sender: (&UserId, Via), payload: &Payload) -> Self {
+        match payload.attributes().is_some_and(|attributes| attributes.is_redacted) {
+            true => Self::of_redacted(sender),
+            false => Self::of(sender, payload),
+        }
     }
 
     /// The digest of a message.

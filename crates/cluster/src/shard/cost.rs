@@ -19,7 +19,7 @@ pub(super) struct Size {
 
 impl Size {
     pub(super) fn of(command: &Command) -> Self {
-        Self { items: items(command).max(1), bytes: command.encoded_len() }
+        Self { items: items(command).max(1), bytes: command.encoded_len() + command.digests_len() }
     }
 
     pub(super) fn units(self) -> u32 {

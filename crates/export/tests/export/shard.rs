@@ -35,7 +35,7 @@ pub(crate) fn parse(export: impl AsRef<[u8]>) -> Result<Vec<(usize, Part)>, Stri
 
 impl Shard {
     pub(crate) fn new() -> Self {
-        Self { rows: MemRows::default(), now: 1_000, epoch: 2, rules: Rules::Format6, index: 0 }
+        Self { rows: MemRows::default(), now: 1_000, epoch: 2, rules: Rules::Format7, index: 0 }
     }
 
     /// The life that the next command creates.

@@ -25,6 +25,7 @@ use crate::entry::due::{Due, DueKind, TellId};
 use crate::entry::ran::Ran;
 use crate::hash::Digest;
 use crate::item::Item;
+use crate::message_log::HandledEvent;
 use crate::row::{RoomApp, TellRow, decode_app_row};
 use crate::tables::keys;
 use crate::{Rows, RowsError};
@@ -85,8 +86,15 @@ impl<R: Rows> Applier<'_, R> {
             }
         }
         let seen = Stamp { time: ran.time.min(stamp.time), ..stamp };
-        let answer = |place: usize| ran.handled[place].answer.clone();
-        let items = room.append(run, (&from, via), messages, &self.scratch.digests, seen, answer)?;
+        let stored: Vec<_> =
+            messages.iter().map(|new| Digest::of_stored((&from, via), &new.payload)).collect();
+        let event = |place: usize| {
+            Some(HandledEvent {
+                digest: self.scratch.digests[place],
+                answer: ran.handled[place].answer.clone(),
+            })
+        };
+        let items = room.append(run, (&from, via), messages, &stored, seen, event)?;
         room.attach_files(run, &items)?;
         room.tell(run, &name, &ran, (&items[..], stamp));
         let sent = room.send(run, &name, &ran, seen)?;

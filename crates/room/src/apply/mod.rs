@@ -148,16 +148,29 @@ impl<'r, R: Rows> Applier<'r, R> {
         batch: Batch,
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
+        let digests: Vec<_> = batch.digests().collect();
+        self.apply_with_digests(at, batch, &digests, effects)
+    }
+
+    /// As [`Applier::apply`], with the digests of the batch's publishes.
+    pub(crate) fn apply_with_digests(
+        &mut self,
+        at: LogPosition,
+        batch: Batch,
+        mut digests: &[Digest],
+        effects: &mut Vec<Effect>,
+    ) -> Result<Vec<Outcome>, RowsError> {
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
         run.rules = batch.rules;
         let mut budget = EntryBudget::default();
         let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
+            let own = digests.split_off(..command.digest_count()).expect("each message has a digest");
             let payer = Payer::of(&command);
             if batch.rules >= Rules::Format5 && budget.defers(&command, &payer) {
                 return Ok(Outcome::Deferred);
             }
-            let decided = applier.apply_command(stamp, command, effects);
+            let decided = applier.apply_command(stamp, command, own, effects);
             let units = payer.extra(applier.overlay.run().meter.units());
             if units > 0 {
                 budget.spend(&payer, units);
@@ -202,6 +215,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         &mut self,
         stamp: Stamp,
         command: Command,
+        digests: &[Digest],
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
         match command {
@@ -215,7 +229,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
             Command::Trim(trim) => self.trim(stamp.time, &trim, effects),
             Command::Import(import) => self.import(stamp, &import, effects),
-            Command::Publish(publish) => self.publish(stamp, publish, effects),
+            Command::Publish(publish) => self.publish(stamp, publish, digests, effects),
             Command::Hold(hold) => self.hold(stamp, hold, effects),
             Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
             Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
@@ -293,6 +307,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         &mut self,
         stamp: Stamp,
         mut publish: Publish,
+        digests: &[Digest],
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
         let kind = self.scratch.check_messages(&publish.messages)?;
@@ -301,7 +316,12 @@ impl<'r, R: Rows> Applier<'r, R> {
             return Err(Refusal::Malformed("an app handles each message of a publish once").into());
         }
         let slot = self.enter(&publish.room, publish.placed)?;
-        self.scratch.digest((&publish.from, publish.via), &publish.messages);
+        if part_indexes.is_empty() {
+            digests.clone_into(&mut self.scratch.digests);
+        } else {
+            // A part's index is not stored, so its digest must not cover it.
+            self.scratch.digest((&publish.from, publish.via), &publish.messages);
+        }
         // An existing room keeps its options.
         let (next, options) = match self.overlay.open(slot) {
             Some((room, run)) => {

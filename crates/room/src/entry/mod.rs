@@ -4,6 +4,7 @@ pub(crate) mod app_fence;
 pub(crate) mod authority;
 pub(crate) mod codec;
 pub mod command;
+pub(crate) mod digests;
 pub mod due;
 pub(crate) mod payload;
 pub mod quotas;

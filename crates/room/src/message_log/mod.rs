@@ -28,6 +28,7 @@ use tree::TreeWriter;
 pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
 
+use crate::entry::command::Rules;
 use crate::hash::Digest;
 use crate::item::Item;
 use crate::row::RoomRow;
@@ -53,6 +54,15 @@ pub(crate) struct MessageLog {
 /// A message to append, with the data for its entry in the id index.
 pub(crate) struct Accepted {
     pub(crate) item: Item,
+    /// Of the item as it is stored.
+    pub(crate) digest: Digest,
+    /// `None` unless the room's app has handled the message.
+    pub(crate) event: Option<HandledEvent>,
+}
+
+/// How the id index remembers a message that an app has handled.
+pub(crate) struct HandledEvent {
+    /// Of the message as it was sent. The stored item may lack its data.
     pub(crate) digest: Digest,
     pub(crate) answer: Option<Bytes>,
 }
@@ -77,15 +87,20 @@ impl MessageLog {
         rows: &R,
         writes: &mut WriteBuffer,
         room: &mut RoomRow,
+        rules: Rules,
         messages: impl Iterator<Item = Accepted>,
     ) -> Result<Arc<[Item]>, RowsError> {
-        let items = messages.map(|Accepted { mut item, digest, answer }| {
+        let items = messages.map(|Accepted { mut item, digest, event }| {
             let value = writes.encode(item.encoded_len_max(), |out| item.put(out));
             item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
             writes.insert(keys::message(self.life, item.offset), value);
             let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
-            self.put_id(writes, item.id, KnownId { digest, state, answer });
-            room.append(&item);
+            let known = match event {
+                Some(HandledEvent { digest, answer }) => KnownId { digest, state, answer },
+                None => KnownId { digest, state, answer: None },
+            };
+            self.put_id(writes, item.id, known);
+            room.append(&item, digest, rules);
             item
         });
         let items: Arc<[Item]> = items.collect();

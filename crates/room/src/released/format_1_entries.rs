@@ -17,6 +17,7 @@ use crate::entry::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, Comman
 use crate::entry::command::{Batch, Command, Create, RoomOptions, Rules};
 use crate::entry::quotas::Quotas;
 use crate::entry::wire::{Reader, Reason};
+use crate::hash::Digest;
 use crate::row::V1;
 use crate::{Rows, RowsError};
 
@@ -26,7 +27,7 @@ pub struct StoredBatch(Form);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Form {
-    Present(Batch),
+    Present { batch: Batch, digests: Vec<Digest> },
     Format1 { time: Timestamp, commands: Vec<Format1Command> },
 }
 
@@ -57,7 +58,8 @@ impl StoredBatch {
     pub fn decode(bytes: Bytes) -> Result<Self, CommandError> {
         match read_batch(&bytes) {
             Ok(form) => Ok(Self(form)),
-            Err(_) => Batch::decode(bytes).map(|batch| Self(Form::Present(batch))),
+            Err(_) => Batch::decode_with_digests(bytes)
+                .map(|(batch, digests)| Self(Form::Present { batch, digests })),
         }
     }
 
@@ -65,7 +67,7 @@ impl StoredBatch {
     #[must_use]
     pub fn commands(&self) -> &[Command] {
         match &self.0 {
-            Form::Present(batch) => &batch.commands,
+            Form::Present { batch, .. } => &batch.commands,
             Form::Format1 { .. } => &[],
         }
     }
@@ -74,7 +76,7 @@ impl StoredBatch {
     #[must_use]
     pub fn time(&self) -> Timestamp {
         match &self.0 {
-            Form::Present(Batch { time, .. }) | Form::Format1 { time, .. } => *time,
+            Form::Present { batch: Batch { time, .. }, .. } | Form::Format1 { time, .. } => *time,
         }
     }
 }
@@ -136,14 +138,17 @@ impl<R: Rows> Applier<'_, R> {
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
         let (time, commands) = match batch.0 {
-            Form::Present(batch) => return self.apply(at, batch, effects),
+            Form::Present { batch, digests } => return self.apply_with_digests(at, batch, &digests, effects),
             Form::Format1 { time, commands } => (time, commands),
         };
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (Quotas::NONE, true);
         run.rules = Rules::Format3;
         self.apply_each(at, time, commands, |applier, stamp, command| match command {
-            Format1Command::Kept(command) => applier.apply_command(stamp, command, effects),
+            Format1Command::Kept(command) => {
+                let digests: Vec<_> = command.digests().collect();
+                applier.apply_command(stamp, command, &digests, effects)
+            }
             Format1Command::Commit(commit) => applier.commit_format_1(stamp, commit),
         })
     }

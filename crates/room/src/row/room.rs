@@ -5,9 +5,9 @@ use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp,
 
 use super::{Conversation, FileTallies, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, V7, read, read_v1};
 use crate::RowsError;
-use crate::entry::command::RoomOptions;
+use crate::entry::command::{RoomOptions, Rules};
 use crate::entry::wire::{Reader, Reason, WriteExt};
-use crate::hash::RoomHash;
+use crate::hash::{Digest, RoomHash};
 use crate::item::Item;
 
 /// Where the room of a name is.
@@ -177,9 +177,12 @@ impl RoomRow {
         self.relations.map_or(0, |index| index.parts)
     }
 
-    /// Counts and hashes `item`, whose offset is `next`.
-    pub(crate) fn append(&mut self, item: &Item) {
-        self.hash = self.hash.append(item);
+    /// Counts and hashes `item`, whose offset is `next` and whose digest is `content`.
+    pub(crate) fn append(&mut self, item: &Item, content: Digest, rules: Rules) {
+        self.hash = match rules >= Rules::Format7 {
+            true => self.hash.append_digest(item, content),
+            false => self.hash.append(item),
+        };
         self.next = item.offset.next();
         self.messages += 1;
         self.bytes += item.payload.bytes.len() as u64;

@@ -168,7 +168,7 @@ impl Shard {
         let batch = Batch {
             time: self.clock.now(),
             quotas: Quotas::NONE,
-            rules: Rules::Format6,
+            rules: Rules::Format7,
             commands: vec![command],
         };
         let (mut applier, mut effects) = (Applier::new(&*log.rows, SHARD, SHARDS), Vec::new());

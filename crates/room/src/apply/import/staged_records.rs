@@ -140,12 +140,10 @@ impl Staging {
         require(item.offset == self.room.row.next, "its offset does not follow the one before")?;
         check_times(item.sent.into_iter().chain([item.time]))?;
         self.check_unused(run, item.id)?;
-        let digest = match item.payload.attributes().is_some_and(|attributes| attributes.is_redacted) {
-            true => Digest::of_redacted((&item.from, item.via)),
-            false => Digest::of((&item.from, item.via), &item.payload),
-        };
-        let accepted = [Accepted { item, digest, answer: None }].into_iter();
-        let items = self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, accepted)?;
+        let digest = Digest::of_stored((&item.from, item.via), &item.payload);
+        let accepted = [Accepted { item, digest, event: None }].into_iter();
+        let items =
+            self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, run.rules, accepted)?;
         self.room.index(run, &items)?;
         Ok(self.room.remove_late_parts(run, &items, now)?)
     }

@@ -17,7 +17,7 @@ use crate::entry::command::{CursorId, NewMessage, Payload};
 use crate::entry::due::{Due, DueKind, HoldId};
 use crate::hash::Digest;
 use crate::item::Item;
-use crate::message_log::{Accepted, IdState, KnownId, MessageLog};
+use crate::message_log::{Accepted, HandledEvent, IdState, KnownId, MessageLog};
 use crate::row::{CursorRow, HoldRow, RoomRow, ShareRow};
 use crate::tables::keys;
 use crate::{Rows, RowsError};
@@ -225,7 +225,7 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// Appends messages. `digests` has one per message, and `answer` returns the app's answer to each.
+    /// Appends messages. `digests` has one per message, and `event` says whether the room's app has handled it.
     pub(crate) fn append<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
@@ -233,7 +233,7 @@ impl OpenRoom {
         messages: Vec<NewMessage>,
         digests: &[Digest],
         stamp: Stamp,
-        answer: impl Fn(usize) -> Option<Bytes>,
+        event: impl Fn(usize) -> Option<HandledEvent>,
     ) -> Result<Arc<[Item]>, RowsError> {
         if sabotage::is(Bug::OffsetReused) && stamp.life.index.is_multiple_of(64) {
             self.row.next = Offset(self.row.next.get().saturating_sub(1).max(1));
@@ -242,10 +242,10 @@ impl OpenRoom {
         let accepted = messages.into_iter().zip(digests).enumerate().map(|(place, (new, &digest))| {
             let (NewMessage { id, sent, payload }, offset) = (new, Offset(first.get() + place as u64));
             let item = Item { offset, epoch, id, from: from.clone(), time, sent, payload, via };
-            Accepted { item, digest, answer: answer(place) }
+            Accepted { item, digest, event: event(place) }
         });
         self.changed = true;
-        let items = self.log.append(run.rows, &mut run.writes, &mut self.row, accepted)?;
+        let items = self.log.append(run.rows, &mut run.writes, &mut self.row, run.rules, accepted)?;
         self.index(run, &items)?;
         self.remove_late_parts(run, &items, time)?;
         Ok(items)

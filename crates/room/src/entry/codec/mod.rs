@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! batch     version u8 = 1, 2 in format 4, 3 in format 5, 4 in format 6 │ time u64 │ quotas │ count u32 │ command …
+//!           version u8 = 5 in format 7 │ as version 4 │ digests: see `entry/digests.rs`
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish
@@ -69,11 +70,13 @@ use crate::entry::due::{Due, DueKind, PublishId, TellId, TombstoneId};
 use crate::entry::quotas::Quotas;
 use crate::entry::ran::Ran;
 use crate::entry::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
+use crate::hash::Digest;
 
 const V1: u8 = 1;
 const V2: u8 = 2;
 const V3: u8 = 3;
 const V4: u8 = 4;
+const V5: u8 = 5;
 
 pub(crate) const CREATE: u8 = 1;
 const DELETE: u8 = 2;
@@ -135,7 +138,7 @@ const REFUSED_LEN: usize = 20;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A version that this node does not know: it is older than the node that wrote the entry.
-    #[error("the entry has version {0}, this node reads versions up to {V4}; upgrade it")]
+    #[error("the entry has version {0}, this node reads versions up to {V5}; upgrade it")]
     Version(u8),
     /// The bytes make no sense.
     #[error("the entry is unreadable: {0}")]
@@ -143,25 +146,32 @@ pub enum CommandError {
 }
 
 impl Batch {
-    /// Bytes of an encoded batch without its commands. The rest is [`Command::encoded_len`] of each.
+    /// Bytes of an encoded batch without its commands. The rest is [`Command::encoded_len`] and [`Command::digests_len`] of each.
     pub const HEADER_LEN: usize = 41;
 
     /// The bytes of the batch, [`Batch::HEADER_LEN`] and the commands' lengths together.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let len = Self::HEADER_LEN + self.commands.iter().map(Command::encoded_len).sum::<usize>();
+        let mut len = Self::HEADER_LEN + self.commands.iter().map(Command::encoded_len).sum::<usize>();
+        if self.carries_digests() {
+            len += self.commands.iter().map(Command::digests_len).sum::<usize>();
+        }
         let mut out = Vec::with_capacity(len);
         out.put_u8(match self.rules {
             Rules::Format3 => V1,
             Rules::Format4 => V2,
             Rules::Format5 => V3,
             Rules::Format6 => V4,
+            Rules::Format7 => V5,
         });
         out.put_time(self.time);
         put_quotas(&mut out, &self.quotas);
         out.put_u32(self.commands.len() as u32);
         for command in &self.commands {
             command.encode(&mut out);
+        }
+        if self.carries_digests() {
+            self.digests().for_each(|digest| out.put_slice(&digest.0));
         }
         debug_assert_eq!(out.len(), len, "encoded_len is exact");
         out.into()
@@ -172,11 +182,21 @@ impl Batch {
     /// # Errors
     /// The bytes are not those of a batch, or of a later version.
     pub fn decode(bytes: Bytes) -> Result<Self, CommandError> {
+        let (batch, digests) = Self::decode_with_digests(bytes)?;
+        if !batch.digests().eq(digests) {
+            return Err(CommandError::Unreadable("a digest is not that of its message"));
+        }
+        Ok(batch)
+    }
+
+    /// As [`Batch::decode`], but trusts the digests that the entry carries, and returns them.
+    pub(crate) fn decode_with_digests(bytes: Bytes) -> Result<(Self, Vec<Digest>), CommandError> {
         let rules = match bytes.first() {
             Some(&V1) => Rules::Format3,
             Some(&V2) => Rules::Format4,
             Some(&V3) => Rules::Format5,
             Some(&V4) => Rules::Format6,
+            Some(&V5) => Rules::Format7,
             Some(&version) => return Err(CommandError::Version(version)),
             None => return Err(CommandError::Unreadable("it is empty")),
         };
@@ -416,12 +436,14 @@ fn read_usual(entry: &mut Reader<'_>) -> Result<Option<RoomOptions>, Reason> {
     Ok(entry.flag()?.then(RoomOptions::default))
 }
 
-fn read_batch(bytes: &Bytes, rules: Rules) -> Result<Batch, Reason> {
+fn read_batch(bytes: &Bytes, rules: Rules) -> Result<(Batch, Vec<Digest>), Reason> {
     let mut entry = Reader::new(&bytes[1..]);
     let (time, quotas) = (entry.time()?, read_quotas(&mut entry)?);
     let commands = entry.list(COMMAND_MIN, |entry| read_command(entry, bytes))?;
+    let batch = Batch { time, quotas, rules, commands };
+    let digests = batch.read_digests(&mut entry)?;
     entry.end()?;
-    Ok(Batch { time, quotas, rules, commands })
+    Ok((batch, digests))
 }
 
 fn put_quotas(out: &mut Vec<u8>, quotas: &Quotas) {

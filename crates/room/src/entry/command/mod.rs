@@ -41,6 +41,8 @@ pub enum Rules {
     Format5,
     /// A restriction also holds a manager, `if_missing` accepts only a room of a trusted creator, and read marks last as long as a grant.
     Format6,
+    /// The entry carries its messages' digests, and a room's rolling hash covers those instead of the data.
+    Format7,
 }
 
 /// One operation: a client's, or the owner's own ([`Command::Forward`], [`Command::Sweep`]).

@@ -4,6 +4,7 @@ mod conversations;
 mod edits;
 mod files;
 mod grants;
+mod hashes;
 mod hidden_parts;
 mod lives;
 mod mentions;
@@ -22,7 +23,7 @@ use roomkeeper_room::garbage::{KeyRange, removed_ranges};
 use roomkeeper_room::read::{self, NameRange, Page, PageError, PageQuery, RoomInfo};
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Delete, Effect, Erase, Grant, GrantChange, Item, MemRows, NewMessage,
-    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Rules, Write,
+    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Rules, StoredBatch, Write,
 };
 use roomkeeper_types::{
     Access, Actions, Attributes, Direction, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId,
@@ -75,9 +76,8 @@ impl Shard {
                 rules: self.rules,
                 commands: vec![command.clone()],
             };
-            outcomes.extend(
-                applier.apply(at, Batch::decode(batch.encode()).unwrap(), &mut self.effects).unwrap(),
-            );
+            let stored = StoredBatch::decode(batch.encode()).unwrap();
+            outcomes.extend(applier.apply_stored(at, stored, &mut self.effects).unwrap());
         }
         self.removed.extend(applier.take_discarded());
         let writes = applier.into_writes();

@@ -255,8 +255,13 @@ pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {
 
 pub(crate) fn any_batch() -> impl Strategy<Value = Batch> {
     let batch = (any_time(), any_quotas(), vec(any_command(), 0..6));
-    let rules =
-        proptest::sample::select(vec![Rules::Format3, Rules::Format4, Rules::Format5, Rules::Format6]);
+    let rules = proptest::sample::select(vec![
+        Rules::Format3,
+        Rules::Format4,
+        Rules::Format5,
+        Rules::Format6,
+        Rules::Format7,
+    ]);
     (batch, rules).prop_map(|((time, quotas, commands), rules)| Batch { time, quotas, rules, commands })
 }
 

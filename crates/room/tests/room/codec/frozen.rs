@@ -337,6 +337,19 @@ fn first_byte_of_an_entry_names_its_rules() {
 }
 
 #[test]
+fn entry_and_rolling_hash_of_format_7_have_these_bytes() {
+    let (batch, item) = one_of_each();
+    let digest = Digest::of_stored((&item.from, item.via), &item.payload);
+    assert_eq!(hex(&digest.0), "363cfa21f28999dade6581d46ee915c9");
+    let stored = Bytes::from([&[5], &batch.encode()[1..], &digest.0].concat());
+    assert_eq!(Batch { rules: Rules::Format7, ..batch }.encode(), stored);
+    assert_eq!(
+        RoomHash::default().append_digest(&item, digest).to_string(),
+        "5c98a9ffe8956e1d04d3ed94e83720f7b7445e35c7d1eb3de14f9801790f9db8"
+    );
+}
+
+#[test]
 fn sweep_of_parts_has_these_bytes() {
     let life = LifeId { shard: ShardId(3), index: 5, ordinal: 1 };
     let due = Due { time: Timestamp(5), life, what: DueKind::Parts(MessageId([7; 16])) };

@@ -77,7 +77,9 @@ proptest! {
     fn batch_round_trips_and_its_length_is_known(batch in any_batch()) {
         let bytes = batch.encode();
         let len: usize = batch.commands.iter().map(Command::encoded_len).sum();
-        prop_assert_eq!(bytes.len(), Batch::HEADER_LEN + len);
+        let digests_len: usize = batch.commands.iter().map(Command::digests_len).sum();
+        let digests_len = if batch.rules >= Rules::Format7 { digests_len } else { 0 };
+        prop_assert_eq!(bytes.len(), Batch::HEADER_LEN + len + digests_len);
         prop_assert_eq!(Batch::decode(bytes).unwrap(), batch);
     }
 
@@ -277,7 +279,7 @@ fn due_rows_that_make_no_sense_are_errors() {
 
 #[test]
 fn batch_of_a_later_version_says_so() {
-    assert_eq!(Batch::decode(Bytes::from_static(b"\x05rest")), Err(CommandError::Version(5)));
+    assert_eq!(Batch::decode(Bytes::from_static(b"\x06rest")), Err(CommandError::Version(6)));
 }
 
 /// A count is believed only as far as there are bytes for it: reserving for 2^32 commands would end the node.
