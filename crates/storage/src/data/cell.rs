@@ -205,7 +205,7 @@ impl Cell {
     fn store(&self, database: &Database, changes: (&[Range<&[u8]>], &Changes)) -> Result<(), Error> {
         let families = self.families(database)?;
         let bytes = changes.1.bytes();
-        if families.is_flush_due(bytes, database.options.write_buffer_bytes)? {
+        if families.is_flush_due(bytes, &database.options)? {
             check_may_block()?;
             // As `takes_writes`, without waiting for the end of a stall.
             database.write_rows(WriteBatch::default())?;

@@ -10,7 +10,7 @@ use rocksdb::{BoundColumnFamily, FlushOptions, ReadOptions, ReadTier};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 
 use super::heap::{self, COUNTER, Heap};
-use super::options::{LEVEL_ZERO_FILES_MAX, MEMTABLES_MAX};
+use super::options::{DataOptions, LEVEL_ZERO_FILES_MAX, MEMTABLES_MAX};
 use crate::Error;
 use crate::rocks::{self, Db};
 
@@ -65,13 +65,13 @@ impl<'db> Families<'db> {
 
     /// Whether to begin a flush before writing `bytes` more. A full memtable would make RocksDB flush all replicas, and give the quiet
     /// ones many small tables. It is left to do that if our request would block.
-    pub(super) fn is_flush_due(&self, bytes: usize, memtable_bytes: usize) -> Result<bool, Error> {
-        let mut used = 0;
-        for family in self.all() {
-            used = used.max(self.property(family, "rocksdb.cur-size-active-mem-table")? as usize);
+    pub(super) fn is_flush_due(&self, bytes: usize, options: &DataOptions) -> Result<bool, Error> {
+        let mut is_nearly_full = false;
+        for (family, size) in self.all().zip([options.write_buffer_bytes, options.heap_buffer_bytes()]) {
+            let used = self.property(family, "rocksdb.cur-size-active-mem-table")? as usize;
+            is_nearly_full |= used > size / 4 && used + bytes > size - size / 8;
         }
-        Ok(used > memtable_bytes / 4
-            && used + bytes > memtable_bytes - memtable_bytes / 8
+        Ok(is_nearly_full
             && self.property(&self.rows, "rocksdb.num-immutable-mem-table")? + 1 < MEMTABLES_MAX as u64
             && self.level_zero_files()? + 1 < LEVEL_ZERO_FILES_MAX as u64)
     }

@@ -228,12 +228,12 @@ fn replica_keeps_its_values_in_rows_during_and_after_the_creation_of_another_hea
 }
 
 #[test]
-fn busy_replica_flushes_without_its_neighbour() {
+fn busy_replica_fills_its_heaps_larger_memtable_and_flushes_without_its_neighbour() {
     let dir = tempfile::tempdir().unwrap();
     let options = DataOptions { write_cache_bytes: 1, write_buffer_bytes: 1 << 20, ..DataOptions::default() };
     let node = Node::open_with(dir.path(), options);
     node.data.replica(ReplicaId(2)).unwrap().write(&messages(0, 1..2, 8)).unwrap();
-    (0..20).for_each(|file| node.write(&[upload(0, file, 64 * KIB)]));
+    (0..60).for_each(|file| node.write(&[upload(0, file, 64 * KIB)]));
     assert_eq!([HEAP, ROWS, "r2.1"].map(|family| node.tables(family).len()), [1, 1, 0]);
 }
 

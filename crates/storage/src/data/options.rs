@@ -12,7 +12,7 @@ pub struct DataOptions {
     pub block_cache_bytes: usize,
     /// A replica's write-back cache. With more than 64 replicas, each gets a part of 64 such caches.
     pub write_cache_bytes: usize,
-    /// The memtable of a replica's rows, and that of its heap; nearly full, it is written out in the background.
+    /// The memtable of a replica's rows; nearly full, it is written out in the background. Its heap's is up to three times as large.
     pub write_buffer_bytes: usize,
     /// All memtables of the node together: above it they are written out in the background. What is in
     /// memtables is what a crash makes the node apply again. Writers faster than the disk exceed it for a
@@ -66,6 +66,8 @@ const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShorte
 const COMPACTION_TABLES: u64 = 4;
 /// When a view ends, RocksDB would rewrite each table that reached the last level unmerged, only to reset its sequence numbers.
 const KEEP_LAST_LEVEL: &str = "bottommost_file_compaction_delay=4294967295";
+/// A heap's memtable against that of the rows. It becomes one table, which the scrub of a single value rewrites.
+const HEAP_BUFFER_FACTOR_MAX: usize = 3;
 /// A heap's tables do not overlap, so any number of them may wait in level 0.
 const HEAP_LEVEL_ZERO_FILES_MAX: i32 = 1 << 20;
 
@@ -78,6 +80,13 @@ impl DataOptions {
     /// About the most that one compaction below level 0 writes. A table may have twice its target size.
     pub(super) fn compaction_output_bytes_max(&self) -> u64 {
         (COMPACTION_TABLES + 2) * self.table_bytes
+    }
+
+    /// The memtable of a heap. Each flush also makes a file of rows, and compactions rewrite the messages' ids once for every
+    /// [`LEVEL_ZERO_FILES`] of those, however small they are. All memtables of one heap still fit into `unflushed_bytes`.
+    pub(super) fn heap_buffer_bytes(&self) -> usize {
+        let affordable = self.unflushed_bytes / MEMTABLES_MAX as usize;
+        affordable.clamp(self.write_buffer_bytes, HEAP_BUFFER_FACTOR_MAX * self.write_buffer_bytes)
     }
 
     /// The size of each write-back cache on a node with this many replicas.
@@ -118,6 +127,7 @@ impl DataOptions {
     /// Options of a heap's family, whose tables RocksDB only moves.
     pub(super) fn heap_family(&self, cache: &Cache, heap: &Heap) -> Options {
         let mut options = self.any_family(cache, BlockBasedOptions::default());
+        options.set_write_buffer_size(self.heap_buffer_bytes());
         // A collection rewrites a table at each level that it passes.
         options.set_num_levels(2);
         options.set_level_compaction_dynamic_level_bytes(false);
