@@ -39,7 +39,7 @@ for package in "${packages[@]}"; do
     fi
 done
 
-tools/setup.sh "$([[ $files == *qt.test* || $files == *tutorial.test* ]] && echo sdk || echo browser)"
+tools/setup.sh "$([[ $files =~ (qt|tutorial|firefox|browsers|engines|indexeddb)\.test ]] && echo sdk || echo browser)"
 report=$(mktemp)
 trap 'rm "$report"' EXIT
 title=$(printf %s "${2:-}" | sed 's/[][\\.*+?^(){}|$]/\\&/g')
