@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Prints the path of a server that `make compare` needs: tools/peer.sh nats-server|redis-server|weed. NATS_SERVER, REDIS_SERVER and
-# WEED name your own. Where the machine has none, unpacks Debian's into the cache: installing the package would start a server.
-# Debian 12 lacks SeaweedFS, so weed comes from conda-forge.
+# Prints the path of a server that `make compare` needs: tools/peer.sh nats-server|redis-server|ejabberd|weed. NATS_SERVER,
+# REDIS_SERVER, EJABBERD and WEED name your own. Where the machine has none, unpacks Debian's into the cache: installing the package
+# would start a server. Debian 12 lacks SeaweedFS, so weed comes from conda-forge.
+# For ejabberd, the path is that of a launcher which answers `--version`, and otherwise runs `erl` with ejabberd among its libraries.
 set -euo pipefail
 nats_series=2.15
 name=${1:-}
@@ -17,13 +18,18 @@ redis-server)
     dir=redis-server
     installed=$(command -v redis-server) || installed=
     ;;
+ejabberd)
+    variable=EJABBERD
+    dir=ejabberd
+    installed=
+    ;;
 weed)
     variable=WEED
     dir=seaweedfs-4.18
     installed=$(command -v weed) || installed=
     ;;
 *)
-    echo "peer.sh: \"$name\" is not a peer; name nats-server, redis-server or weed" >&2
+    echo "peer.sh: \"$name\" is not a peer; name nats-server, redis-server, ejabberd or weed" >&2
     exit 2
     ;;
 esac
@@ -58,6 +64,10 @@ if [ ! -x "$name" ]; then
         apt+=(-o "Dir::Etc::SourceList=$dir/unstable.list" -o Dir::Etc::SourceParts=-)
         "${apt[@]}" update >&2
         "${apt[@]}" download "nats-server=$nats_series.*" >&2
+    elif [ "$name" = ejabberd ]; then
+        # All of its Erlang packages, even those that the machine has.
+        "${apt[@]}" -o Dir::State::status=/dev/null install --simulate --no-install-recommends ejabberd erlang-p1-sqlite3 |
+            awk '$1 == "Inst" && $2 ~ /^(ejabberd|erlang-|libyaml-|libsqlite3-|libexpat)/ { print $2 }' | xargs "${apt[@]}" download >&2
     else
         "${apt[@]}" download redis-server redis-tools libatomic1 libjemalloc2 liblzf1 >&2
     fi
@@ -66,8 +76,19 @@ if [ ! -x "$name" ]; then
     done
     rm -rf lists ./*.deb ./*.bin
     # The launcher finds the unpacked libraries.
-    program=$(find "$dir"/usr/*bin -name "$name")
-    printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' "$dir/usr/lib/$(uname -m)-linux-gnu" "$program" >launcher
+    libraries=$dir/usr/lib/$(uname -m)-linux-gnu
+    printf '#!/usr/bin/env bash\nexport LD_LIBRARY_PATH=%q\n' "$libraries" >launcher
+    if [ "$name" = ejabberd ]; then
+        version=$(find "$libraries" -maxdepth 1 -type d -name 'ejabberd-*' -printf %f)
+        binaries=$(echo "$dir"/usr/lib/erlang/erts-*/bin)
+        # Debian's `erl` sets these variables to the installed folders.
+        printf '%s\n' "[ \"\$1\" != --version ] || exec echo ${version/-/ }" \
+            "export ERL_LIBS=${libraries@Q} ROOTDIR=${dir@Q}/usr/lib/erlang BINDIR=${binaries@Q} EMU=beam PROGNAME=erl" >>launcher
+        program=$binaries/erlexec
+    else
+        program=$(find "$dir"/usr/*bin -name "$name")
+    fi
+    printf 'exec %q "$@"\n' "$program" >>launcher
     chmod +x launcher
     ./launcher --version >&2
     mv launcher "$name"
