@@ -300,7 +300,7 @@ timing:
 
 # Roomkeeper, NATS JetStream and Redis in turns, and the trials: several hours. ARGS=--help lists the flags, and docs/benchmarks.md
 # says how to renew the manual's figures. BINARY names a Roomkeeper binary to measure instead of a new release build.
-# ARGS=--real-users measures a chat's users instead, without the peers.
+# ARGS=--real-users measures a chat's users instead, in turns with ejabberd where Debian's can be fetched.
 compare: $(if $(BINARY),,build)
 	$(CARGO) build --locked --profile profiling --bin comparison --bin chaos-tests
 	install -CD -t target/profiling $(TARGET)/profiling/comparison $(TARGET)/profiling/chaos-tests
@@ -310,6 +310,7 @@ ifeq ($(filter --real-users,$(ARGS)),)
 else
 	tools/npm.sh run build -w clients/typescript -w tools/comparison/users
 	@NODE=$$(tools/npm.sh exec --no -- node -p process.execPath) && export NODE && \
+		if peer=$$(tools/peer.sh ejabberd); then export EJABBERD="$$peer"; else echo "Measuring without ejabberd." >&2; fi && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
 endif
 	tools/figures.py

@@ -71,7 +71,7 @@ timeouts=(--set=failover.suspect_after=60s --set=failover.quorum_age_max=60s --s
 timeouts+=(--set=gateway.drain_timeout=2s)
 step train-real-users "$instrumented" tools/comparison/users/src tools/launcher.ts clients/typescript/src examples/team-chat/app -- \
     train "$node" tools/comparison/users/dist/comparison/users/src/main.js --binary="$instrumented" --data="$steps/train-real-users/raw" "${timeouts[@]}" \
-    --nodes=3 --users=200 --users-max=200 --per-minute=15 --seconds=30 --phases=messages,reopen,capacity
+    --nodes=3 --users=200 --users-max=200 --rate=5 --per-minute=15 --seconds=30 --phases=messages,reopen,capacity
 profiles=("$steps/train-real-users/load.profdata")
 
 loads=$(tools/pgo-train.py --list)

@@ -27,7 +27,7 @@ pub(crate) struct Args {
     /// The Roomkeeper binary to measure
     #[arg(long, value_name = "FILE", default_value = "target/release/roomkeeper")]
     pub(crate) binary: PathBuf,
-    /// Compare with this Roomkeeper binary instead of the peers
+    /// Compare with this Roomkeeper binary instead of JetStream and Redis
     #[arg(long, value_name = "FILE")]
     pub(crate) against: Option<PathBuf>,
     /// Keep the load of this row running on Roomkeeper until Ctrl-C, and print the nodes' pids for a profiler
@@ -84,6 +84,9 @@ pub(crate) struct Args {
     /// The Redis server
     #[arg(long, value_name = "FILE", env = "REDIS_SERVER", default_value = "redis-server")]
     pub(crate) redis_server: PathBuf,
+    /// The launcher of ejabberd, which then takes turns in --real-users; `make compare` provides Debian's
+    #[arg(long, value_name = "FILE", env = "EJABBERD")]
+    pub(crate) ejabberd: Option<PathBuf>,
     /// Node.js, for --real-users
     #[arg(long, value_name = "FILE", env = "NODE", default_value = "node")]
     pub(crate) node: PathBuf,

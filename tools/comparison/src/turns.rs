@@ -50,7 +50,7 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     }
     let results = Results::new(args, &ours, &settings.text)?;
     if args.real_users {
-        return real_users::measure(args, ours, &results).await;
+        return real_users::measure(args, &ours, &results).await;
     }
     let peers = find_peers(args, &rows)?;
     let comparison = Comparison { settings, turns: args.turns, machine: machine::describe()?, ours, peers };

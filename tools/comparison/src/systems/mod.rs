@@ -101,17 +101,22 @@ pub(crate) struct System {
 }
 
 impl System {
-    /// Checks that the program runs. A name without a slash is looked up in `PATH`.
     pub(crate) fn new(name: &'static str, kind: Kind, program: &Path) -> Result<Self> {
-        let context = || format!("cannot run {}", program.display());
-        // Servers run in their own folders.
-        let is_path = program.components().count() > 1;
-        let program = if is_path { std::path::absolute(program)? } else { program.to_owned() };
-        let output = Command::new(&program).arg("--version").output().with_context(context)?;
-        ensure!(output.status.success(), "{}: {}", context(), String::from_utf8_lossy(&output.stderr).trim());
-        let version = String::from_utf8_lossy(&output.stdout);
-        // Redis continues with details of its build.
-        let version = version.trim().split(" sha=").next().unwrap_or_default().to_owned();
+        let (program, version) = identify(program)?;
         Ok(Self { name, kind, program, version })
     }
+}
+
+/// Checks that a program runs, and returns its path and version. A name without a slash is looked up in `PATH`.
+pub(crate) fn identify(program: &Path) -> Result<(PathBuf, String)> {
+    let context = || format!("cannot run {}", program.display());
+    // Servers run in their own folders.
+    let is_path = program.components().count() > 1;
+    let program = if is_path { std::path::absolute(program)? } else { program.to_owned() };
+    let output = Command::new(&program).arg("--version").output().with_context(context)?;
+    ensure!(output.status.success(), "{}: {}", context(), String::from_utf8_lossy(&output.stderr).trim());
+    let version = String::from_utf8_lossy(&output.stdout);
+    // Redis continues with details of its build.
+    let version = version.trim().split(" sha=").next().unwrap_or_default().to_owned();
+    Ok((program, version))
 }

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, MEMBER, REPOSITORY } from "./cluster.js";
 import type { Node } from "./node.js";
+import { TEXT_LENGTH } from "./typing.js";
 import { Random, range, waitFor } from "./util.js";
 
-const TEXT_LENGTH = 80;
 /** Without mentions, which the app would treat differently. */
 const CHAT_LOG = readFileSync(join(REPOSITORY, "examples/logs/ubuntu-2008-04-20.txt"), "utf8").replace(/[^ -?A-~]+/g, " ");
 const random = new Random();

@@ -1,6 +1,6 @@
 /** Searches for the most users that the cluster carries. */
 import type { Company } from "./company.js";
-import { startTimedPhase } from "./driver.js";
+import { collectGarbage } from "./driver.js";
 import { note, report } from "./report.js";
 import { everybodyWrites, write } from "./traffic.js";
 import { percentile, sum } from "./util.js";
@@ -13,7 +13,6 @@ const STEP = 1.25;
 interface Trial {
   readonly isCarried: boolean;
   readonly users: number;
-  /** The share of the time in which this process was running users. The higher it is, the more of the delays are its own. */
   readonly driverPercent: number;
   /** Of one core. */
   readonly nodesPercent: number;
@@ -54,12 +53,11 @@ async function tryTeams(company: Company, teams: number): Promise<Trial> {
   await company.resize(users);
   const schedule = everybodyWrites(company, (ms) => ms >= durationMs);
   const nodesCpuMs = (): number => sum(company.cluster.nodes.map((node) => node.cpuMs()));
-  const readDriverPercent = startTimedPhase();
+  collectGarbage();
   const began = performance.now();
   const cpuMsBefore = nodesCpuMs();
-  const { messages, windowMs, inboxMs } = await write(company, schedule);
+  const { messages, windowMs, inboxMs, driverPercent } = await write(company, schedule);
   const nodesPercent = (100 * (nodesCpuMs() - cpuMsBefore)) / (performance.now() - began);
-  const driverPercent = readDriverPercent();
   if (windowMs.length === 0) throw new Error("no message had a reader; raise --per-minute or the duration");
   const windowP99 = percentile(windowMs, 99);
   const inboxP99 = percentile(inboxMs, 99);

@@ -90,11 +90,6 @@ export class Cluster {
     });
   }
 
-  /** Waits until the nodes have flushed all rows, which they do a minute after a write at the latest. */
-  waitUntilFlushed(): Promise<void> {
-    return waitFor("the nodes to flush their rows", async () => (await this.#sumMetric(/^roomkeeper_unflushed_bytes (\S+)$/m)) === 0);
-  }
-
   checkRunning(): void {
     for (const node of this.nodes) node.checkRunning();
   }
@@ -123,6 +118,10 @@ export class Cluster {
     return this.#sumMetric(/^roomkeeper_write_stage_seconds_count\{.*stage="commit".*\} (\S+)$/m);
   }
 
+  sumUnflushedBytes(): Promise<number> {
+    return this.#sumMetric(/^roomkeeper_unflushed_bytes (\S+)$/m);
+  }
+
   /** Each change of owner adds at least one. */
   async sumEpochs(): Promise<number> {
     return sum((await this.#shards()).map((shard) => shard.epoch));
@@ -144,7 +143,7 @@ function environment(folder: string): NodeJS.ProcessEnv {
   return { HOME: folder, PATH: process.env["PATH"], LLVM_PROFILE_FILE: process.env["LLVM_PROFILE_FILE"] };
 }
 
-async function runCommand({ binary }: Options, folder: string, args: string[]): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(binary, args, { env: environment(folder) });
+export async function runCommand({ binary }: Options, folder: string, args: string[]): Promise<string> {
+  const { stdout, stderr } = await promisify(execFile)(binary, args, { env: environment(folder), cwd: folder });
   return stdout + stderr;
 }

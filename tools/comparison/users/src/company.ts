@@ -1,10 +1,11 @@
 /**
- * The users and their rooms. Everybody is in #general. Each team has one large room, and is split into rooms of ten in several ways.
- * Of ten users, two have the large room on the screen, three a busy small room, and five another small room.
+ * The users and their rooms. Everybody is in #general. Each team has some large rooms, and is split into rooms of ten in several ways.
+ * Of ten users, two have the first large room on the screen, three a busy small room, and five another small room.
  */
 import type { Backend } from "./backend.js";
 import { type Cluster, MEMBER } from "./cluster.js";
 import { type Options, SMALL_ROOM } from "./options.js";
+import { countLargeRooms, READERS } from "./rates.js";
 import { note } from "./report.js";
 import { type Account, GENERAL, type Sdk, User } from "./user.js";
 import { chunks, inParallel, Random, range, waitFor } from "./util.js";
@@ -12,15 +13,15 @@ import { chunks, inParallel, Random, range, waitFor } from "./util.js";
 /** The messages of a room that somebody opens. The others have one, for the inbox. */
 const HISTORY = 100;
 const REQUESTS_AT_ONCE = 32;
-const OPENINGS_AT_ONCE = 10;
+const OPENINGS_AT_ONCE = 25;
 /** Longer than the SDK's shortest pause between read marks. */
 const QUIET_MS = 2_500;
 const NOTE_EVERY_MS = 15_000;
 
 export interface ChatRoom {
   readonly name: string;
-  /** Nobody has a `listed` room on the screen. */
-  readonly kind: "large" | "busy" | "open" | "listed";
+  /** Nobody opens the app in a `listed` or `listed-large` room. */
+  readonly kind: "large" | "listed-large" | "busy" | "open" | "listed";
   /** The numbers of its users. */
   readonly members: readonly number[];
 }
@@ -55,7 +56,7 @@ export class Company {
 
   /** The members who have the room on the screen. */
   readersOf(room: ChatRoom): User[] {
-    return this.membersOf(room).filter((user) => user.account.open === room.name);
+    return this.membersOf(room).filter((user) => user.screens.has(room.name));
   }
 
   /** Adds teams until there are rooms for this many users. */
@@ -71,7 +72,7 @@ export class Company {
       const grants = [{ name: GENERAL, members: team }, ...rooms].flatMap(({ name, members }) => members.map((user) => ({ name, user })));
       await inParallel(REQUESTS_AT_ONCE, rooms, ({ name }) => backend.create(name));
       await inParallel(REQUESTS_AT_ONCE, grants, ({ name, user }) => backend.grant(name, nameOf(user)));
-      await inParallel(REQUESTS_AT_ONCE, rooms, ({ name, kind }) => backend.post(name, kind === "listed" ? 1 : HISTORY));
+      await inParallel(REQUESTS_AT_ONCE, rooms, ({ name, kind }) => backend.post(name, kind.startsWith("listed") ? 1 : HISTORY));
       this.#rooms.push(...rooms);
       this.#accounts.push(...team.map((number) => this.#planAccount(number, rooms)));
     }
@@ -81,12 +82,17 @@ export class Company {
   /** Opens or closes the app for the last users, until this many have it open. A device keeps its storage. */
   async resize(userCount: number): Promise<void> {
     await Promise.all(this.users.splice(userCount).map((user) => user.close()));
-    for (const accounts of chunks(this.#accounts.slice(this.users.length, userCount), OPENINGS_AT_ONCE)) {
-      const users = accounts.map((account) => new User(this.#sdk, account));
-      this.users.push(...users);
-      await this.#waitForUsers("the app to open", users, (user) => user.isLive);
-    }
+    await inParallel(OPENINGS_AT_ONCE, range(userCount - this.users.length), () => {
+      return this.#waitForUsers("the app to open", [this.addUser()], (user) => user.isLive);
+    });
     await this.rest();
+  }
+
+  /** The next user opens the app. */
+  addUser(): User {
+    const user = new User(this.#sdk, this.#accounts[this.users.length]!);
+    this.users.push(user);
+    return user;
   }
 
   /** Waits until every user is live, and exchanges only heartbeats. */
@@ -114,17 +120,18 @@ export class Company {
       const id = range(16).map(() => this.#random.below(16).toString(16));
       return { name: `team:private.${kind}-${split}-${members[0]}.${id.join("")}`, kind, members };
     };
-    const small = range(this.options.rooms - 2).flatMap((split) => {
+    const large = range(countLargeRooms(this.options)).map((index) => room(index === 0 ? "large" : "listed-large", index, team));
+    const small = range(this.options.rooms - 1 - large.length).flatMap((split) => {
       const kind = (["busy", "open"] as const)[split] ?? "listed";
       const order = kind === "busy" ? team : this.#random.shuffled(team);
       return chunks(order, SMALL_ROOM).map((members) => room(kind, split, members));
     });
-    return [room("large", 0, team), ...small];
+    return [...large, ...small];
   }
 
   #planAccount(number: number, rooms: readonly ChatRoom[]): Account {
     const place = number % SMALL_ROOM;
-    const kind = place < 3 ? "busy" : place < 5 ? "large" : "open";
+    const kind = place < READERS ? "busy" : place < 5 ? "large" : "open";
     const urls = this.cluster.nodes.map((node) => node.url);
     // Each group of ten starts one node further, so that a node's users do not all have the same kind of room open.
     const first = (place + Math.floor(number / SMALL_ROOM)) % urls.length;

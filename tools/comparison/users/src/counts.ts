@@ -1,5 +1,6 @@
 /** Counts the work of nodes and users during an action. */
 import { execFileSync } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, uncountedFetch } from "./cluster.js";
 import type { Company } from "./company.js";
 import type { User } from "./user.js";
@@ -73,6 +74,11 @@ export async function count({ cluster, users }: Company, action: () => Promise<u
     httpBytes: growth("httpBytes"),
     epochs: growth("epochs"),
   };
+}
+
+/** What the cluster and its idle users do by themselves. */
+export function countAtRest(company: Company): Promise<Counts> {
+  return count(company, () => sleep(company.options.durationMs / 2));
 }
 
 /** The payload that each open connection to a peer port has carried, in both directions. */

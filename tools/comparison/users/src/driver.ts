@@ -11,10 +11,18 @@ export const HEAP_FLAGS = [
   "--max-semi-space-size=64",
 ];
 
-/** Collects the garbage now. The returned function tells for what percentage of the time since then this process was busy. */
-export function startTimedPhase(): () => number {
+export function collectGarbage(): void {
   if (globalThis.gc === undefined) throw new Error("start the load with main.js, which sets the flags of the heap");
   globalThis.gc();
+}
+
+/** The returned function tells for what percentage of the time since this call the process was busy. */
+export function watchDriver(): () => number {
   const start = performance.eventLoopUtilization();
   return () => 100 * performance.eventLoopUtilization(start).utilization;
+}
+
+export function startTimedPhase(): () => number {
+  collectGarbage();
+  return watchDriver();
 }

@@ -45,6 +45,7 @@ export async function measureKill(company: Company): Promise<void> {
   note(
     `A kill moved ${moving.length} rooms; frames of each user at another node: ${describeFrames(staying, framesBefore, staying.length)}`,
   );
+  report("A kill: users", users.length);
   reportSlowest("No fault", control.deliveries);
   reportSlowest("A kill, at other nodes", atOthers);
   reportSlowest("A kill, at that node", atVictim);
@@ -52,6 +53,7 @@ export async function measureKill(company: Company): Promise<void> {
   report("A kill: busy time of the observers' process, %", busyPercent);
   report("A kill: busy time of the users' process, %", driverPercent);
 
+  if (!options.phases.includes("rollout")) return;
   victim.start();
   await cluster.settle();
   await deliver(company, moving);

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { END_WITH_PARENT } from "../../../launcher.js";
 import { found } from "./cluster.js";
 import { HEAP_FLAGS } from "./driver.js";
+import { measureEjabberd } from "./ejabberd/messages.js";
 import { HELP, parseOptions } from "./options.js";
 import { fail } from "./report.js";
 
@@ -22,6 +23,10 @@ async function main(args: string[]): Promise<number> {
   mkdirSync(options.data, { recursive: true });
   const folder = mkdtempSync(join(options.data, "users-"));
   try {
+    if (options.ejabberd !== undefined) {
+      if (options.phases.includes("messages")) await measureEjabberd(options, options.ejabberd, folder);
+      return 0;
+    }
     const { authority, founding } = await found(options, folder);
     const script = join(import.meta.dirname, "run.js");
     const run = spawn("setpriv", [...END_WITH_PARENT, process.execPath, ...HEAP_FLAGS, script, JSON.stringify({ options, founding })], {

@@ -6,7 +6,8 @@ import { performance } from "node:perf_hooks";
 import type { Client, Json, RoomWindow } from "@roomkeeper/client";
 import { WebSocket } from "ws";
 import type { Options } from "./options.js";
-import { expectTemporary, loadSdk } from "./user.js";
+import { expectTemporary } from "./screen.js";
+import { loadSdk } from "./user.js";
 import { waitFor } from "./util.js";
 
 /** Each list has one entry for each node. That node owns the rooms. */

@@ -4,8 +4,8 @@ import { parseArgs } from "node:util";
 
 export const SMALL_ROOM = 10;
 
-/** The phases without a fault. A run with any of them first measures opening and idling. */
-export const HEALTHY_PHASES = ["messages", "reopen", "capacity"] as const;
+/** The phases without a fault. */
+const HEALTHY_PHASES = ["messages", "reopen", "capacity"] as const;
 const PHASES = [...HEALTHY_PHASES, "kill", "rollout"] as const;
 export type Phase = (typeof PHASES)[number];
 
@@ -13,11 +13,11 @@ export const HELP = `Puts the users of a team chat on a new cluster, and prints 
 docs/benchmarks.md has the method.
 
   --users N          Users, a multiple of --team [default: 1000]
-  --team N           Users who share a large room, a multiple of ${SMALL_ROOM} [default: 200, or all if there are fewer]
+  --team N           Users who share their large rooms, a multiple of ${SMALL_ROOM} [default: 200, or all if there are fewer]
   --rooms N          Rooms in each inbox, at least 4 [default: 20]
   --nodes N          Nodes, 3 to 20 [default: 5]
   --phases A,B       What to measure: ${PHASES.join(", ")} [default: ${HEALTHY_PHASES.join()}]
-  --rate N           In "messages": messages a second to the small rooms; the large ones get a tenth [default: 20]
+  --rate N           In "messages": messages a second to the small rooms, and then ten times as many; the large ones get a fifth [default: 20]
   --per-minute N     In "rollout" and "capacity": the messages that each user writes in a minute [default: 1]
   --users-max N      Where "capacity" stops adding users [default: 10000]
   --sdk SOURCE       "repository", or "binary" for the SDK that the nodes serve [default: repository]
@@ -25,6 +25,7 @@ docs/benchmarks.md has the method.
 
 The program "comparison" sets these:
   --binary FILE      The Roomkeeper binary [default: target/release/roomkeeper]
+  --ejabberd FILE    Run "messages" on this ejabberd instead; the Roomkeeper binary only makes its certificate
   --data DIR         Folder for the nodes' files [default: target/comparison]
   --seconds N        Length of each measurement [default: 60]`;
 
@@ -41,6 +42,7 @@ export interface Options {
   /** The nodes' environment variables for `--set`. */
   readonly settings: Readonly<Record<string, string>>;
   readonly binary: string;
+  readonly ejabberd: string | undefined;
   readonly data: string;
   readonly durationMs: number;
 }
@@ -60,6 +62,7 @@ export function parseOptions(args: string[]): Options {
       sdk: { type: "string", default: "repository" },
       set: { type: "string", multiple: true, default: [] },
       binary: { type: "string", default: "target/release/roomkeeper" },
+      ejabberd: { type: "string" },
       data: { type: "string", default: "target/comparison" },
       seconds: { type: "string", default: "60" },
     },
@@ -80,6 +83,7 @@ export function parseOptions(args: string[]): Options {
     sdk: oneOf("sdk", values.sdk, ["repository", "binary"]),
     settings: Object.fromEntries(values.set.map(toVariable)),
     binary: values.binary.includes("/") ? resolve(values.binary) : values.binary,
+    ejabberd: values.ejabberd,
     data: resolve(values.data),
     durationMs: 1_000 * wholeNumber("seconds", values.seconds, 1, 3_600),
   };

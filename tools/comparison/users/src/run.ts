@@ -3,9 +3,10 @@ import { Backend } from "./backend.js";
 import { findCapacity } from "./capacity.js";
 import { Cluster, type Founding } from "./cluster.js";
 import { Company } from "./company.js";
-import { measureMessages, measureOpening, measureReopening } from "./costs.js";
 import { measureKill, measureRollout } from "./faults.js";
-import { HEALTHY_PHASES, type Options } from "./options.js";
+import { measureMessages } from "./messages.js";
+import { measureOpening, measureReopening } from "./opening.js";
+import type { Options } from "./options.js";
 import { fail, note } from "./report.js";
 import { loadSdk } from "./user.js";
 
@@ -17,13 +18,13 @@ try {
   note(`the nodes have the pids ${cluster.nodes.map((node) => node.pid).join()}`);
   const company = new Company(options, cluster, new Backend(cluster), await loadSdk(options.sdk, cluster.nodes[0]!.url));
   await company.createRooms(options.users);
-  if (HEALTHY_PHASES.some((phase) => options.phases.includes(phase))) {
-    const idle = await measureOpening(company);
-    if (options.phases.includes("messages")) await measureMessages(company, idle);
-    if (options.phases.includes("reopen")) await measureReopening(company, idle);
-    // It precedes the faults, because the nodes move users for ten minutes after a restart.
-    if (options.phases.includes("capacity")) await findCapacity(company);
+  if (options.phases.includes("reopen") || options.phases.includes("messages")) {
+    const rest = await measureOpening(company);
+    if (options.phases.includes("reopen")) await measureReopening(company, rest);
+    if (options.phases.includes("messages")) await measureMessages(company);
   }
+  // It precedes the faults, because the nodes move users for ten minutes after a restart.
+  if (options.phases.includes("capacity")) await findCapacity(company);
   if (options.phases.includes("kill")) await measureKill(company);
   if (options.phases.includes("rollout")) await measureRollout(company);
   cluster.checkRunning();

@@ -26,8 +26,9 @@ test("ten users go through every phase", { timeout: 600_000 }, async () => {
 
   expect(Object.keys(figures)).toHaveLength(lines.length);
   // Nine members get 80 characters each.
-  expect(figures["A message to 10, with 3 reading: kB on sockets"]).toBeGreaterThan(0.72);
-  expect(figures["A message to 10, with 3 reading: Raft entries"]).toBeGreaterThan(0.9);
+  expect(figures["A message to 10, at 2.6 a second: kB on sockets"]).toBeGreaterThan(0.72);
+  expect(figures["A message to 10, at 2.6 a second: Raft entries"]).toBeGreaterThan(0);
+  expect(figures["Idle, per user and minute: kB on sockets"]).toBeGreaterThan(0);
   expect(figures["Opening again with nothing new: kB on sockets"]).toBeLessThan(figures["Opening on a new device: kB on sockets"]!);
   expect(figures["A rolling restart: connection attempts of a user"]).toBeGreaterThanOrEqual(1);
   for (const event of ["No fault", "A kill, at other nodes", "A kill, at that node", "A rolling restart"]) {
