@@ -14,6 +14,8 @@ TEMPLATES = "tools/comparison/tables.txt"
 RESULTS = "docs/benchmarks.jsonl"
 PASSAGE = re.compile(r"<!-- (awaiting|generated) figures: (\S+) -->\n.*?<!-- end of figures -->\n", re.DOTALL)
 OURS = "Roomkeeper"
+# Each of these may come from another build and machine than the rest, because its passage names them.
+REAL_USERS = ("real-users", "capacity", "kill", "rollout")
 
 
 class Missing(Exception):
@@ -47,6 +49,10 @@ def group_names(results: dict[str, Any], label: str) -> dict[str, str]:
     return {setup: ", ".join(names) for setup, names in groups.items()}
 
 
+def without_real_users(results: dict[str, Any]) -> dict[str, Any]:
+    return {name: result for name, result in results.items() if name not in REAL_USERS}
+
+
 def tabulate_setups(results: dict[str, Any]) -> str:
     groups = group_names(results, "`{load}` | {text}")
     return "\n".join(f"| {setup} | {names} |" for setup, names in sorted(groups.items()))
@@ -62,12 +68,17 @@ class Figures:
         return re.sub(r"\{(.+?)\}", lambda match: self.field(match[1]), template)
 
     def field(self, text: str) -> str:
+        shared = without_real_users(self.results).values()
         if text in ("commit", "build", "machine"):
-            return str(next(iter(self.results.values()))["setup"][text])
+            return str(next(iter(shared))["setup"][text])
         if text == "peers":
-            return " and ".join(sorted({f"`{result['peer']}`" for result in self.results.values() if result["peer"]}))
+            return " and ".join(sorted({f"`{result['peer']}`" for result in shared if result["peer"]}))
         if text == "setups":
             return tabulate_setups(self.results)
+        if text.startswith("source "):
+            return "the {build} build of commit {commit}, on {machine}".format_map(self.result(text.removeprefix("source "))["setup"])
+        if text.startswith("peer "):
+            return f"`{self.result(text.removeprefix('peer '))['peer']}`"
         if text.startswith("range "):
             return format_range(self.read_runs(text.removeprefix("range ")))
         if text.startswith("beside "):
@@ -93,13 +104,16 @@ class Figures:
         system, _, figure = text.partition(":")
         name = system.removesuffix(".peer")
         of_peer = system.endswith(".peer")
-        if name not in self.results:
-            raise Missing(name)
-        runs = self.results[name]["runs"].get(self.peer(name) if of_peer else OURS, [])
+        runs = self.result(name)["runs"].get(self.peer(name) if of_peer else OURS, [])
         values = [run[figure] for run in runs if run.get(figure) is not None]
         if not values:
             raise Missing(f"{name}:{figure}")
         return values
+
+    def result(self, name: str) -> Any:
+        if name not in self.results:
+            raise Missing(name)
+        return self.results[name]
 
     def peer(self, name: str) -> str:
         return next((str(system) for system in self.results[name]["runs"] if system != OURS), "")
@@ -138,9 +152,9 @@ def main() -> None:
     _, *parts = re.split(r"^== (\S+)\n", (args.root / TEMPLATES).read_text(), flags=re.MULTILINE)
     templates = dict(zip(parts[::2], parts[1::2], strict=True))
     results = {result["name"]: result for result in map(json.loads, (args.root / RESULTS).read_text().splitlines())}
-    builds = group_names(results, "{commit} ({build}) on {machine}")
+    builds = group_names(without_real_users(results), "{commit} ({build}) on {machine}")
     if len(builds) > 1:
-        print(f"The pages stay as they are until all of {RESULTS} is from one build and machine. It has:")
+        print(f"The pages stay as they are until the rows and trials of {RESULTS} are from one build and machine. It has:")
         for build, names in builds.items():
             print(f"  {build}: {names}")
         print(f"Measure the rest with `--resume`, or drop the new lines with `git restore {RESULTS}`.")
