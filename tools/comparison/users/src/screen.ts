@@ -32,8 +32,9 @@ export class Screen {
     return status === "live" && !hasNewer;
   }
 
+  /** An older SDK ignores the option, and awaits the reply. */
   signalTyping(): void {
-    this.#room.signal("typing").catch(expectTemporary);
+    this.#room.signal("typing", { reply: false }).catch(expectTemporary);
   }
 
   /** Returns the message's id. */

@@ -1,7 +1,8 @@
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parseOptions } from "../src/options.js";
 import { planRates } from "../src/rates.js";
-import { signalLeads, typeAndSend } from "../src/typing.js";
+import { composerOf, signalLeads, typeAndSend } from "../src/typing.js";
 
 test("400 users have enough rooms for the full rates", () => {
   expect(planRates(parseOptions(["--users", "400"]))).toEqual({ low: 20, high: 200, roomCount: 500, large: 4 });
@@ -9,6 +10,11 @@ test("400 users have enough rooms for the full rates", () => {
 
 test("fewer users get two lower rates", () => {
   expect(planRates(parseOptions(["--users", "10"]))).toEqual({ low: 2.6, high: 5.2, roomCount: 13, large: 2 });
+});
+
+test("users repeat their typing signal as often as the components do", () => {
+  const component = readFileSync(new URL("../../../../clients/ui/src/composer/typing.tsx", import.meta.url), "utf8");
+  expect(component).toContain(`const TYPING_INTERVAL_MS = ${composerOf(true).intervalMs};`);
 });
 
 test("only a keystroke sends a typing signal", () => {
