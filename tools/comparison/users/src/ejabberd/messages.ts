@@ -12,6 +12,8 @@ import { XmppUser } from "./user.js";
 
 const OPENINGS_AT_ONCE = 25;
 const QUIET_MS = 1_000;
+/** A server at rest takes at most this much CPU time in that time. */
+const QUIET_CPU_MS = 20;
 /** XEP-0085 forbids repeating a chat state, so a client signals only the first keystroke. */
 const SIGNAL_LEADS_MS = [TYPING_MS];
 
@@ -50,6 +52,9 @@ export async function measureEjabberd(options: Options, program: string, folder:
     });
     const chat = { server, users, rooms: await joinRooms(users, roomCount), durationMs: options.durationMs };
     note(`${users.length} users have joined ${roomCount} rooms`);
+    // Erlang loads the code for messages when the first arrives.
+    const { address, members } = chat.rooms[0]!;
+    members[0]!.send(address);
     await rest(chat);
     const idle = await watchUsage(chat, () => sleep(options.durationMs / 2));
     const atLow = await measureRate(chat, low, idle);
@@ -115,8 +120,13 @@ async function measureRate(chat: Chat, rate: number, idle: Watched): Promise<Mea
   return { messages, usage };
 }
 
-function rest({ users }: Chat): Promise<void> {
-  return waitFor("the users to come to rest", () => users.every((user) => performance.now() - user.activeAt > QUIET_MS));
+/** Also waits for the server, which goes on with its start after it has begun to listen. */
+function rest({ server, users }: Chat): Promise<void> {
+  return waitFor("ejabberd and its users to come to rest", async () => {
+    const cpuMsBefore = server.cpuMs();
+    await sleep(QUIET_MS);
+    return server.cpuMs() - cpuMsBefore <= QUIET_CPU_MS && users.every((user) => performance.now() - user.activeAt > QUIET_MS);
+  });
 }
 
 interface Watched {
