@@ -33,7 +33,7 @@ facts=("$name" "$SOURCE_DATE_EPOCH")
 
 # archive PARENT FOLDER: the same files give the same bytes.
 archive() {
-    tar --create --directory "$1" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=u-w "$2" | gzip -n
+    tar --create --dereference --directory "$1" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=u-w "$2" | gzip -n
 }
 
 make_tree() {
@@ -73,7 +73,7 @@ step tree "$binary" tools/{sbom.py,dist/tree.sh,dist/notices.py} Cargo.lock '*Ca
 step tarball "$steps/tree" tools/dist/all.sh -- pack_tarball "${facts[@]}"
 step deb "$tree" tools/dist/deb.sh deploy/debian -- pack_deb "${facts[@]}" "${DEBFULLNAME:-}" "${DEBEMAIL:-}"
 step image "$tree" tools/dist/image.sh deploy/Dockerfile -- pack_image "${facts[@]}"
-step chart deploy/helm tools/dist/all.sh -- pack_chart "${facts[@]}"
+step chart deploy/{helm,prometheus} tools/dist/all.sh -- pack_chart "${facts[@]}"
 step npm clients/{typescript,react,ui,app,ai,backend} package{,-lock}.json clients/tsconfig.base.json tools/dist/npm.sh -- pack_npm
 step wheel clients/python tools/{python,dist/wheel}.sh -- pack_wheel "${facts[@]}"
 

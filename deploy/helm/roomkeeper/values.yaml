@@ -9,6 +9,9 @@ imagePullSecrets: []
 # Number of nodes; fewer than three run, but survive no failure.
 # Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
 replicas: 3
+# Number of shards. The first start fixes it permanently, and a restore keeps the backup's. Choose four for each node that the cluster may
+# ever have. 0: four for each initial node, and at least 32.
+shards: 0
 
 # With OnDelete, an upgrade restarts no pod: delete each one yourself, once `roomkeeper status` reports a healthy cluster.
 updateStrategy: RollingUpdate
@@ -58,6 +61,39 @@ service:
   type: ClusterIP
   port: 7700
   annotations: {}
+
+# An Ingress for that Service. It has the annotations that ingress-nginx needs for HTTPS to the nodes, WebSockets and files.
+ingress:
+  enabled: false
+  # Empty: the default class.
+  className: ""
+  # Required, such as chat.example.com.
+  host: ""
+  # The Secret with that host's certificate. Empty: the controller's default certificate.
+  tlsSecret: ""
+  # These add to the chart's annotations, or replace them.
+  annotations: {}
+
+# Closes the nodes' ports to other pods, except for these peers, which are written as in a NetworkPolicy's `from`.
+networkPolicy:
+  enabled: false
+  # Who may reach the client port. Empty: everyone.
+  clients: []
+  # Who may reach the metrics. Empty: nobody. For example:
+  #   - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+  monitoring: []
+
+# Objects for the Prometheus Operator, which must be installed.
+monitoring:
+  # Scrapes each node, with the labels that the alerts and the dashboard expect.
+  serviceMonitor: false
+  # The alerts. They cover every cluster that a Prometheus scrapes, so one release with them is enough.
+  rules: false
+  # The labels by which your Prometheus selects both objects, such as `release: kube-prometheus-stack`.
+  labels: {}
+
+# Adds the pod that `helm test` runs. It checks that all nodes are ready, and that the Service answers with a valid certificate.
+helmTest: false
 
 # A CPU limit throttles a node, and its peers then take over its rooms. Near a memory limit, app workers end so that the node survives.
 resources:

@@ -4,6 +4,9 @@
 {{- $restore := .Values.restore | default dict }}
 {{- $metrics := empty .Values.ipv6 | ternary "0.0.0.0:7703" "[::]:7703" }}
 {{- $defaults := dict "ROOMKEEPER_SETUP_DIR" "/run/roomkeeper/node" "ROOMKEEPER_LISTEN_METRICS" $metrics "ROOMKEEPER_LISTEN_PLAIN" "metrics" }}
+{{- with .Values.shards }}
+{{- $_ := set $defaults "ROOMKEEPER_CLUSTER_SHARDS" (int .) }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -14,21 +14,14 @@ metadata:
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: 240
-  # Without the nodes' labels, which the Services and the disruption budget select.
   template:
+    metadata:
+      labels: {{- include "roomkeeper.checkLabels" . | nindent 8 }}
     spec:
-      restartPolicy: Never
-      automountServiceAccountToken: false
-      imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 8 }}
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
-      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "roomkeeper.checkPod" . | nindent 6 }}
       containers:
         - name: check
-          image: {{ include "roomkeeper.image" . | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "roomkeeper.checkContainer" . | nindent 10 }}
           command: [bash, -c, {{ .Files.Get "files/rollout.sh" | quote }}, rollout.sh, all-ready]
           env:
             - { name: PROBE_PORT, value: "7703" }
@@ -37,10 +30,4 @@ spec:
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
             # The chart of release 62b355e has no such ConfigMap.
             - { name: LOOKED_UP_PEERS, value: {{ include "roomkeeper.peers" (dict "root" . "count" $installed) | quote }} }
-          resources:
-            requests: { cpu: 10m, memory: 16Mi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
 {{- end }}

@@ -1,0 +1,1 @@
+../../../prometheus/roomkeeper.rules.yml
