@@ -101,7 +101,7 @@ need_packaging() {
 need_package_tests() {
     has lintian || required+=(lintian)
     has systemd-nspawn || required+=(systemd-container)
-    has umoci || required+=(umoci)
+    has slirp4netns || required+=(slirp4netns)
 }
 
 # Whether apt may have the package: its lists name a version, or it has no lists yet. Ubuntu has no `chromium`, for example.

@@ -1,10 +1,9 @@
 /** The Debian package and the tarball on clean machines, installed with the commands of docs/install.md. */
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
 import { expectAppRuns, expectConsole, expectFileFound, expectHealthy, expectMessage, publish } from "./support/checks.js";
-import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.js";
+import { artifact, DIST, documented, run, scratchFolder } from "./support/dist.js";
 import { installDebian, Machine } from "./support/machine.js";
 import { Network } from "./support/network.js";
 
@@ -13,14 +12,6 @@ const MESSAGE = "hello from a machine";
 const folder = scratchFolder();
 const root = join(folder, "debian");
 beforeAll(() => installDebian(root));
-
-/** The first commands below a heading of a page in docs/. */
-function documented(heading: string, name = "install"): string {
-  const page = readFileSync(join(repository, `docs/${name}.md`), "utf8");
-  const [, commands] = new RegExp(`^#+ ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
-  if (commands === undefined) throw new Error(`docs/${name}.md has no commands below "${heading}"`);
-  return commands;
-}
 
 /** Installs three machines as that section of the page says, and checks that they take a message and a file, and serve the console. */
 async function installCluster(heading: string): Promise<[Machine, Machine, Machine]> {

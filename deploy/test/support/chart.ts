@@ -1,14 +1,22 @@
-/** The packaged Helm chart. */
+/** The packaged Helm chart, and those of releases. */
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 
-import { artifact, DIST, run } from "./dist.js";
+import { artifact, DIST, repository, run } from "./dist.js";
 
-const chart = join(DIST, artifact(/^roomkeeper-chart-/));
+export const chart = join(DIST, artifact(/^roomkeeper-chart-/));
 
 /** The objects of the release `chat` in the namespace `apps`, with these values. */
-export async function render(...values: string[]) {
+export const render = (...values: string[]) => renderChart(chart, ...values);
+
+export async function renderChart(path: string, ...values: string[]) {
   const flags = ["image.repository=roomkeeper", ...values].flatMap((value) => ["--set", value]);
-  const rendered = await run("helm", "template", "chat", chart, "--namespace", "apps", ...flags);
+  const rendered = await run("helm", "template", "chat", path, "--namespace", "apps", ...flags);
   return parseAllDocuments(rendered).map((document) => document.toJS());
+}
+
+/** Writes a release's chart from git's history to a new folder. */
+export async function unpackRelease(commit: string, folder: string): Promise<void> {
+  const script = 'mkdir "$2" && git -C "$0" archive "$1:deploy/helm/roomkeeper" | tar --extract --directory "$2"';
+  await run("bash", "-o", "pipefail", "-c", script, repository, commit, folder);
 }

@@ -6,14 +6,26 @@ import { expect } from "vitest";
 import { repository } from "./dist.js";
 import type { Network } from "./network.js";
 
-/** Runs the command line where a node runs, as its operator would. The repository's examples are in /mnt/examples. */
+/** Runs the command line where a node runs, as its operator would. */
 export interface Operator {
   roomkeeper(...args: string[]): Promise<string>;
+  /** Returns the path there of a file in the repository's folder `examples`. */
+  example(path: string): Promise<string>;
 }
 
-/** Waits until `status` succeeds, which means healthy, with this many nodes. */
+export interface Status {
+  nodes: { node: number; url: string; zone: string | null; owned: number }[];
+  shards: unknown[];
+}
+
+/** Throws unless the cluster is healthy. */
+export async function status(operator: Operator): Promise<Status> {
+  return JSON.parse(await operator.roomkeeper("status", "--json"));
+}
+
+/** Waits until the cluster is healthy, with this many nodes. */
 export async function expectHealthy(operator: Operator, nodes: number): Promise<void> {
-  await expect.poll(async () => JSON.parse(await operator.roomkeeper("status", "--json")).nodes).toHaveLength(nodes);
+  await expect.poll(async () => (await status(operator)).nodes).toHaveLength(nodes);
 }
 
 export async function publish(operator: Operator, text: string): Promise<void> {
@@ -26,7 +38,7 @@ export async function expectMessage(operator: Operator, text: string): Promise<v
 
 /** Only the file's name matches the query. */
 export async function expectFileFound(operator: Operator): Promise<void> {
-  await operator.roomkeeper("room", "publish", "shared", "the source", "--file", "/mnt/examples/apps/clock.ts");
+  await operator.roomkeeper("room", "publish", "shared", "the source", "--file", await operator.example("apps/clock.ts"));
   const { size } = statSync(join(repository, "examples/apps/clock.ts"));
   const hit = JSON.parse(await operator.roomkeeper("room", "--json", "search", "shared", "clock"));
   expect(hit.message).toMatchObject({ data: "the source", files: [{ name: "clock.ts", size }] });
@@ -34,7 +46,7 @@ export async function expectFileFound(operator: Operator): Promise<void> {
 
 /** Apps run in a child process, which a sandbox could prevent. */
 export async function expectAppRuns(operator: Operator): Promise<void> {
-  await operator.roomkeeper("app", "deploy", "/mnt/examples/apps/clock.ts");
+  await operator.roomkeeper("app", "deploy", await operator.example("apps/clock.ts"));
   const start = (entry: string) =>
     operator.roomkeeper("room", "publish", "clock:ann", "--data", JSON.stringify({ type: "start", entry, at: Date.now() }));
   await start("first");

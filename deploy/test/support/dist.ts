@@ -1,15 +1,23 @@
 /** The files under test, and the commands that tests run. */
 import { execFile } from "node:child_process";
-import { mkdtempSync, readdirSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll } from "vitest";
 
-export { Program, repository } from "../../../examples/test/support/program.js";
+import { Program, repository } from "../../../examples/test/support/program.js";
 
-export const DIST = process.env["DIST"] ?? "";
-if (DIST === "") throw new Error("DIST is not set: run `make dist-test`");
+export { Program, repository };
+
+/** A variable that tools/dist/test.sh sets. */
+export function requiredVariable(name: string): string {
+  const value = process.env[name];
+  if (!value) throw new Error(`${name} is not set: run \`make dist-test\``);
+  return value;
+}
+
+export const DIST = requiredVariable("DIST");
 
 /** The name of the file in `DIST` that matches. */
 export function artifact(pattern: RegExp): string {
@@ -37,4 +45,12 @@ export function scratchFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-dist-"));
   afterAll(() => run("rm", "-rf", "--one-file-system", folder));
   return folder;
+}
+
+/** The first commands below a heading of a page in docs/. */
+export function documented(heading: string, name = "install"): string {
+  const page = readFileSync(join(repository, `docs/${name}.md`), "utf8");
+  const [, commands] = new RegExp(`^#+ ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
+  if (commands === undefined) throw new Error(`docs/${name}.md has no commands below "${heading}"`);
+  return commands;
 }

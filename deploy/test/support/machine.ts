@@ -34,6 +34,10 @@ export class Machine implements Operator {
     return this.shell(quote(["roomkeeper", ...args]));
   }
 
+  async example(path: string): Promise<string> {
+    return `/mnt/examples/${path}`;
+  }
+
   /** The path outside of a file in the machine. */
   path(inside: string): string {
     return `/proc/${this.systemd}/root${inside}`;

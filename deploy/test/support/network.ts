@@ -6,7 +6,7 @@ import { onTestFinished } from "vitest";
 import { Program, run } from "./dist.js";
 
 export class Network {
-  private constructor(
+  constructor(
     /** The start of a command that runs in this network. */
     readonly enter: string[],
     /** The hosts' /etc/hosts. */

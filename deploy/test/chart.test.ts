@@ -1,0 +1,91 @@
+/** What Helm renders from the chart's values. */
+import { copyFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { parse } from "yaml";
+
+import { chart, render, renderChart, unpackRelease } from "./support/chart.js";
+import { repository, run, scratchFolder } from "./support/dist.js";
+
+const folder = scratchFolder();
+
+const objectOf = async (kind: string, ...values: string[]) => (await render(...values)).find((object) => object.kind === kind);
+
+// `helm upgrade --reuse-values` replaces this chart's defaults with those of the installed one.
+test.each(["62b355e", "c704809", "ef52f7c", "32edbe5"])("the chart renders with the defaults of release %s", async (commit) => {
+  const [released, upgraded] = [join(folder, commit), join(folder, `${commit}-upgraded`)];
+  await unpackRelease(commit, released);
+  await run("tar", "-xf", chart, "--strip-components=1", `--one-top-level=${upgraded}`);
+  copyFileSync(join(released, "values.yaml"), join(upgraded, "values.yaml"));
+  const kinds = async (...values: string[]) => (await renderChart(upgraded, ...values)).map(({ kind }) => kind);
+  expect(await kinds()).toEqual((await render()).map(({ kind }) => kind));
+  const options = ["ingress.enabled=true,ingress.host=chat.test", "networkPolicy.enabled=true", "monitoring.serviceMonitor=true"];
+  expect(await kinds(...options)).toEqual(expect.arrayContaining(["Ingress", "NetworkPolicy", "ServiceMonitor"]));
+});
+
+test("the alerts are those of deploy/prometheus, with the labels that select them", async () => {
+  const { metadata, spec } = await objectOf("PrometheusRule", "monitoring.rules=true", "monitoring.labels.release=ours");
+  expect(spec).toEqual(parse(readFileSync(join(repository, "deploy/prometheus/roomkeeper.rules.yml"), "utf8")));
+  expect(metadata.labels).toMatchObject({ release: "ours", "app.kubernetes.io/instance": "chat" });
+});
+
+test("the NetworkPolicy admits the nodes, the chart's checks and the named peers, and otherwise only clients", async () => {
+  /** The ports of a node that a pod with these labels may reach. */
+  async function openPorts(labels: Record<string, string>, ...values: string[]): Promise<number[]> {
+    const { spec } = await objectOf("NetworkPolicy", "networkPolicy.enabled=true", ...values);
+    expect(nodeLabels).toMatchObject(spec.podSelector.matchLabels);
+    type Peer = { podSelector: { matchLabels: Record<string, string> } };
+    const selects = ({ podSelector }: Peer) => Object.entries(podSelector.matchLabels).every(([key, value]) => labels[key] === value);
+    const rules: { from?: Peer[]; ports?: { port: number }[] }[] = spec.ingress;
+    const admitting = rules.filter(({ from }) => from?.some(selects) ?? true);
+    return [7700, 7701, 7702, 7703].filter((open) => admitting.some(({ ports }) => ports?.some(({ port }) => port === open) ?? true));
+  }
+  const nodeLabels = (await objectOf("StatefulSet")).spec.template.metadata.labels;
+  const peers = ["clients", "monitoring"].map((peer) => `networkPolicy.${peer}[0].podSelector.matchLabels.role=${peer}`);
+
+  expect(await openPorts({})).toEqual([7700]);
+  expect(await openPorts({}, ...peers)).toEqual([]);
+  expect(await openPorts({ role: "clients" }, ...peers)).toEqual([7700]);
+  expect(await openPorts({ role: "monitoring" }, ...peers)).toEqual([7703]);
+  expect(await openPorts(nodeLabels, ...peers)).toEqual([7700, 7701, 7702, 7703]);
+  for (const { metadata } of [(await objectOf("Job")).spec.template, await objectOf("Pod", "helmTest=true")]) {
+    expect(await openPorts(metadata.labels, ...peers)).toEqual([7700, 7703]);
+  }
+});
+
+test("an operator's annotations override those of the Ingress", async () => {
+  const override = "ingress.annotations.nginx\\.ingress\\.kubernetes\\.io/proxy-body-size=8m";
+  const { metadata } = await objectOf("Ingress", "ingress.enabled=true", "ingress.host=chat.test", override);
+  expect(metadata.annotations).toMatchObject({
+    "nginx.ingress.kubernetes.io/proxy-body-size": "8m",
+    "nginx.ingress.kubernetes.io/backend-protocol": "HTTPS",
+  });
+});
+
+test("the chart renders as a subchart, for IPv6, with a service account and a pause before stopping", async () => {
+  const objects = await render("enabled=true", "ipv6=true", "serviceAccountName=backups", "preStopSeconds=20");
+  const pod = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec;
+  expect(pod).toMatchObject({ serviceAccountName: "backups", terminationGracePeriodSeconds: 80 });
+  const [{ args, env, lifecycle }] = pod.containers;
+  expect(args).toContain("--listen=::");
+  expect(env).toContainEqual({ name: "ROOMKEEPER_LISTEN_METRICS", value: "[::]:7703" });
+  expect(lifecycle.preStop.exec.command).toEqual(["sleep", "20"]);
+});
+
+test("the chart uses an existing authority instead of creating one", async () => {
+  const objects = await render("authority.existingSecret=ours");
+  expect(objects.map(({ kind }) => kind).sort()).toEqual(["ConfigMap", "Job", "PodDisruptionBudget", "Service", "Service", "StatefulSet"]);
+  const { sources } = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.volumes[0].projected;
+  expect(sources).toMatchObject([{ secret: { name: "ours" } }, { secret: { name: "ours", optional: true } }]);
+});
+
+test.each([
+  ["image.repository=", "image.repository: name the registry path"],
+  ["restore.backup=id", "restore.place"],
+  ["replica=5", "replica"],
+  ["shards=5000", "shards"],
+  ["ingress.enabled=true", "ingress.host: name the host"],
+  ["settings.retain=1h", "retain"],
+])("the chart refuses %s", async (value, cause) => {
+  await expect(render(value)).rejects.toThrow(new RegExp(`Error: .*${cause}`, "s"));
+});
