@@ -8,6 +8,11 @@ cd "$(dirname "$0")/../.."
 # put PATH: writes standard input to a file of the tree.
 put() { install -D -m 644 /dev/stdin "$tree/$1"; }
 
+# The Dockerfile's copy of the sources has no repository if it comes from a ZIP or a worktree.
+list_docs() {
+    if git rev-parse --git-dir &>/dev/null; then git ls-files -z docs; else find docs -type f -print0; fi
+}
+
 install -D -m 755 "$binary" "$tree/bin/roomkeeper"
 put lib/systemd/system/roomkeeper.service <deploy/roomkeeper.service
 put lib/sysusers.d/roomkeeper.conf <deploy/roomkeeper.sysusers
@@ -24,7 +29,7 @@ put $doc/roomkeeper.cdx.json <"$sbom"
 tools/dist/notices.py "$sbom" | put $doc/THIRD-PARTY-NOTICES
 # The unit, the settings and the alerts refer to the manual.
 put $doc/README.md <README.md
-git ls-files -z docs | while IFS= read -r -d '' file; do
+list_docs | while IFS= read -r -d '' file; do
     put "$doc/$file" <"$file"
 done
 "$binary" config default | put $doc/examples/roomkeeper.toml
