@@ -1,30 +1,14 @@
-//! Hashes that the rows keep: a room's rolling hash and a message's digest. Their layouts are stored formats;
-//! they stand apart from the rows' layouts, so that a new row version changes no hash.
+//! A room's rolling hash. Its layout is a stored format. It stands apart from the rows' layouts, so that a new row version changes no hash.
 
 use std::fmt;
 
-use bytes::{BufMut, Bytes};
-use roomkeeper_types::{UserId, Via};
+use bytes::BufMut;
+use roomkeeper_types::Via;
 
-use crate::entry::command::{Payload, PayloadKind};
+pub use crate::entry::digests::Digest;
+use crate::entry::digests::hash;
 use crate::entry::wire::WriteExt;
 use crate::item::Item;
-
-/// Longest head: a hash of 32 bytes, an id and numbers of 58, and a name of 256 with its length.
-const HEAD_MAX: usize = 346;
-
-/// BLAKE3 of the head that `put` writes, the data, and what stands behind them. The data are not copied.
-fn hash(put: impl FnOnce(&mut &mut [u8]), data: &[u8], behind: &[u8]) -> blake3::Hash {
-    let mut head = [0; HEAD_MAX];
-    let mut free = &mut head[..];
-    put(&mut free);
-    let len = HEAD_MAX - free.len();
-    if data.is_empty() && behind.is_empty() {
-        // Needs no hasher, whose state has 2 KiB.
-        return blake3::hash(&head[..len]);
-    }
-    blake3::Hasher::new().update(&head[..len]).update(data).update(behind).finalize()
-}
 
 /// A room's rolling hash: BLAKE3 over the hash before and the message appended. Equal hashes at equal
 /// `next` prove that two replicas have applied the same log. Only their verification reads the stored data again.
@@ -89,48 +73,5 @@ impl RoomHash {
 impl fmt::Display for RoomHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-/// What tells two messages under one id apart: sender, kind and data. `sent` is not part of it: a client that
-/// sends a message again may stamp it again.
-///
-/// The first 16 bytes of BLAKE3 of `from: len u8, text │ kind u8 │ data`. A message that no client published has
-/// `0 │ via u8` before that: no client's name has the length 0.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Digest(pub [u8; 16]);
-
-impl Digest {
-    /// Replaces the digest of a redacted message whose sender is unknown. Any retry of it is a duplicate.
-    pub const UNKNOWN: Self = Self([0xff; 16]);
-
-    /// Replaces the digest of a message that was redacted. No valid payload has it.
-    #[must_use]
-    pub fn of_redacted(sender: (&UserId, Via)) -> Self {
-        Self::of(sender, &Payload { kind: PayloadKind::Extended, bytes: Bytes::new() })
-    }
-
-    /// The digest of a message as it is stored, which may be without its content.
-    #[must_use]
-    pub fn of_stored(sender: (&UserId, Via), payload: &Payload) -> Self {
-        match payload.attributes().is_some_and(|attributes| attributes.is_redacted) {
-            true => Self::of_redacted(sender),
-            false => Self::of(sender, payload),
-        }
-    }
-
-    /// The digest of a message.
-    pub(crate) fn of((from, via): (&UserId, Via), payload: &Payload) -> Self {
-        let head = |head: &mut &mut [u8]| {
-            if via != Via::Client {
-                head.put_u8(0);
-                head.put_via(via);
-            }
-            head.put_name(from.as_str());
-            head.put_u8(payload.kind.code());
-        };
-        let mut digest = [0; 16];
-        digest.copy_from_slice(&hash(head, &payload.bytes, &[]).as_bytes()[..16]);
-        Self(digest)
     }
 }

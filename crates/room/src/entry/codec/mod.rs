@@ -66,11 +66,11 @@ use crate::entry::command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
     Import, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
 };
+use crate::entry::digests::Digest;
 use crate::entry::due::{Due, DueKind, PublishId, TellId, TombstoneId};
 use crate::entry::quotas::Quotas;
 use crate::entry::ran::Ran;
 use crate::entry::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
-use crate::hash::Digest;
 
 const V1: u8 = 1;
 const V2: u8 = 2;
