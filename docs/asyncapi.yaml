@@ -872,7 +872,7 @@ components:
         ids: {type: array, items: {$ref: "#/components/schemas/Uuid"}}
     push_view:
       type: object
-      required: [room, view]
+      required: [room]
       properties:
         room: {$ref: "#/components/schemas/RoomName"}
         view: {type: string}
@@ -880,7 +880,7 @@ components:
         value: {description: Any JSON value.}
         changes: {description: "With `compact`: the fields of a summary that differ from the watch's previous push, with `null` for one that has disappeared.", type: object}
         error: {$ref: "#/components/schemas/Error"}
-      oneOf: [{required: [value]}, {required: [changes]}, {required: [error]}]
+      oneOf: [{required: [view, value]}, {required: [changes]}, {required: [view, error]}]
     push_resumed:
       type: object
       required: [room, owner, epoch]

@@ -100,7 +100,8 @@ it("applies a summary's changes to the previous push, and ignores them without o
   for (const store of [client.grantedRooms, view]) store.subscribe(() => {});
   await pass();
   const shownAfter = async (fields: Record<string, Json>) => {
-    for (const args of [{ known: "" }, undefined]) server.broadcast({ view: { room: "a", view: SUMMARY, args, ...fields } });
+    const name = "changes" in fields ? {} : { view: SUMMARY };
+    for (const args of [{ known: "" }, undefined]) server.broadcast({ view: { room: "a", ...name, args, ...fields } });
     await pass();
     const [line, watched] = [client.grantedRooms.getSnapshot().rooms[0]!, view.getSnapshot().value!];
     expect([watched.unread, watched.member_count]).toEqual([line.unread, line.memberCount]);

@@ -486,6 +486,7 @@ class ClientState {
     if (news) this.#queue.redactDeleted(news.room, news.items.filter(({ from, redacted }) => from === this.#account.user && !redacted));
     if (presence) this.#rooms.get(presence.room)?.presence(presence);
     if (signal) this.#rooms.get(signal.room)?.signal(signal);
+    if (view?.changes) view.view = SUMMARY_VIEW;
     if (view) this.#rooms.get(view.room)?.view(view);
     if (view?.view === SUMMARY_VIEW) this.#summaries.push(view);
     if (resumed) this.#rooms.get(resumed.room)?.subscription.resumed(resumed.owner);

@@ -299,7 +299,10 @@ export interface Presence {
 
 export interface ViewPush extends ViewRef {
   value?: Json;
-  /** In place of `value`: the fields that differ from the watch's previous push, with `null` for one that has disappeared. */
+  /**
+   * In place of `value`: the fields that differ from the watch's previous push, with `null` for one that has disappeared.
+   * Only a summary has them, so the push does not name its view.
+   */
   changes?: Record<string, Json>;
   /** Why it has no value now. */
   error?: WireError;

@@ -124,7 +124,14 @@ fn confirms_last_mark(client: &Client, push: &ViewPush, fields: &Fields<'_>) -> 
 
 fn with_changes(push: &ViewPush, changes: &Changes<'_>) -> Arc<SharedPush> {
     let changes = serde_json::to_vec(changes).expect("its keys are strings");
-    SharedPush::new(Push::View(ViewPush { value: None, changes: Some(changes.into()), ..push.clone() }))
+    SharedPush::new(Push::View(ViewPush {
+        room: push.room.clone(),
+        view: String::new(),
+        args: push.args.clone(),
+        value: None,
+        changes: Some(changes.into()),
+        error: None,
+    }))
 }
 
 fn fields_of(value: &Bytes) -> Fields<'_> {

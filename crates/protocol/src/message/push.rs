@@ -137,7 +137,8 @@ pub struct PresencePush {
 pub struct ViewPush {
     /// Its room.
     pub room: RoomName,
-    /// Its name.
+    /// Its name. Empty with `changes`, which only a summary has.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub view: String,
     /// As in the [`Watch`](crate::Watch).
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::text")]
