@@ -58,6 +58,21 @@ test("80 characters in 24 s take three signals, which released components unders
   expect(signals.slice(3)).toEqual(["typing", "idle"]);
 });
 
+test("the next key signals again when the user's earlier message, which ends the hint, has been stored", async () => {
+  typing.sent();
+  typing.announce();
+  server.add({ from: "eve", data: "another user's" });
+  await pass(300);
+  typing.announce();
+  expect(signals).toEqual(["typing"]);
+  server.add({ from: "ann", data: "slow" });
+  await pass(300);
+  typing.announce();
+  typing.announce();
+  await pass(300);
+  expect(signals).toEqual(["typing", "typing"]);
+});
+
 const hear = (data: string) => server.broadcast({ signal: { room: "a", from: "bob", data } });
 
 test.for([

@@ -62,16 +62,21 @@ interface TypingSignal {
 
 /** Tells the others whether the user is typing. */
 export function useTypingSignal(room: string): TypingSignal {
-  const { signal } = useClient()!.room(room);
+  const { user } = useChat();
+  const { signal, getSnapshot } = useClient()!.room(room);
   const announced = useRef(0);
+  /** The user's newest stored message at the last signal. A signal can overtake a message, which then ends the hint. */
+  const announcedAfter = useRef<number | undefined>(undefined);
+  const newestOwn = () => getSnapshot().messages.findLast(({ from, offset }) => offset && from === user)?.offset;
   const tell = (state: "typing" | "idle") => {
     announced.current = state === "typing" ? Date.now() : 0;
+    announcedAfter.current = newestOwn();
     // Fails while offline, when nobody needs to know.
     signal(state, { reply: false }).catch(console.debug);
   };
   return {
     announce: () => {
-      if (Date.now() - announced.current >= TYPING_INTERVAL_MS) tell("typing");
+      if (Date.now() - announced.current >= TYPING_INTERVAL_MS || newestOwn() !== announcedAfter.current) tell("typing");
     },
     cancel: () => {
       if (Date.now() - announced.current < SHOWN_MS) tell("idle");
