@@ -27,12 +27,26 @@ pub(super) struct FollowUp {
 }
 
 impl FollowUp {
-    /// Repeats the request until its result is known.
+    /// A search's page may end after 100 ms, so the answer to a search has the hits of all its pages.
     async fn ask(&self, client: &Client, node: SocketAddr) -> Value {
+        let mut answer = self.send(client, node, &self.body).await;
+        while answer["hits"].is_array() && answer["next"].is_string() {
+            let mut body: Value = serde_json::from_str(&self.body).unwrap();
+            body["after"] = answer["next"].take();
+            let mut hits = answer["hits"].as_array().unwrap().clone();
+            answer = self.send(client, node, &body.to_string()).await;
+            hits.extend_from_slice(answer["hits"].as_array().unwrap_or_else(|| panic!("{answer}")));
+            answer["hits"] = hits.into();
+        }
+        answer
+    }
+
+    /// Repeats the request until its result is known.
+    async fn send(&self, client: &Client, node: SocketAddr, body: &str) -> Value {
         let begun = Instant::now();
         loop {
             let url = format!("http://{node}{}", self.path);
-            let mut request = client.request(self.method.parse().unwrap(), url).body(self.body.clone());
+            let mut request = client.request(self.method.parse().unwrap(), url).body(body.to_owned());
             for (name, value) in &self.headers {
                 request = request.header(name, value);
             }
