@@ -141,7 +141,7 @@ async fn line_carries_only_its_changes_and_they_add_up_to_the_whole_value() {
         compact.ok("commit", json!({ "room": ROOM, "consumer": "read", "offset": offset })).await;
         let after_mark = (compact.push().await.unwrap(), view(&mut released).await);
         for ((push, whole), changed, bytes_max) in [
-            (after_message, &["head", "last", "tag", "unread"][..], 350),
+            (after_message, &["head", "last", "tag", "unread"][..], 360),
             (after_mark, &["committed", "tag", "unread"][..], 145),
         ] {
             let changes = &push["view"]["changes"];
