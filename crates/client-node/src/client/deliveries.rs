@@ -17,9 +17,8 @@ use roomkeeper_owner::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
 use roomkeeper_owner::watches::Unwritten;
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
 use roomkeeper_types::{LifeId, RoomName};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 
-use super::pairing::NextWrite;
 use super::{Claim, Client, Outgoing, Scope, compact};
 use crate::node::ClientNode;
 
@@ -43,7 +42,6 @@ pub struct Deliveries {
     rooms: HashMap<RoomName, SubscriptionId>,
     /// The charges of the last two pages of the log. A transport may have queued one, and wait with the other.
     unwritten: [Option<Box<Charge>>; 2],
-    next_write: NextWrite,
 }
 
 impl Deliveries {
@@ -63,7 +61,6 @@ impl Deliveries {
             subscriptions: Subscriptions::new(client.ready.clone()),
             rooms: HashMap::new(),
             unwritten: [None, None],
-            next_write: NextWrite::Nothing,
         };
         // Boxed: it is passed through several async functions, and each would reserve room for it.
         (client, Box::new(deliveries))
@@ -73,10 +70,6 @@ impl Deliveries {
     pub async fn ready(&mut self) {
         // The transport has flushed.
         self.unwritten = [None, None];
-        self.wait_for_more().await;
-    }
-
-    async fn wait_for_more(&mut self) {
         tokio::select! {
             biased;
             received = self.queue.next(), if self.received.is_none() => self.received = received,
@@ -103,41 +96,6 @@ impl Deliveries {
             if delivery.is_some() {
                 return delivery;
             }
-        }
-    }
-
-    /// As [`Deliveries::next`], but first waits a moment if the write would hold an ack without the sender's copy, or the reverse.
-    pub async fn next_of_write(&mut self) -> Option<Delivery> {
-        loop {
-            if let Some(delivery) = self.next().await {
-                self.next_write = self.next_write.add(|| self.is_half_of_pair(&delivery));
-                return Some(delivery);
-            }
-            if let NextWrite::Half { until } = self.next_write
-                && timeout_at(until, self.wait_for_more()).await.is_ok()
-                && Instant::now() < until
-            {
-                continue;
-            }
-            self.next_write = NextWrite::Nothing;
-            return None;
-        }
-    }
-
-    fn is_half_of_pair(&mut self, delivery: &Delivery) -> bool {
-        match delivery {
-            Delivery::Reply(_, result, Claim { unacked: Some(publish), .. }) => {
-                let Ok(Reply::Publish(ok)) = &**result else { return false };
-                let subscription =
-                    self.rooms.get(&publish.room).and_then(|id| self.subscriptions.get_mut(*id));
-                subscription.zip(ok.offsets.last()).is_some_and(|(it, offset)| it.is_about_to_send(*offset))
-            }
-            Delivery::Push(push) if !self.client.unacked.is_empty() => {
-                let Push::Messages { items, .. } = push.push() else { return false };
-                let user = self.client.user();
-                items.iter().any(|item| item.from == user)
-            }
-            Delivery::Reply(..) | Delivery::Push(_) | Delivery::Close(..) => false,
         }
     }
 

@@ -3,7 +3,6 @@
 //! Nothing here depends on a pipeline, so a client that only listens needs none.
 //!
 //! - `responder`: the reply to one command.
-//! - `pairing`: an ack and the sender's copy share a write.
 //! - `lines`: the summaries that it watches.
 //! - `deliveries`: all that it receives, in order.
 //! - `compact`: leaves out of its pushes what it already knows.
@@ -12,7 +11,6 @@ mod compact;
 mod deliveries;
 mod lines;
 mod outstanding;
-mod pairing;
 mod responder;
 
 use std::borrow::Cow;
@@ -47,7 +45,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
 use crate::node::ClientNode;
-use pairing::{UnackedPublish, UnackedPublishes};
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use lines::LineStart;
@@ -98,8 +95,6 @@ pub struct Claim {
     value_units: Option<OwnedSemaphorePermit>,
     /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
     backlog: Option<BacklogPlace>,
-    /// Set for a publish.
-    unacked: Option<UnackedPublish>,
     /// Whether its reply may be long.
     is_long: bool,
     /// If so, its share of the node's budget for unread replies.
@@ -235,7 +230,6 @@ pub struct Client {
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
-    unacked: UnackedPublishes,
     who: Arc<Mutex<Principal>>,
     /// The earlier connection that the client resumes, by the name that its `hello` calls `session`.
     resumed: OnceLock<String>,
@@ -278,7 +272,6 @@ impl Client {
             last_mark: Mutex::new(None),
             stop: rooms.stop().child_token(),
             publishes: node.publishes.for_socket(),
-            unacked: UnackedPublishes::default(),
             node,
             rooms,
             is_bound: matches!(scope, Scope::Bound { .. }),
@@ -386,12 +379,7 @@ impl Client {
         // Pinned rooms are rare, and only share another shard's window.
         let window = || (self.user(), self.rooms.host().hash_shard(room));
         let backlog = self.publishes.acquire(units, cost, window).await;
-        Claim {
-            units: own,
-            backlog: Some(backlog),
-            unacked: Some(self.unacked.add(room)),
-            ..Claim::default()
-        }
+        Claim { units: own, backlog: Some(backlog), ..Claim::default() }
     }
 
     /// Applies a `hello`. The connection ends if the token is not valid, or if the user has too many connections. Calls

@@ -3,18 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use roomkeeper_client_node::{ClientNode, Deliveries, Delivery, Received, Scope, Setup};
+use roomkeeper_client_node::{ClientNode, Delivery, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
-use roomkeeper_protocol::{
-    Codec, Command, Frame, From, Join, Limits, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch,
-};
+use roomkeeper_protocol::{Codec, Command, From, Join, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch};
 use roomkeeper_types::RoomName;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Log, Served, two_nodes, uuid};
+use crate::common::{Log, two_nodes, uuid};
 
 /// A push as a server-sent event.
 struct Sse(String);
@@ -151,86 +148,4 @@ async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
         }
         assert_eq!(heads, [2, 3, 4]);
     }
-}
-
-/// Ann's connection, which has joined the room `a`.
-struct Sender {
-    requests: futures::channel::mpsc::UnboundedSender<Request>,
-    deliveries: Box<Deliveries>,
-}
-
-impl Sender {
-    async fn at(node: &Served) -> Self {
-        let principal = Principal::unverified("ann".parse().unwrap());
-        let (connection, deliveries) =
-            node.clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
-        let (requests, received) = futures::channel::mpsc::unbounded();
-        let received =
-            received.map(|request| Received { request: Ok(request), bytes: 0, is_metered: true }).map(Ok);
-        tokio::spawn(connection.serve(received));
-        let mut sender = Self { requests, deliveries };
-        sender.send(json!({ "id": 1, "join": { "room": "a" } }));
-        while !sender.write().await.contains(&"reply") {}
-        sender
-    }
-
-    fn send(&self, frame: Value) {
-        let request =
-            Codec::Json.decode_request(&Frame::Text(frame.to_string().into()), &Limits::default()).unwrap();
-        self.requests.unbounded_send(request).unwrap();
-    }
-
-    fn publish(&self, room: &str) {
-        self.send(json!({ "id": 2, "publish": { "room": room, "messages": [{ "id": uuid(), "data": 1 }] } }));
-    }
-
-    /// The replies and messages of the next write that has any, sorted.
-    async fn write(&mut self) -> Vec<&'static str> {
-        let mut frames = Vec::new();
-        while frames.is_empty() {
-            self.deliveries.ready().await;
-            while let Some(delivery) = self.deliveries.next_of_write().await {
-                match delivery {
-                    Delivery::Reply(_, reply, _) => frames.push(reply.map(|_| "reply").unwrap()),
-                    Delivery::Push(push) if matches!(push.push(), Push::Messages { .. }) => {
-                        frames.push("messages")
-                    }
-                    Delivery::Push(_) | Delivery::Close(..) => {}
-                }
-            }
-        }
-        frames.sort_unstable();
-        frames
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn ack_and_the_senders_copy_share_a_write() {
-    let (_cluster, owner, other) = two_nodes().await;
-    for node in [&owner, &other] {
-        let mut sender = Sender::at(node).await;
-        for _ in 0..10 {
-            sender.publish("a");
-            assert_eq!(sender.write().await, ["messages", "reply"]);
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn write_waits_only_a_moment_for_an_ack_and_not_at_all_for_a_room_that_is_not_joined() {
-    let (cluster, owner, _other) = two_nodes().await;
-    let mut sender = Sender::at(&owner).await;
-    let mut second_device = owner.client("/v1/ws?user=ann").await;
-    let begun = Instant::now();
-    sender.publish("b");
-    assert_eq!(sender.write().await, ["reply"]);
-    assert_eq!(begun.elapsed(), Duration::ZERO);
-
-    assert_ne!(cluster.shard_of("a"), cluster.shard_of("b"));
-    cluster.set_log(cluster.shard_of("b"), Log::Stalls);
-    sender.publish("b");
-    second_device.publish(Some("a"), json!(2)).await;
-    let begun = Instant::now();
-    assert_eq!(sender.write().await, ["messages"]);
-    assert!((1..=11).contains(&begun.elapsed().as_millis()), "{:?}", begun.elapsed());
 }

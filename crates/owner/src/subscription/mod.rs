@@ -231,11 +231,6 @@ impl Subscription {
         self.guard.has_lost_exemption()
     }
 
-    /// Whether it has yet to send this offset, and will do so without waiting for its client.
-    pub fn is_about_to_send(&self, offset: Offset) -> bool {
-        self.position <= offset && self.to.is_none() && self.credit.is_none() && !self.skips_items
-    }
-
     /// The room.
     pub fn room(&self) -> &RoomName {
         self.subscriber.room()
