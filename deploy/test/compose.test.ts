@@ -19,7 +19,7 @@ const addressOf = (service: string) => inspect(service, "{{.NetworkSettings.Netw
 let token: string;
 
 beforeEach(async () => {
-  await box.shell("if [ -d deploy ]; then (cd deploy && docker compose down --volumes --timeout 0); fi; rm -rf deploy");
+  await box.shell("if [ -d deploy ]; then (cd deploy && docker compose down --volumes --timeout 0); fi; rm -rf deploy /srv/backups");
   await box.shell("install -D -t deploy /mnt/repository/deploy/compose.yaml");
   const output = await box.shell(documented("Docker Compose"));
   token = output.trim().split("\n").at(-1) ?? "";
@@ -97,6 +97,13 @@ test("a backup restores after all data is lost, with the same tokens until their
   await shell("echo TOKEN_KEYS=main-2 >.env && docker compose up --wait");
   await expect.poll(() => read(rotated)).toContain("hello");
   await expect(read(token)).rejects.toThrow(/unauthorized|key/);
+});
+
+test("a backup restores on a new machine, and the earlier tokens stay valid", async () => {
+  await shell(documented("Back up to a folder"));
+  await shell("docker compose down --volumes");
+  await shell(documented("Restore on a new machine"));
+  await expect.poll(() => node2.roomkeeper("room", "--token", token, "read", "lobby")).toContain("hello");
 });
 
 test("a node sizes its caches by its memory limit, and gives up its shards while a CPU limit throttles it", async () => {

@@ -84,6 +84,31 @@ test("while a node is down, Kubernetes evicts no other, an upgrade fails, and a 
   await chat.expectStored(first);
 });
 
+test("an evicted pod is ready only once the other nodes can resolve its new address", async () => {
+  await release.install();
+  const former = await release.get("pod/roomkeeper-2", ".status.podIP");
+  const host = (await release.get("configmap/roomkeeper-peers", ".data.peers")).split(",").at(-1) ?? "";
+  const resolve = () => first.exec("getent", "hosts", host);
+  // This also fills the cache of CoreDNS.
+  expect(await resolve()).toContain(`${former} `);
+  await evict("roomkeeper-2");
+  const state = () => release.get("pod/roomkeeper-2", ".status.podIP} {.status.containerStatuses[0].ready");
+  await expect.poll(state).toMatch(new RegExp(`^(?!${former} )\\S+ true$`));
+  expect(await resolve()).toContain(`${await release.get("pod/roomkeeper-2", ".status.podIP")} `);
+});
+
+test("the chart's checks run under a quota, and the manual's commands enlarge the volumes' template", async () => {
+  await box.shell("kubectl create quota limits --hard limits.cpu=8,limits.memory=8Gi");
+  await release.install({ replicas: 1, helmTest: true, resources: { limits: { cpu: "2", memory: "1Gi" } } });
+  await box.shell("helm test roomkeeper");
+  const pods = await release.podIds();
+  // The box's volumes cannot grow.
+  await box.shell(documented("Enlarge the volumes").replace(/^kubectl patch .*/m, ""));
+  await release.rolledOut();
+  expect(await release.get("statefulset/roomkeeper", ".spec.volumeClaimTemplates[0].spec.resources.requests.storage")).toBe("50Gi");
+  expect(await release.podIds()).toEqual(pods);
+});
+
 test("a cluster grows and shrinks without a restart, and its first pod rejoins after losing its volume", async () => {
   await release.install();
   const chat = await release.chat();
@@ -91,6 +116,8 @@ test("a cluster grows and shrinks without a restart, and its first pod rejoins a
   await release.upgrade("replicas=4");
   await release.rolledOut();
 
+  await expect(release.upgrade("replicas=3")).rejects.toThrow("pre-upgrade");
+  expect(await box.shell("kubectl logs job/roomkeeper-check")).toMatch(/roomkeeper-3\.\S+, which is not drained/);
   const added = await release.nodeOf(3);
   await first.roomkeeper("node", "drain", added, "--wait");
   await release.upgrade("replicas=3");
@@ -110,13 +137,15 @@ test("a cluster grows and shrinks without a restart, and its first pod rejoins a
   await chat.expectStored(first);
 });
 
-test("a chosen, encrypted backup restores once, and a pod that then loses its volume joins", async () => {
+const place = "/mnt/backups/chat";
+
+/** Creates a volume and a key for backups, and returns the values that mount them. */
+async function prepareBackups(): Promise<object> {
   const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "backups" } };
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
   box.write("/root/claim.json", JSON.stringify({ ...claim, spec }));
   await box.shell("kubectl apply --filename claim.json; kubectl create secret generic backup --from-literal key=$(openssl rand -hex 32)");
-  const place = "/mnt/backups/chat";
-  const values = {
+  return {
     extraVolumes: [
       { name: "backups", persistentVolumeClaim: { claimName: "backups" } },
       { name: "key", secret: { secretName: "backup" } },
@@ -127,6 +156,21 @@ test("a chosen, encrypted backup restores once, and a pod that then loses its vo
     ],
     settings: { ROOMKEEPER_BACKUP_KEY_FILE: "/mnt/key/key" },
   };
+}
+
+test("the manual's commands restore a backup, and then unset its place", async () => {
+  await release.install({ ...(await prepareBackups()), replicas: 1 });
+  await publish(first, "saved");
+  await first.roomkeeper("backup", "create", place);
+  await publish(first, "too late");
+  await box.shell(documented("Restore with Helm").replace("PLACE", place));
+  await release.rolledOut();
+  expect(await first.roomkeeper("room", "read", "lobby")).toMatch(/saved\n$/);
+  expect(await release.get("pod/roomkeeper-0", ".spec.containers[0].args")).not.toContain("--restore");
+});
+
+test("a chosen, encrypted backup restores once, and a pod that then loses its volume joins", async () => {
+  const values = await prepareBackups();
   await release.install({ ...values, replicas: 1 });
   const chat = await release.chat();
   await chat.finish();

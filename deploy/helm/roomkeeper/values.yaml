@@ -7,7 +7,7 @@ image:
 imagePullSecrets: []
 
 # Number of nodes; fewer than three run, but survive no failure.
-# Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
+# Before you lower it, drain the nodes with the highest ordinals: docs/install.md.
 replicas: 3
 # Number of shards. The first start fixes it permanently, and a restore keeps the backup's. Choose four for each node that the cluster may
 # ever have. 0: four for each initial node, and at least 32.
@@ -15,7 +15,7 @@ shards: 0
 
 # With OnDelete, an upgrade restarts no pod: delete each one yourself, once `roomkeeper status` reports a healthy cluster.
 updateStrategy: RollingUpdate
-# Lets an upgrade begin and continue while a node is down. Shards can then lose their majority.
+# Lets an upgrade begin and continue while a node is down, and remove nodes that are not drained. Shards can then lose their majority.
 unguardedRollout: false
 
 # The authority that issues the nodes' certificates. The key that signs tokens is derived from its key.
@@ -50,7 +50,7 @@ envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# One volume for each node. Kubernetes does not allow a change after the installation.
+# One volume for each node. A plain upgrade cannot change these: docs/install.md explains how to enlarge the volumes.
 storage:
   size: 20Gi
   # Empty: the default class.

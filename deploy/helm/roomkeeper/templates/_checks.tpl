@@ -22,6 +22,8 @@ image: {{ include "roomkeeper.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 resources:
   requests: { cpu: 10m, memory: 16Mi }
+  # A namespace with a quota on limits refuses pods without them.
+  limits: { cpu: 500m, memory: 64Mi }
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

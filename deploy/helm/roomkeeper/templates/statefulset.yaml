@@ -69,7 +69,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - init
-            - $(POD_NAME).{{ include "roomkeeper.domain" . }}
+            - $(POD_HOST)
             - --keys=/var/lib/roomkeeper-keys
             - --peers=$(PEERS)
             - --alias={{ concat $aliases .Values.authority.extraNames | join "," }}
@@ -97,6 +97,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_HOST
+              value: $(POD_NAME).{{ include "roomkeeper.domain" . }}
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: POD_REVISION

@@ -1,7 +1,7 @@
 {{- if not .Values.unguardedRollout }}
 {{- $name := include "roomkeeper.name" . }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 }}
-# Refuses an upgrade while a node is down.
+# Refuses an upgrade while a node is down, or if it would remove a node that is not drained.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -22,9 +22,10 @@ spec:
       containers:
         - name: check
           {{- include "roomkeeper.checkContainer" . | nindent 10 }}
-          command: [bash, -c, {{ .Files.Get "files/rollout.sh" | quote }}, rollout.sh, all-ready]
+          command: [bash, -c, {{ .Files.Get "files/rollout.sh" | quote }}, rollout.sh, upgrade]
           env:
             - { name: PROBE_PORT, value: "7703" }
+            - { name: REPLICAS, value: {{ quote .Values.replicas }} }
             # The nodes before this upgrade. Argo CD also runs the hook before the installation, when there are none.
             - name: PEERS
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
