@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chaos_tests::cluster::{Cluster, Setup};
-use chaos_tests::probe::{Http, Socket, socket_url};
+use chaos_tests::probe::{Http, Socket, http, socket_url};
 use chaos_tests::scratch::Scratch;
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
@@ -66,6 +66,15 @@ async fn export(cluster: &Cluster, user: &str) -> Vec<Value> {
     assert_eq!(lines.remove(0)["export"]["user"], user);
     assert_eq!(lines.pop().unwrap()["end"]["lines"], lines.len());
     lines
+}
+
+/// What erasing each of the users would remove.
+async fn previews(cluster: &Cluster, users: &[&str]) -> Value {
+    let url = format!("http://{}/v1/erasure-previews", cluster.addresses(0).admin);
+    let request = http().build().unwrap().post(url).header("roomkeeper-admin", "test");
+    let lines = request.json(&json!({ "users": users })).send().await.unwrap().text().await.unwrap();
+    let last: Value = serde_json::from_str(lines.lines().last().unwrap()).unwrap();
+    last.get("previews").unwrap_or_else(|| panic!("{lines}")).clone()
 }
 
 fn count(lines: &[Value], kind: &str) -> usize {
@@ -167,6 +176,8 @@ async fn erased_text_leaves_the_files_of_all_nodes_though_one_is_killed() {
         publish(&mut bob, room, json!("trims ann's message")).await;
     }
     assert_eq!(count(&export(&cluster, "ann").await, "item"), 5);
+    let preview = &previews(&cluster, &["ann"]).await[0];
+    assert_eq!([&preview["messages"], &preview["rooms"], &preview["private_rooms"]], [4, 20, 1]);
 
     // The node that begins the erasure, and owns one of the rooms, dies.
     let killed = cluster.owner_of(&rooms[0].parse().unwrap()).await.unwrap();
@@ -235,6 +246,13 @@ async fn export_and_erasure_cover_all_that_a_user_has_and_nothing_of_others() {
     let edit = &lines.iter().find(|line| line["item"]["kind"] == "edit").unwrap()["item"];
     assert_eq!(json!([edit["room"], edit["ref"], edit["data"]]), json!(["team", id, "second"]));
 
+    let figures = |preview: &Value| {
+        ["messages", "rooms", "private_rooms", "grants", "cursors", "holds"]
+            .map(|it| preview[it].as_u64().unwrap())
+    };
+    let found = previews(&cluster, &[name, "nobody"]).await;
+    assert_eq!([figures(&found[0]), figures(&found[1])], [[8_002, 2, 2, 1, 1, 1], [0; 6]]);
+
     let (code, said) = cluster.roomkeeper(&["user", "erase", name]).await.unwrap();
     assert!(code != 0 && said.contains("pass --yes"), "{said}");
     let said = run(&cluster, &["user", "erase", name, "--yes"]).await;
@@ -246,6 +264,7 @@ async fn export_and_erasure_cover_all_that_a_user_has_and_nothing_of_others() {
     assert_eq!(kinds(&lines), [8_002, 0, 0, 0, 0]);
     assert!(lines.iter().all(|line| line["item"]["redacted"] == true && line["item"].get("data").is_none()));
     assert_eq!(export(&cluster, "bob").await, of_bob);
+    assert_eq!(previews(&cluster, &[name]).await[0], found[1]);
     assert!(run(&cluster, &["token", "revocations"]).await.contains(name));
     assert!(run(&cluster, &["user", "erased"]).await.contains(name));
 
@@ -255,7 +274,7 @@ async fn export_and_erasure_cover_all_that_a_user_has_and_nothing_of_others() {
     assert_eq!(history(&mut bob, "team").await, before);
 
     bob.ok("join", json!({ "room": "~cluster:audit", "from": "beginning" })).await.unwrap();
-    let acts = Value::from(bob.messages("~cluster:audit", 3).await.unwrap()).to_string();
+    let acts = Value::from(bob.messages("~cluster:audit", 4).await.unwrap()).to_string();
     assert!(
         acts.contains("POST /v1/backup/users/~bob") && acts.contains("POST /v1/erasures/~corp"),
         "{acts}"

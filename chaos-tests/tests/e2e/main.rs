@@ -22,6 +22,7 @@ mod doctor;
 mod documents;
 mod drills;
 mod erasure;
+mod erasure_delay;
 mod failover;
 mod files;
 mod first_install;

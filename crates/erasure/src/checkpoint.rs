@@ -25,7 +25,7 @@ impl Checkpoint {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use roomkeeper_room::{
         Applier, Batch, Command, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomOptions,
         Rules,
@@ -37,7 +37,7 @@ mod tests {
     use crate::walk::{self, Position};
 
     /// Each read of items ends a page.
-    const PAGE_BYTES: usize = 10_000;
+    pub(crate) const PAGE_BYTES: usize = 10_000;
 
     fn publish(room: &str, from: &str) -> Command {
         let payload = Payload { kind: PayloadKind::Json, bytes: "1".repeat(60_000).into() };
@@ -56,7 +56,7 @@ mod tests {
     }
 
     /// Three rooms of several pages. Ann wrote the first message of one, and the last message of another.
-    fn rows() -> MemRows {
+    pub(crate) fn rows() -> MemRows {
         let mut commands = vec![publish("early", "ann")];
         for room in ["early", "never", "late"] {
             commands.extend((0..10).map(|_| publish(room, "bob")));

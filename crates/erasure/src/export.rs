@@ -1,42 +1,34 @@
 //! Streams a user's export: the node that was asked fetches pages from each shard's owner, one at a time.
-//!
-//! Requests and answers between nodes are a version byte, then postcard. The owner keeps no state, so any owner can continue a shard.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::{Stream, stream};
-use roomkeeper_cluster::{BackupHandler, Node, Route};
+use roomkeeper_cluster::Ownership;
 use roomkeeper_owner::Rooms;
 use roomkeeper_types::{ShardId, UserId};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+use tokio::time::sleep;
 
 use crate::lines::{self, Collector, Line, piece_lines};
+use crate::pages::{PageRequest, Pages};
 use crate::walk::{self, Position};
 
-const VERSION: u8 = 1;
-/// How long a page is retried, which outlasts a failover.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
-const ASK_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Lets the connection write the line with the reason before the stream fails.
+const ABORT_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Request {
+pub(crate) struct Request {
     user: UserId,
     shard: ShardId,
     from: Position,
 }
 
-/// An owner answers with a `Result<Page, String>`.
 #[derive(Serialize, Deserialize)]
-struct Page {
+pub(crate) struct Page {
     lines: Bytes,
     next: Option<Position>,
 }
@@ -51,25 +43,11 @@ enum Next {
     Done,
 }
 
-/// A node's part in exports.
-pub(crate) struct Exporter {
-    node: Node,
-    rooms: Arc<Rooms>,
-    stop: CancellationToken,
-}
-
-impl Exporter {
-    /// Answers other nodes until it is dropped.
-    pub(crate) fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Arc<Self> {
-        let exporter = Arc::new(Self { node, rooms, stop });
-        exporter.node.serve_user_exports(Arc::<Self>::downgrade(&exporter));
-        exporter
-    }
-
+impl Pages {
     /// The export's lines. If a shard cannot be read, the last line says why, and the stream fails.
     pub(crate) fn export(self: Arc<Self>, user: UserId) -> impl Stream<Item = io::Result<Bytes>> + Send {
-        stream::try_unfold((self, Next::Header(user)), |(exporter, next)| async move {
-            Ok(exporter.advance(next).await?.map(|(lines, next)| (lines, (exporter, next))))
+        stream::try_unfold((self, Next::Header(user)), |(pages, next)| async move {
+            Ok(pages.advance(next).await?.map(|(lines, next)| (lines, (pages, next))))
         })
     }
 
@@ -98,46 +76,31 @@ impl Exporter {
                     };
                     (lines, next)
                 }
-                Err(why) => {
-                    let why = format!("shard {} cannot be read: {why}", request.shard);
-                    (line(Line::Error(&why))?, Next::Abort(why))
-                }
+                Err(why) => (line(Line::Error(&why))?, Next::Abort(why)),
             },
             Next::End(lines) => (line(Line::End { lines })?, Next::Done),
             Next::Abort(why) => {
-                // Lets the connection write the line with the reason first.
-                sleep(RETRY_PAUSE).await;
+                sleep(ABORT_PAUSE).await;
                 return Err(io::Error::other(why));
             }
             Next::Done => return Ok(None),
         }))
     }
+}
 
-    /// Gets a page from the shard's owner, whichever node that is.
-    async fn fetch(&self, request: &Request) -> Result<Page, String> {
-        let deadline = Instant::now() + PAGE_TIMEOUT;
-        while !self.stop.is_cancelled() {
-            let page = match self.node.route(request.shard) {
-                Route::Elsewhere(owner) => {
-                    let answer = self.node.ask_user_export(owner.node, encode(request)?, ASK_TIMEOUT).await;
-                    answer.and_then(|answer| decode::<Result<Page, String>>(&answer)?)
-                }
-                Route::Owned(_) | Route::Electing { .. } => self.read(request.clone()).await,
-            };
-            if page.is_ok() || Instant::now() >= deadline {
-                return page;
-            }
-            sleep(RETRY_PAUSE).await;
-        }
-        Err("the node is stopping".to_owned())
+impl PageRequest for Request {
+    const KIND: u8 = 1;
+    type Page = Page;
+
+    fn shard(&self) -> ShardId {
+        self.shard
     }
 
-    async fn read(&self, Request { user, shard, from }: Request) -> Result<Page, String> {
-        let Route::Owned(owned) = self.node.route(shard) else { return Err("it has no owner".to_owned()) };
-        let read = walk::paced_page((&owned, self.rooms.reads()), from, Collector::new(user)).await;
+    async fn read(self, owned: Ownership, rooms: &Rooms) -> Result<Page, String> {
+        let read = walk::paced_page((&owned, rooms.reads()), self.from, Collector::new(self.user)).await;
         let (Collector { mut lines, objects, .. }, next) = read.map_err(|error| error.to_string())?;
         for (room, piece) in objects {
-            let bytes = self.rooms.read_for_export(&piece).await;
+            let bytes = rooms.read_for_export(&piece).await;
             let bytes = bytes.map_err(|error| format!("room {room}: {}", error.message))?;
             let write = move || {
                 piece_lines(&room, piece.file, piece.position, &bytes)
@@ -149,24 +112,4 @@ impl Exporter {
         }
         Ok(Page { lines: lines.into(), next })
     }
-}
-
-impl BackupHandler for Exporter {
-    fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes> {
-        Box::pin(async move {
-            let page = async { self.read(decode(&request)?).await }.await;
-            // The asking node reports an empty answer as unreadable.
-            encode(&page).unwrap_or_default()
-        })
-    }
-}
-
-fn encode(message: &impl Serialize) -> Result<Bytes, String> {
-    postcard::to_extend(message, vec![VERSION]).map(Bytes::from).map_err(|error| error.to_string())
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let message =
-        bytes.strip_prefix(&[VERSION]).ok_or("a node's message is unreadable: is it of another release?")?;
-    postcard::from_bytes(message).map_err(|error| format!("a node's message is unreadable: {error}"))
 }

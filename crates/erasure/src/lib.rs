@@ -21,13 +21,20 @@ mod survey;
 #[cfg(test)]
 mod settings_test;
 
+// Erasing after a delay.
+mod scheduler;
+
+mod schedule;
+
 // Erasing in a restored shard, before it serves.
 mod replay;
 
-// Exporting.
+// Exporting, and counting what an erasure would remove.
 mod export;
+mod preview;
 
 mod lines;
+mod pages;
 
 // Reading a shard.
 mod walk;
@@ -43,13 +50,20 @@ use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
 pub use download::Download;
+pub use preview::{Preview, PreviewLine};
 pub use record::{Counts, Erasure};
 pub use replay::replay;
-pub use routes::{ERASURES_PATH, EraseRequest, erasure_path, export_path};
+pub use routes::{
+    DELAY_MS_MAX, ERASURES_PATH, EraseRequest, PREVIEW_PATH, PreviewRequest, SCHEDULED_PATH, ScheduleRequest,
+    erasure_path, export_path, scheduled_path,
+};
+pub use schedule::{ScheduleState, ScheduledErasure};
+pub use survey::USERS_MAX;
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> roomkeeper_admin::Routes {
-    let exporter = export::Exporter::start(node.clone(), rooms.clone(), stop.clone());
+    let pages = pages::Pages::start(node.clone(), rooms.clone(), stop.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(scheduler::run(node.clone(), rooms.clone())));
     tokio::spawn(stop.run_until_cancelled_owned(worker::run(node.clone(), rooms)));
-    routes::routes(node, exporter)
+    routes::routes(node, pages)
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use roomkeeper_auth::{Revocation, Subject};
 use roomkeeper_cluster::{Node, OperateError, RecordTable, Records};
 use roomkeeper_export::removals::Erased;
 use roomkeeper_types::{ClusterId, MessageId, RoomName, ShardCount, ShardId, Timestamp, UserId};
@@ -17,7 +18,7 @@ const EXAMPLES_MAX: usize = 3;
 /// A record has 64 KiB at most. This leaves enough of that for 4,096 pending shards, and fits about 80 checkpoints.
 const CHECKPOINTS_BYTES_MAX: usize = 32 << 10;
 /// Each lost comparison means that another node has made progress.
-const UPDATE_ATTEMPTS: u32 = 100;
+pub(crate) const UPDATE_ATTEMPTS: u32 = 100;
 
 /// The latest erasure of one user, running or finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,8 +237,21 @@ pub(crate) async fn update(
     Err(OperateError::Unavailable(format!("this node's record of erasing {user} stays out of date")))
 }
 
-/// Begins an erasure, or returns the one that is running. A full table forgets its oldest finished erasure.
-pub(crate) async fn begin(node: &Node, user: &UserId, by: &UserId) -> Result<Erasure, OperateError> {
+/// The user's erasure, as meta's leader has it now.
+pub(crate) async fn confirm(node: &Node, user: &UserId) -> Result<Option<Erasure>, OperateError> {
+    update(node, user, |stored| stored).await
+}
+
+/// Revokes the user's tokens and begins an erasure, unless one is running or `suffices`. Returns the user's latest erasure.
+pub(crate) async fn begin(
+    node: &Node,
+    (user, by): (&UserId, &UserId),
+    revoke_for_ms: u64,
+    suffices: impl Fn(&Erasure) -> bool,
+) -> Result<Erasure, OperateError> {
+    // First, or the user could write behind the erasure.
+    revoke_tokens(node, (user, by), revoke_for_ms).await?;
+    // A full table forgets its oldest finished erasure.
     let records = node.records().borrow().clone();
     let count = records.keys().filter(|(table, _)| *table == TABLE).count();
     if count >= TABLE.records_max()
@@ -251,9 +265,32 @@ pub(crate) async fn begin(node: &Node, user: &UserId, by: &UserId) -> Result<Era
         node.clock().now(),
         (node.identity().cluster, node.shards()),
     );
-    let keep_running =
-        |old: Option<Erasure>| old.filter(|old| old.finished.is_none()).or_else(|| Some(new.clone()));
-    Ok(update(node, user, keep_running).await?.unwrap_or(new))
+    let keep_or_begin = |old: Option<Erasure>| {
+        old.filter(|old| old.finished.is_none() || suffices(old)).or_else(|| Some(new.clone()))
+    };
+    Ok(update(node, user, keep_or_begin).await?.unwrap_or(new))
+}
+
+async fn revoke_tokens(
+    node: &Node,
+    (user, by): (&UserId, &UserId),
+    revoke_for_ms: u64,
+) -> Result<(), OperateError> {
+    let at = node.clock().now();
+    let after = |ms: u64| Timestamp(at.millis().saturating_add(ms));
+    let revocation = Revocation {
+        subject: Subject::User(user.to_string()),
+        // Tokens count in seconds, and those of this second are revoked too.
+        issued_before: Some(after(1_000)),
+        until: after(revoke_for_ms),
+        by: by.to_string(),
+        at,
+    };
+    let unconfirmed = node.revoke(revocation).await?;
+    if !unconfirmed.is_empty() {
+        tracing::warn!(?unconfirmed, "some nodes have not confirmed the revocation that begins an erasure");
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use roomkeeper_types::{RoomName, Timestamp};
+use roomkeeper_types::{RoomName, Timestamp, UserId};
 
+use crate::preview::Preview;
 use crate::record::Erasure;
+use crate::schedule::{ScheduleState, ScheduledErasure};
 
 impl Erasure {
     /// The heads of the columns of [`Erasure::row`].
@@ -49,10 +51,60 @@ impl Erasure {
     }
 }
 
+impl ScheduledErasure {
+    /// The heads of the columns of [`ScheduledErasure::row`].
+    pub const COLUMNS: [&str; 4] = ["USER", "DUE", "STATE", "BY"];
+
+    /// Its row in a list of scheduled erasures.
+    #[must_use]
+    pub fn row(&self) -> [String; 4] {
+        let state = match self.state {
+            ScheduleState::Waiting => "can be cancelled",
+            ScheduleState::Suspended => "suspended by a restore: erase again, or cancel",
+            ScheduleState::Starting => "starting",
+        };
+        [self.user.to_string(), time(self.due), state.to_owned(), self.by.to_string()]
+    }
+}
+
+impl Preview {
+    /// What erasing the user would remove, in one line.
+    #[must_use]
+    pub fn report(&self, user: &UserId) -> String {
+        let parts = [
+            (self.messages, "message"),
+            (self.files, "file"),
+            (self.private_rooms, "private room"),
+            (self.sessions, "session"),
+            (self.grants, "grant"),
+            (self.cursors, "cursor"),
+            (self.holds, "hold"),
+            (self.settings, "room setting"),
+        ];
+        let found = parts.into_iter().filter(|(number, _)| *number > 0);
+        let found: Vec<String> = found.map(|(number, noun)| count(number, noun)).collect();
+        let mut sentences = Vec::new();
+        if !found.is_empty() {
+            sentences.push(format!("{}.", found.join(", ")));
+        }
+        if self.rooms > 0 {
+            sentences.push(format!("Author or member in {}.", count(self.rooms, "room")));
+        }
+        if self.app_rooms > 0 {
+            sentences.push(format!("Known to the apps of {}.", count(self.app_rooms, "room")));
+        }
+        sentences.extend(self.last_message.map(|at| format!("Last message at {}.", time(at))));
+        if sentences.is_empty() {
+            return format!("{user}: NOTHING is stored under this name. Is it spelled correctly?");
+        }
+        format!("{user}: {}", sentences.join(" "))
+    }
+}
+
 fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-fn time(at: Timestamp) -> String {
+pub(crate) fn time(at: Timestamp) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at.millis())).to_string()
 }

@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::walk::{Entry, Room, Settings, Visitor};
 
+/// The most users that one walk looks for.
+pub const USERS_MAX: usize = 64;
+
 /// What to do for one user in one room, as far as one page shows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Work {

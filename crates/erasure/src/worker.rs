@@ -23,11 +23,9 @@ use tokio::time::{Instant, sleep};
 use crate::checkpoint::Checkpoint;
 use crate::record::{self, Counts, Erasure, Stage};
 use crate::steps::{STEP_MAX, Step, empty_step};
-use crate::survey::{Survey, Work};
+use crate::survey::{Survey, USERS_MAX, Work};
 use crate::walk::{self, Bookmark, Position};
 
-/// Users whom one walk erases together.
-const USERS_MAX: usize = 64;
 /// Pending events in one read.
 const TELL_BYTES_MAX: usize = 1 << 20;
 /// Between two checks for work, while any erasure is running.
@@ -137,7 +135,7 @@ impl Worker<'_> {
         // This node's records may be old, and the name may belong to a new user by now.
         let mut jobs = Vec::new();
         for job in candidates {
-            let current = record::update(self.node, &job.user, |stored| stored).await?;
+            let current = record::confirm(self.node, &job.user).await?;
             jobs.extend(current.filter(|current| current.awaits(&job, shard)));
         }
         // One walk has one position. Jobs that are elsewhere get a later walk.

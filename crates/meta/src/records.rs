@@ -51,10 +51,12 @@ pub enum RecordTable {
     FilePlace = 9,
     /// The schedule and the last result of verifying replicas, by shard.
     Verifications = 10,
+    /// Erasures that wait for their time, by user.
+    ScheduledErasures = 11,
 }
 
 impl RecordTable {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -66,6 +68,7 @@ impl RecordTable {
         Self::Pause,
         Self::FilePlace,
         Self::Verifications,
+        Self::ScheduledErasures,
     ];
 
     /// The first format that has the table.
@@ -74,7 +77,7 @@ impl RecordTable {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
             Self::Pause | Self::FilePlace => Format(6),
-            Self::Verifications => Format(7),
+            Self::Verifications | Self::ScheduledErasures => Format(7),
         }
     }
 
@@ -86,7 +89,7 @@ impl RecordTable {
             Self::FilePlace => 2,
             Self::Limits => 1_000,
             Self::Verifications => ShardCount::MAX as usize,
-            Self::Erasures => 10_000,
+            Self::Erasures | Self::ScheduledErasures => 10_000,
         }
     }
 }
@@ -96,6 +99,7 @@ impl fmt::Display for RecordTable {
         f.write_str(match self {
             Self::Webhooks => "webhooks",
             Self::Erasures => "erasures",
+            Self::ScheduledErasures => "scheduled erasures",
             Self::Services => "services",
             Self::Limits => "limits",
             Self::TokenKeys => "token keys",

@@ -31,7 +31,7 @@ impl LeaderRecords {
 
 /// Such records are many, and no shard needs them in order to open.
 fn is_background(table: RecordTable) -> bool {
-    matches!(table, RecordTable::Erasures | RecordTable::Verifications)
+    matches!(table, RecordTable::Erasures | RecordTable::ScheduledErasures | RecordTable::Verifications)
 }
 
 /// Leaves out the records, because they hold secrets.
