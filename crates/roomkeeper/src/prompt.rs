@@ -16,12 +16,23 @@ pub(crate) async fn ask(question: &str) -> Result<Option<String>> {
         return Ok(None);
     }
     eprint!("{question}");
-    let (sender, line) = oneshot::channel();
-    // The runtime would wait at its end for a blocking task that gets no answer.
-    std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
-    let Ok(line) = timeout(ANSWER_MAX, line).await else {
+    let Ok(line) = timeout(ANSWER_MAX, read_line()).await else {
         eprintln!();
         return Ok(None);
     };
-    Ok(Some(line?.context("cannot read the answer")?.unwrap_or_default()))
+    line.map(Some)
+}
+
+/// Asks for a line, and waits as long as it takes. Only for a person who has just answered [`ask`].
+pub(crate) async fn ask_without_deadline(question: &str) -> Result<String> {
+    eprint!("{question}");
+    read_line().await
+}
+
+/// Empty at the end of the input.
+async fn read_line() -> Result<String> {
+    let (sender, line) = oneshot::channel();
+    // The runtime would wait at its end for a blocking task that gets no answer.
+    std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
+    Ok(line.await?.context("cannot read the answer")?.unwrap_or_default())
 }

@@ -141,6 +141,40 @@ fn init_schedules_backups_or_says_how() {
 }
 
 #[test]
+fn init_encrypts_backups_only_with_a_key_that_is_kept_elsewhere() {
+    let machine = Machine::new();
+    let key = "0f".repeat(32) + "\n";
+    for folder in ["etc", "keys"] {
+        fs::create_dir(machine.path(folder)).unwrap();
+    }
+    for (name, text) in
+        [("mine.key", key.as_str()), ("short.key", "0f"), ("etc/backup.key", &"aa".repeat(32))]
+    {
+        fs::write(machine.path(name), text).unwrap();
+    }
+    let init = "roomkeeper init $HOST --backup-place saved";
+    machine.refuses("roomkeeper init $HOST --backup-key-file mine.key", "--backup-place");
+    machine.refuses(&format!("{init} --backup-key-file missing.key"), "openssl rand -hex 32");
+    machine.refuses(&format!("{init} --backup-key-file short.key"), "64 hexadecimal digits");
+    machine.refuses(&format!("{init} --backup-key-file etc/backup.key"), "lost with this node");
+    machine.refuses(&format!("{init} --backup-key-file mine.key"), "holds another key");
+
+    let key_file = |dir: &str, flags: &str| {
+        machine.succeeds(&format!("{init} --dir {dir} {flags}"));
+        let text = fs::read_to_string(machine.path(dir).join("roomkeeper.toml")).unwrap();
+        let settings: toml::Table = text.parse().unwrap();
+        settings["backup"].get("key_file").map(|path| PathBuf::from(path.as_str().unwrap()))
+    };
+    assert_eq!(key_file("plain", ""), None);
+    for (dir, flags) in [("first", ""), ("peer", "--peers $HOST --keys keys")] {
+        let copy = key_file(dir, &format!("--backup-key-file mine.key {flags}")).unwrap();
+        assert!(copy.ends_with(format!("{dir}/backup.key")));
+        assert_eq!(fs::read_to_string(&copy).unwrap(), key);
+        assert_eq!(copy.metadata().unwrap().mode() & 0o777, 0o600);
+    }
+}
+
+#[test]
 fn authority_is_created_in_a_new_folder() {
     Machine::new().succeeds("roomkeeper cert init --dir new/keys && roomkeeper init $HOST --keys new/keys");
 }

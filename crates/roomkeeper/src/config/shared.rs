@@ -70,6 +70,12 @@ impl Shared {
         Ok(Self { settings, files })
     }
 
+    /// The text of the file that `backup.key_file` names.
+    pub(crate) fn backup_key(&self) -> Option<&str> {
+        let index: usize = get(&self.settings, "backup.key_file")?.as_str()?.parse().ok()?;
+        self.files.get(index).map(String::as_str)
+    }
+
     /// The settings for this machine. `store` takes a file's text and says where it will be.
     pub(crate) fn unpack(self, mut store: impl FnMut(&str) -> PathBuf) -> Result<Table> {
         let mut settings = pick(&self.settings, &Table::new())?;
@@ -139,6 +145,7 @@ mod tests {
         let sent = toml::to_string(&Shared::of(&load(None, [], flags).unwrap()).unwrap()).unwrap();
         assert!(!sent.contains("canary") && !sent.contains("zone") && !sent.contains("raft"), "{sent}");
         let received: Shared = toml::from_str(&sent).unwrap();
+        assert_eq!(received.backup_key(), Some("backup"));
         let settings = received.unpack(|text| format!("/new/{text}").into()).unwrap();
         let config: Config = settings.try_into().unwrap();
         let keys: Vec<String> = config.auth.keys.into_iter().map(String::from).collect();

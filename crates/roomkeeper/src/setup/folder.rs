@@ -21,6 +21,7 @@ pub(super) const CA_CERTIFICATE: &str = "ca.crt";
 pub(super) const CA_KEY: &str = "ca.key";
 pub(super) const TOKEN_KEY: &str = "token.key";
 pub(super) const TOKEN_PUBLIC_KEY: &str = "token.key.pub";
+pub(super) const BACKUP_KEY: &str = "backup.key";
 /// The only folder here that the node may write to.
 const CERTIFICATES: &str = "certificates";
 pub(super) const NODE_CERTIFICATE: &str = "certificates/node.crt";
@@ -131,6 +132,12 @@ impl Folder {
             .into_iter()
             .map(|name| self.path(name))
             .find(|path| path.exists())
+    }
+
+    /// Whether writing this text under this name would lose nothing.
+    pub(super) fn is_free_for(&self, name: &str, text: &str) -> bool {
+        let path = self.path(name);
+        !path.exists() || input::read(&path).is_ok_and(|present| present.trim() == text.trim())
     }
 
     /// Creates a folder that only the node may enter. An existing one, such as a mount point, becomes the node's.

@@ -10,6 +10,7 @@ use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 use roomkeeper_types::ShardCount;
 use toml::{Table, Value};
 
+use super::backup_key::BackupKey;
 use super::backups;
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::former_keys::FormerKeys;
@@ -58,6 +59,10 @@ pub(crate) struct InitArgs {
     /// Schedule a daily backup to this folder or s3://BUCKET/PREFIX, on every node that joins too [default: ask, in a terminal]
     #[arg(long, value_name = "PLACE", value_parser = place)]
     backup_place: Option<Place>,
+    /// Encrypt those backups with the key in this file, from `openssl rand -hex 32`. The nodes get copies; keep yours away from them
+    /// [default: ask, after the question for the place]
+    #[arg(long, value_name = "FILE", value_parser = input::path(), requires = "backup_place")]
+    backup_key_file: Option<PathBuf>,
     /// For containers: the initial nodes, which all run this command at every start and need no join line. The first one
     /// founds the cluster if none of them has data
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
@@ -147,6 +152,16 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     set_safe_values(&mut settings)?;
     let may_ask = args.backup_place.is_none() && !args.machine.start.serve;
     let place = if may_ask { backups::ask_for_place().await? } else { args.backup_place.clone() };
+    let backup_key = match &args.backup_key_file {
+        Some(file) => Some(BackupKey::read(file, machine)?),
+        // A restore would try a new key on the former cluster's backup.
+        None if may_ask && place.is_some() && !args.restore.is_given() => BackupKey::offer().await?,
+        None => None,
+    };
+    if let Some(key) = backup_key {
+        key.check_replaces_none(&machine.folder)?;
+        files.push(key.install(&machine.folder, &mut settings)?);
+    }
     backups::schedule(&mut settings, place)?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
@@ -239,9 +254,13 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys_dir: &Path) -> Res
     if keys_dir.join(SAFE_DEFAULTS).exists() {
         set_safe_values(&mut settings)?;
     }
+    let mut files = keys.files(&args.token_keys)?;
+    if let Some(file) = &args.backup_key_file {
+        files.push(BackupKey::read(file, machine)?.install(folder, &mut settings)?);
+    }
     backups::schedule(&mut settings, args.backup_place.clone())?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;
-    machine.write(keys.files(&args.token_keys)?, issue(&keys, machine)?, settings, None)?;
+    machine.write(files, issue(&keys, machine)?, settings, None)?;
     profile::store(folder).map(drop)
 }

@@ -11,7 +11,7 @@ use roomkeeper_tls::Issued;
 use toml::{Table, Value};
 
 use super::folder::{
-    Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, Folder, NODE_CERTIFICATE, check_writable,
+    Access, BACKUP_KEY, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, Folder, NODE_CERTIFICATE, check_writable,
 };
 use super::keys::Keys;
 use super::machine::{DEFAULT_PORT, MachineArgs, address, check_no_node, host, peer};
@@ -254,13 +254,19 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
         }
         None => {
             let mut number = 0;
+            let backup_key =
+                shared.backup_key().filter(|key| folder.is_free_for(BACKUP_KEY, key)).map(str::to_owned);
             let mut settings = shared.unpack(|text| {
                 if let Some(&generation) = derived.get(text.trim()) {
                     accepted.push(generation);
                     return folder.path(&generation.public_file());
                 }
-                number += 1;
-                let name = format!("auth-{number}.key");
+                let name = if backup_key.as_deref() == Some(text) {
+                    BACKUP_KEY.to_owned()
+                } else {
+                    number += 1;
+                    format!("auth-{number}.key")
+                };
                 files.push((name.clone(), text.to_owned(), Access::NodeReads));
                 folder.path(&name)
             })?;
