@@ -82,6 +82,13 @@ async fn scrape_of_a_node_has_every_documented_metric_and_follows_what_happens()
     }
     let syncs = "roomkeeper_log_sync_seconds_count";
     assert!(value(&after, syncs) > value(&before, syncs));
+
+    let mut socket = crate::erasure::connect(&cluster, "ann").await;
+    let room = http.get("/v1/rooms/a").await.unwrap().body;
+    socket.ok("join", json!({ "room": "a" })).await.unwrap();
+    let subscribed = format!("roomkeeper_shard_subscribers{{shard=\"s{}\"}} 1\n", room["shard"]);
+    let after = scrape_until(&cluster, |text| text.contains(&subscribed)).await;
+    assert_eq!(after.matches("\nroomkeeper_shard_size_bytes{").count() as f64, shards);
 }
 
 /// The rules' text, and each query of the dashboard, with the file that it is in.

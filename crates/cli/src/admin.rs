@@ -162,6 +162,12 @@ impl AdminArgs {
                     troubles.push(format!("{address}: {why}"));
                 }
                 (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
+                (StatusCode::NOT_FOUND, Err(why)) if why == status.to_string() => {
+                    is_reached = true;
+                    troubles.push(format!(
+                        "{address} does not know this command ({why}): it runs an earlier release, or is no admin port"
+                    ));
+                }
                 (_, Err(why)) => {
                     // A proxy gives no reason.
                     is_reached |= why != status.to_string();

@@ -94,7 +94,7 @@ pub use inbox::Inbox;
 pub use item::{Draft, LogItem, LogPage};
 pub use model::{
     ClusterMap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry,
-    ReplicaLag, RoomInfo, ShardEntry, ShardMove, Survival, SurvivalGap,
+    ReplicaLag, RoomInfo, ShardEntry, ShardMove, ShardUsage, Survival, SurvivalGap,
 };
 pub use outbox::timeline::{
     Entry, Gap, GapReason, Line, Message, MessageLine, Restored, Timeline, TimelineSnapshot, TimelineStatus,

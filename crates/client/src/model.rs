@@ -4,7 +4,8 @@
 //! releases, and a missing `peer` is an empty string here.
 
 pub use roomkeeper_protocol::admin::{
-    Gap as SurvivalGap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, Survival,
+    Gap as SurvivalGap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, ShardUsage,
+    Survival,
 };
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -56,6 +57,9 @@ pub struct NodeReport {
     /// What the cluster would survive; `None` while it is down, and from nodes of c704809 or older.
     #[serde(default)]
     pub survival: Option<Survival>,
+    /// Each shard's load and size. Empty for tokens without a role, and from nodes of 32edbe5 or older.
+    #[serde(default)]
+    pub shard_usage: Vec<ShardUsage>,
 }
 
 /// A node.

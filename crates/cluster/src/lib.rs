@@ -55,7 +55,7 @@ pub use roomkeeper_meta::{
 };
 pub use roomkeeper_planner::{Clients, Load};
 pub use roomkeeper_protocol::admin::{
-    Gap, GapKind, NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry, Survival,
+    Gap, GapKind, NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry, ShardUsage, Survival,
 };
 pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, StorageBudget, from_memory};

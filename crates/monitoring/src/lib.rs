@@ -7,6 +7,7 @@ mod jobs;
 mod log;
 pub mod metrics;
 mod otlp;
+mod shards;
 
 pub use log::{Log, LogFilter};
 pub use otlp::{Collector, export_traces};

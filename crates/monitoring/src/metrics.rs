@@ -22,6 +22,7 @@ use roomkeeper_net::{Connections, Port, Usage};
 use roomkeeper_platform::{children, cpu_time, open_files, resident_bytes};
 
 use crate::jobs::OfJobs;
+use crate::shards::OfShards;
 
 /// The metrics of a node; the gateway's are to be added by itself.
 pub fn registry(node: Node) -> Registry {
@@ -29,6 +30,9 @@ pub fn registry(node: Node) -> Registry {
     registry
         .sub_registry_with_prefix("roomkeeper_job")
         .register_collector(Box::new(OfJobs(node.jobs().clone())));
+    registry
+        .sub_registry_with_prefix("roomkeeper_shard")
+        .register_collector(Box::new(OfShards(node.clone())));
     let connections = node.connections().clone();
     let source = move || (node.counts(), node.ready().is_ok());
     registry.sub_registry_with_prefix("roomkeeper").register_collector(Box::new(OfNode(source)));

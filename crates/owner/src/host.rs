@@ -77,6 +77,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// The load and size of each shard whose owner is alive.
+    fn shard_usage(&self) -> Vec<cluster::ShardUsage> {
+        Vec::new()
+    }
+
     /// The records of erasures, as far as this node has applied them.
     fn erasures(&self) -> Vec<Bytes> {
         Vec::new()
@@ -323,6 +328,10 @@ impl Host for cluster::Node {
 
     fn file_place_error(&self) -> Option<String> {
         self.jobs().statuses().into_iter().find(|job| job.kind == JobKind::FilePlace)?.error
+    }
+
+    fn shard_usage(&self) -> Vec<cluster::ShardUsage> {
+        self.shard_usage()
     }
 
     fn erasures(&self) -> Vec<Bytes> {

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_protocol::admin::NodeLoad;
+use roomkeeper_protocol::admin::{NodeLoad, ShardUsage};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
@@ -58,6 +58,23 @@ impl Loads {
         Some(NodeLoad { messages_per_s, bytes_per_s, deliveries_per_s, subscribers, age_ms })
     }
 
+    /// A shard's figures in its owner's last report. `None`: that node has reported no disk yet.
+    pub fn shard_usage(&self, shard: ShardId, owner: NodeId) -> Option<ShardUsage> {
+        let reports = self.reports.lock();
+        let (report, _) = reports.get(&owner)?;
+        // A report leaves out the shards that are idle or empty.
+        let load = report.shards.get(&shard).copied().unwrap_or_default();
+        let mut usage = ShardUsage::default();
+        usage.shard = shard;
+        usage.owner = owner;
+        usage.messages_per_s = load.messages_per_s;
+        usage.bytes_per_s = load.bytes_per_s;
+        usage.deliveries_per_s = load.deliveries_per_s;
+        usage.subscribers = load.subscribers;
+        usage.size_bytes = report.disk.as_ref()?.replica_bytes.get(&shard).copied().unwrap_or(0);
+        Some(usage)
+    }
+
     /// Forgets nodes that are not of the cluster any more.
     pub fn retain(&self, is_member: impl Fn(NodeId) -> bool) {
         self.reports.lock().retain(|node, _| is_member(*node));
@@ -82,6 +99,19 @@ impl Loads {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shard_has_the_figures_of_its_owner() {
+        let loads = Loads::default();
+        let shards = BTreeMap::from([(ShardId(0), Load { messages_per_s: 3, ..Load::default() })]);
+        let disk = Disk { replica_bytes: BTreeMap::from([(ShardId(1), 70)]), ..Disk::default() };
+        loads.learn(NodeId(1), Report { shards, disk: Some(disk), ..Report::default() });
+        let figures = |shard, owner| {
+            let usage = loads.shard_usage(ShardId(shard), NodeId(owner))?;
+            Some((usage.messages_per_s, usage.size_bytes))
+        };
+        assert_eq!([figures(0, 1), figures(1, 1), figures(0, 2)], [Some((3, 0)), Some((0, 70)), None]);
+    }
 
     #[test]
     fn figures_that_are_too_old_are_unknown() {

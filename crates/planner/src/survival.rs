@@ -13,9 +13,12 @@ const NEEDED: usize = 3;
 const NAMED_MAX: usize = 5;
 
 /// What the cluster would survive, apart from its backups. `None`: it has no shards yet, or a group has no majority already.
+///
+/// The `damaged` replicas of shards keep a majority for now, but may stop at any read, so they cannot make up for a loss.
 pub fn survival(
     state: &MetaState,
     meta_voters: &[Member],
+    damaged: &BTreeSet<Member>,
     is_alive: impl Fn(NodeId) -> bool,
 ) -> Option<Survival> {
     let founded = state.founded.filter(|_| !state.shards.is_empty())?;
@@ -26,14 +29,15 @@ pub fn survival(
         silent: BTreeSet::new(),
         nodes: BTreeSet::new(),
         zones: BTreeSet::new(),
+        has_damage: false,
     };
-    risks.add_group(meta_voters, |_| true)?;
+    risks.add_group(meta_voters, |_| true, &BTreeSet::new())?;
     for record in &state.shards {
         let is_intact = |member: &Member| !record.lost.contains(&member.replica);
-        risks.add_group(record.voting(), is_intact)?;
+        risks.add_group(record.voting(), is_intact, damaged)?;
         if record.plan.is_some() {
             // A move passes through both sets of voters. If too few of the new ones are there, it waits, and the shard is served.
-            let _ = risks.add_group(voters(record.wanted()), is_intact);
+            let _ = risks.add_group(voters(record.wanted()), is_intact, damaged);
         }
     }
 
@@ -61,6 +65,8 @@ struct Risks<'s> {
     nodes: BTreeSet<NodeId>,
     /// The zones that a group cannot lose.
     zones: BTreeSet<&'s str>,
+    /// Whether a damaged replica votes.
+    has_damage: bool,
 }
 
 impl<'s> Risks<'s> {
@@ -69,11 +75,22 @@ impl<'s> Risks<'s> {
     }
 
     /// `None`: the group has no majority.
-    fn add_group(&mut self, voters: &[Member], is_intact: impl Fn(&Member) -> bool) -> Option<()> {
+    fn add_group(
+        &mut self,
+        voters: &[Member],
+        is_intact: impl Fn(&Member) -> bool,
+        damaged: &BTreeSet<Member>,
+    ) -> Option<()> {
         let intact = voters.iter().filter(|voter| is_intact(voter)).map(|voter| voter.node);
         let (working, silent): (Vec<NodeId>, Vec<NodeId>) =
             intact.partition(|node| self.alive.contains(node));
         let spare = working.len().checked_sub(voters.len() / 2 + 1)?;
+        let is_unreliable = |voter: &&Member| {
+            damaged.contains(*voter) && is_intact(*voter) && self.alive.contains(&voter.node)
+        };
+        let unreliable = voters.iter().filter(is_unreliable).count();
+        let spare = spare.saturating_sub(unreliable);
+        self.has_damage |= unreliable > 0;
         let state = self.state;
         self.silent.extend(silent.into_iter().filter(|node| state.nodes.contains_key(node)));
         self.spare = self.spare.min(spare);
@@ -110,6 +127,7 @@ impl<'s> Risks<'s> {
         }
         let remedy = match self.restart() {
             Some(remedy) => remedy,
+            None if self.has_damage => DAMAGE.to_owned(),
             None if self.holders().len() < NEEDED => format!("It needs three active nodes: {add}."),
             None => WAIT.to_owned(),
         };
@@ -159,6 +177,7 @@ impl<'s> Risks<'s> {
     }
 }
 
+const DAMAGE: &str = "Replace the damaged replicas, which `roomkeeper verify --last` names.";
 const WAIT: &str =
     "Wait until its replicas and votes have moved: `roomkeeper status --shards` shows the moves.";
 

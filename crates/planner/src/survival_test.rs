@@ -10,7 +10,7 @@ use crate::testing::Cluster;
 
 impl Cluster {
     fn survival(&self, silent: &[u32]) -> Option<Survival> {
-        survival(&self.state, &self.voters, |node| !silent.contains(&node.0))
+        survival(&self.state, &self.voters, &BTreeSet::new(), |node| !silent.contains(&node.0))
     }
 
     /// Counts the voters that are left, without the code under test.
@@ -104,4 +104,13 @@ fn node_that_is_left_of_several_is_no_deliberate_single_node() {
     cluster.state.apply(MetaCommand::Remove { node: NodeId(2), force: false });
     let survival = cluster.survival(&[]).unwrap();
     assert!(!survival.is_single_node && !survival.gaps[0].is_deliberate, "{survival:?}");
+}
+
+#[test]
+fn damaged_replicas_that_still_vote_make_up_for_no_loss() {
+    let cluster = Cluster::grown("abc", 3, 3);
+    let damaged = cluster.state.shards[0].voting()[..2].iter().copied().collect();
+    let survival = survival(&cluster.state, &cluster.voters, &damaged, |_| true).unwrap();
+    assert_eq!((survival.nodes, survival.zones.len()), (0, 0));
+    assert_eq!(survival.gaps[0].remedy, DAMAGE);
 }

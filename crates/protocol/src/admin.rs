@@ -60,6 +60,26 @@ pub struct ShardEntry {
     pub moving_to: Option<Vec<NodeId>>,
 }
 
+/// A shard's load and size, as its owner reports them. The load is averaged over about ten seconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ShardUsage {
+    /// The shard.
+    pub shard: ShardId,
+    /// The node that reports them.
+    pub owner: NodeId,
+    /// Messages stored a second.
+    pub messages_per_s: u64,
+    /// Bytes of their payloads a second.
+    pub bytes_per_s: u64,
+    /// Messages delivered a second at the owner, counted once per subscriber.
+    pub deliveries_per_s: u64,
+    /// Subscribers at the owner, now.
+    pub subscribers: u64,
+    /// The size of the owner's replica on disk, without the rows that it has not flushed yet.
+    pub size_bytes: u64,
+}
+
 /// The last move of a shard for load or disk space.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardMove {

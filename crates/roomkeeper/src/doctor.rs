@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use roomkeeper_cluster::RecordTable;
 use roomkeeper_monitoring::doctor::{Examination, Finding, Latency, ROUTE, Topic, diagnose};
 use roomkeeper_text::duration_text;
 use serde_json::json;
@@ -10,7 +11,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
-use crate::{check, files, outbound, settings, token_keys};
+use crate::{check, files, outbound, settings, token_keys, verify};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -47,6 +48,9 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     findings.extend(of_files);
     findings.extend(check::diagnose_at(&admin, &args.connect).await);
     findings.extend(token_keys::diagnose_at(&admin, &args.connect).await);
+    if picture.has_format(RecordTable::Verifications.since().0) {
+        findings.extend(verify::diagnose_at(&admin, &args.connect).await);
+    }
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {
         let summary = summary(&picture);

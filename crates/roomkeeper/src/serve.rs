@@ -391,7 +391,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
             (identity.cluster, identity.node),
         ));
     }
-    let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
+    let has_backup_key = config.backup.key_file.is_some();
+    let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone(), has_backup_key);
     tokio::spawn(stop.clone().run_until_cancelled_owned(roomkeeper_services::forget_removed(node.clone())));
     let checks = roomkeeper_services::checks::start(
         node.clone(),

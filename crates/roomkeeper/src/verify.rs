@@ -7,8 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::Args;
 use reqwest::Method;
-use roomkeeper_client::types::ShardId;
-use roomkeeper_cluster::{Verdict, Verification};
+use roomkeeper_client::types::{NodeId, ShardId};
+use roomkeeper_cluster::{Damage, Verdict, Verification};
+use roomkeeper_monitoring::doctor::{Finding, Topic};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::AdminArgs;
@@ -46,11 +47,9 @@ fn parse_shard(text: &str) -> Result<ShardId, &'static str> {
 
 /// Exit code 1: a replica differs or is damaged, a shard cannot be verified now, or the request was refused.
 pub(crate) async fn run(args: VerifyArgs) -> Result<u8> {
-    if args.last {
-        return show_last(&args).await;
-    }
+    let method = if args.last { Method::GET } else { Method::POST };
     let path = args.shard.map_or(PATH.to_owned(), |shard| format!("{PATH}?shard={}", shard.0));
-    let begun: Vec<Verification> = match args.admin.send(&args.connect, Method::POST, &path, &()).await? {
+    let listed: Vec<Verification> = match args.admin.send(&args.connect, method, &path, &()).await? {
         Ok(body) => {
             serde_json::from_slice(&body).with_context(|| format!("unexpected response to {PATH}"))?
         }
@@ -59,7 +58,10 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<u8> {
             return Ok(NO);
         }
     };
-    let shards = wait(&args, begun).await?;
+    if args.last {
+        return show_last(&args, &listed);
+    }
+    let shards = wait(&args, listed).await?;
     let problems: Vec<String> = shards.iter().filter_map(describe_problem).collect();
     if args.json {
         print::json(&shards)?;
@@ -131,9 +133,7 @@ fn describe_problem(it: &Verification) -> Option<String> {
     Some(format!("{}: {}{}", it.shard, verdict.describe()?, reasons.collect::<String>()))
 }
 
-async fn show_last(args: &VerifyArgs) -> Result<u8> {
-    let mut shards: Vec<Verification> = args.admin.get(&args.connect, PATH).await?;
-    shards.retain(|it| args.shard.is_none_or(|shard| shard == it.shard));
+fn show_last(args: &VerifyArgs, shards: &[Verification]) -> Result<u8> {
     if args.json {
         print::json(&shards)?;
     } else if shards.is_empty() {
@@ -162,4 +162,59 @@ fn row(it: &Verification) -> [String; 5] {
         of_last(|last| last.describe().unwrap_or_else(|| "equal".to_owned())),
         next,
     ]
+}
+
+/// The notes of `doctor` on replaced replicas. Damage that stays is among the cluster's gaps instead.
+pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Vec<Finding> {
+    match admin.get::<Vec<Verification>>(connect, PATH).await {
+        Ok(shards) => diagnose_replaced(&shards),
+        Err(error) => {
+            let text = format!("The verifications of replicas were not examined: {error:#}.");
+            vec![Finding::problem(Topic::NoReport, &[], text, "").into_note()]
+        }
+    }
+}
+
+/// One note for each node. It lasts until the shards' next pass, because the disk that lost the rows is still in use.
+fn diagnose_replaced(shards: &[Verification]) -> Vec<Finding> {
+    let mut by_node = BTreeMap::<NodeId, Vec<(ShardId, &Damage)>>::new();
+    for it in shards {
+        let replaced = it.last.iter().filter(|verdict| verdict.is_replaced);
+        for damage in replaced.flat_map(|verdict| &verdict.findings.damaged) {
+            by_node.entry(damage.member.node).or_default().push((it.shard, damage));
+        }
+    }
+    let describe = |(node, found): (NodeId, Vec<(ShardId, &Damage)>)| {
+        let (shard, damage) = found[0];
+        let text = format!(
+            "The last verification found {} on {node}, which the cluster replaces by itself. In {shard}: {}.",
+            print::count(found.len() as u64, "damaged replica"),
+            damage.reason.trim_end_matches('.')
+        );
+        let advice =
+            "Check that disk, and look for errors in `dmesg`. `roomkeeper verify` checks the new replicas.";
+        Finding::problem(Topic::Disk, &[node], text, advice).into_note()
+    };
+    by_node.into_iter().map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn replaced_replicas_are_one_note_for_their_node() {
+        let damaged = |(shard, node, is_replaced): (u32, u32, bool)| {
+            let damage = json!({ "member": { "replica": 1, "node": node }, "reason": "bad block" });
+            let findings = json!({ "bytes": 1, "differing": [], "damaged": [damage] });
+            let last = json!({ "pass": 0, "finished": 1, "findings": findings, "is_replaced": is_replaced });
+            serde_json::from_value(json!({ "shard": shard, "pass": 1, "due": 2, "bytes": 0, "last": last }))
+                .unwrap()
+        };
+        let shards: [Verification; 3] = [(0, 2, true), (1, 2, true), (2, 3, false)].map(damaged);
+        let [note] = &diagnose_replaced(&shards)[..] else { panic!("expected one note") };
+        assert!(note.text.contains("2 damaged replicas on n2") && note.text.ends_with("In s0: bad block."));
+    }
 }

@@ -2,11 +2,12 @@
 
 use roomkeeper_consensus::{Role, Status};
 use roomkeeper_meta::{MetaState, NodeRecord, NodeState, Override, Plan, ShardRecord};
-use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry, ShardMove, Survival};
+use roomkeeper_planner::OwnerRank;
+use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry, ShardMove, ShardUsage, Survival};
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId, Transfer};
 use serde::Serialize;
 
-use crate::node::Shared;
+use crate::node::{Node, Shared};
 use crate::peer::payload::Version;
 
 /// Nodes and shards.
@@ -67,6 +68,29 @@ pub struct NodeEntry {
     /// Its load, as it last reported it, if it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<NodeLoad>,
+}
+
+impl Node {
+    /// The load and size of each shard whose owner is alive, in the order of the shards.
+    #[must_use]
+    pub fn shard_usage(&self) -> Vec<ShardUsage> {
+        let shared = &self.shared;
+        let usage = |shard| {
+            let owner = shared.table.known(shard).owner(shared.identity.node)?;
+            shared.loads.shard_usage(shard, owner).filter(|_| shared.pings.is_alive(owner))
+        };
+        self.shards().iter().filter_map(usage).collect()
+    }
+
+    /// Whether this node should own shards: it is active, has a weight, and is in an owner zone if any are named.
+    #[must_use]
+    pub fn should_own_shards(&self) -> bool {
+        let state = self.shared.meta.state();
+        state.nodes.get(&self.shared.identity.node).is_some_and(|record| {
+            record.state == NodeState::Active
+                && OwnerRank::of(&record.spec, &self.shared.tuning.owner_zones) == OwnerRank::Wanted
+        })
+    }
 }
 
 impl Shared {

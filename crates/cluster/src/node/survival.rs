@@ -84,7 +84,9 @@ impl Shared {
     pub(crate) fn survival(&self) -> Option<Survival> {
         let state = self.meta.state();
         let voters = self.meta.group()?.status().voters;
-        let mut survival = roomkeeper_planner::survival(&state, &voters, |node| self.pings.is_alive(node))?;
+        let damaged = self.damaged_replicas();
+        let mut survival =
+            roomkeeper_planner::survival(&state, &voters, &damaged, |node| self.pings.is_alive(node))?;
         let now = self.pings.clock().now();
         let newest = self.backup_in(self.backup_record().as_ref());
         survival.backup_age_s = newest.map(|backup| backup.age(now).as_secs());

@@ -14,7 +14,8 @@ const SHOW: Route = Route::new(
     "/v1/verification",
     Role::Viewer,
     "For each shard, the `pass` that [verifies its replicas](../operations.md#verify-the-replicas) next, and the result of the `last` one.",
-);
+)
+.with_query(&["shard"]);
 const BEGIN: Route = Route::new(
     Post,
     "/v1/verification",
@@ -27,8 +28,14 @@ pub(super) fn routes() -> Routes<Node> {
     Routes::default().route(SHOW, show).route(BEGIN, begin)
 }
 
-async fn show(State(node): State<Node>) -> Json<Vec<Verification>> {
-    Json(node.verifications())
+async fn show(
+    State(node): State<Node>,
+    Query(only): Query<Only>,
+) -> Result<Json<Vec<Verification>>, Refused> {
+    let shards = node.select_shards(only.shard)?;
+    let mut verifications = node.verifications();
+    verifications.retain(|it| shards.binary_search(&it.shard).is_ok());
+    Ok(Json(verifications))
 }
 
 #[derive(Deserialize)]

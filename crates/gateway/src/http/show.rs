@@ -9,7 +9,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use roomkeeper_auth::{Action, Behalf, Identity};
-use roomkeeper_cluster::{ClusterMap, GapKind, process_id};
+use roomkeeper_cluster::{ClusterMap, GapKind, ShardUsage, process_id};
 use roomkeeper_identity::check;
 use roomkeeper_owner::SingleCommand;
 use roomkeeper_owner::errors;
@@ -53,6 +53,8 @@ struct MapBody {
     map: ClusterMap,
     #[serde(skip_serializing_if = "Option::is_none")]
     not_ready: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    shard_usage: Vec<ShardUsage>,
 }
 
 #[derive(Deserialize)]
@@ -60,8 +62,8 @@ struct NodeQuery {
     node: Option<NodeId>,
 }
 
-/// `GET /v1/cluster` for clients: every authenticated client may see it. Internal addresses, backups and failures are shown
-/// only to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
+/// `GET /v1/cluster` for clients: every authenticated client may see it. Internal addresses, backups, failures and the shards' usage
+/// are shown only to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
 pub(crate) async fn map_for_clients(
     State(edge): State<Arc<Edge>>,
     request: Request,
@@ -73,6 +75,7 @@ pub(crate) async fn map_for_clients(
     if let Some(node) = node.filter(|node| *node != map.node) {
         return Ok(relay_to(&edge, node, "/v1/cluster".to_owned(), parts.headers).await?);
     }
+    let mut shard_usage = Vec::new();
     if edge.rooms.access().is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
             (node.peer, node.admin) = (None, None);
@@ -83,8 +86,9 @@ pub(crate) async fn map_for_clients(
         }
     } else {
         map.warnings.extend(ongoing_failures(&edge));
+        shard_usage = edge.rooms.host().shard_usage();
     }
-    Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))
+    Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err(), shard_usage }))
 }
 
 /// A quiet cluster has too few requests for files to show that S3 fails.
@@ -125,7 +129,8 @@ fn check_running(edge: &Edge) -> Result<(), String> {
 pub(crate) async fn map(State(edge): State<Arc<Edge>>) -> Response {
     let mut map = edge.rooms.host().map();
     map.warnings.extend(ongoing_failures(&edge));
-    json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() })
+    let shard_usage = edge.rooms.host().shard_usage();
+    json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err(), shard_usage })
 }
 
 /// Which process runs: other nodes look here whether they meet the one that they expect.

@@ -11,7 +11,7 @@ use roomkeeper_types::NodeId;
 use serde::Serialize;
 
 use super::report::{Examination, HEARD_WITHIN, NodeReport, Port, Report, millis};
-use super::requests;
+use super::{backups, requests, shards};
 
 /// A node whose pauses of the last minute add up to this is frozen or throttled.
 const PAUSED_MS: f64 = 1_000.0;
@@ -57,6 +57,8 @@ pub enum Topic {
     Files,
     Check,
     Requests,
+    Shards,
+    Encryption,
 }
 
 /// Something that an operator should know.
@@ -122,7 +124,9 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
         let reload = |trouble| Finding::problem(Topic::Settings, &[node], format!("{node}: {trouble}"), "");
         findings.extend(report.reload.as_ref().map(reload));
     }
-    findings.extend(backup(&all, all.len() == examination.nodes.len()));
+    findings.extend(backups::schedule(&all, all.len() == examination.nodes.len()));
+    findings.extend(backups::unencrypted(&all));
+    findings.extend(shards::outgrown(&all));
     findings.extend(jobs(&all));
     findings.extend(requests::slow_checks(&all));
     findings.extend(requests::failures(&all));
@@ -369,54 +373,6 @@ fn low_space(node: NodeId, report: &Report) -> Option<Finding> {
     is_low.then(|| Finding::problem(Topic::SpaceOrCertificate, &[node], text, advice).into_note())
 }
 
-fn backup(reports: &Reports, are_all: bool) -> Option<Finding> {
-    let schedules: Vec<_> =
-        reports.iter().filter_map(|(node, it)| Some((*node, it.backup.as_ref()?))).collect();
-    let Some(every_s) = schedules.iter().map(|(_, schedule)| schedule.every_s).max() else {
-        let (text, advice) = (
-            "No node schedules backups.",
-            "Set backup.place, or run `roomkeeper backup create PLACE` regularly.",
-        );
-        return are_all.then(|| Finding::problem(Topic::Backup, &[], text.to_owned(), advice).into_note());
-    };
-    let age_s = schedules.iter().filter_map(|(_, schedule)| schedule.age_s).min();
-    let failed = schedules.iter().find_map(|(node, schedule)| Some((*node, schedule.error.as_ref()?)));
-    let is_old = age_s.is_some_and(|age_s| age_s > 2 * every_s);
-    let seconds = |seconds: u64| duration_text(seconds as f64 * 1_000.0);
-    let age = age_s.map_or_else(
-        || "There is no backup yet.".to_owned(),
-        |age_s| {
-            format!("The newest backup is {} old, and one is due every {}.", seconds(age_s), seconds(every_s))
-        },
-    );
-    match failed {
-        Some((node, error)) => {
-            let failure = format!("The last attempt of {node} failed: {error}.");
-            // The failure may have hidden the backups that exist.
-            let text = if age_s.is_some() {
-                format!("{age} {failure}")
-            } else {
-                format!("The scheduled backups fail. {failure}")
-            };
-            Some(Finding::problem(
-                Topic::Backup,
-                &[node],
-                text,
-                "Remove the cause. The node tries again within ten minutes.",
-            ))
-        }
-        None if is_old => Some(Finding::problem(
-            Topic::Backup,
-            &[],
-            age,
-            "Check whether backups take longer than backup.every.",
-        )),
-        None => age_s.is_none().then(|| {
-            Finding::problem(Topic::Backup, &[], age, "The first one is being created.").into_note()
-        }),
-    }
-}
-
 /// One finding for each job that fails, on however many nodes.
 fn jobs(reports: &Reports) -> Vec<Finding> {
     let mut failing = BTreeMap::<_, Vec<(NodeId, &JobStatus)>>::new();
@@ -443,6 +399,9 @@ fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
         ),
         JobKind::Scrub => {
             ("The scrub", "Remove the cause. Until then, deleted content stays in the node's files.")
+        }
+        JobKind::Erasure if !job.name.is_empty() => {
+            ("The erasure", "`roomkeeper user erased --scheduled` lists the erasures that have not begun.")
         }
         JobKind::Erasure => (
             "An erasure",

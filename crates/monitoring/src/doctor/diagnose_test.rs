@@ -185,6 +185,17 @@ fn failure_that_hides_the_backups_does_not_deny_them() {
 }
 
 #[test]
+fn scheduled_backups_without_a_key_are_a_note() {
+    let mut cluster = Cluster::new();
+    cluster.report(1).has_backup_key = Some(true);
+    cluster.report(2).has_backup_key = Some(false);
+    cluster.assert_only(Topic::Encryption, &[2], "backups of n2 are not encrypted");
+    assert!(!diagnose(&cluster.0)[0].is_problem);
+    cluster.report(2).backup = None;
+    assert_eq!(diagnose(&cluster.0), []);
+}
+
+#[test]
 fn backup_is_old_only_if_no_node_knows_a_newer_one() {
     let mut cluster = Cluster::new();
     let old = ScheduleState { every_s: 86_400, age_s: Some(300_000), error: None };

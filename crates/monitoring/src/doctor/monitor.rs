@@ -24,7 +24,10 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ROUTE;
-use super::report::{Examination, HEARD_WITHIN, Latency, Link, NodeReport, Port, Report, Stages, millis};
+use super::report::{
+    Examination, HEARD_WITHIN, Latency, Link, NodeReport, Port, Report, Shards, Stages, millis,
+};
+use crate::shards::owned_usage;
 
 /// The histograms are read at this interval, and reports cover the time since the oldest reading that is kept.
 const READING_INTERVAL: Duration = Duration::from_secs(5);
@@ -75,6 +78,7 @@ pub struct Monitor {
     node: Node,
     rooms: Arc<Rooms>,
     backups: BackupMetrics,
+    has_backup_key: bool,
     /// Oldest first.
     readings: Mutex<VecDeque<Reading>>,
     /// Held during a disk test, so that a disk that hangs blocks only one thread.
@@ -85,9 +89,9 @@ pub struct Monitor {
 impl Monitor {
     /// Starts to measure, and to answer other nodes, until the monitor is dropped.
     #[must_use]
-    pub fn start(node: Node, rooms: Arc<Rooms>, backups: BackupMetrics) -> Arc<Self> {
+    pub fn start(node: Node, rooms: Arc<Rooms>, backups: BackupMetrics, has_backup_key: bool) -> Arc<Self> {
         let (readings, disk_test, reload) = Default::default();
-        let monitor = Arc::new(Self { node, rooms, backups, readings, disk_test, reload });
+        let monitor = Arc::new(Self { node, rooms, backups, has_backup_key, readings, disk_test, reload });
         let weak: Weak<Self> = Arc::downgrade(&monitor);
         monitor.node.serve_reports(weak.clone());
         tokio::spawn(async move {
@@ -170,6 +174,12 @@ impl Monitor {
                 0
             },
             backup: self.backups.state(&self.node),
+            has_backup_key: Some(self.has_backup_key),
+            shards: Some(Shards {
+                count: self.node.shards().get(),
+                should_own: self.node.should_own_shards(),
+                owned_bytes: owned_usage(&self.node).iter().map(|usage| usage.size_bytes).collect(),
+            }),
             warnings: self.node.resource_warnings(),
             reload: self.reload.lock().clone(),
             suspected: self.suspected_lately(),

@@ -113,12 +113,27 @@ pub struct Report {
     pub upload_reserve_bytes: u64,
     /// Its schedule of backups, if it has one.
     pub backup: Option<ScheduleState>,
+    /// Whether it has a key for those backups. Nodes of 32edbe5 or older do not tell.
+    pub has_backup_key: Option<bool>,
+    /// Its part in the shards. Nodes of 32edbe5 or older do not tell.
+    pub shards: Option<Shards>,
     /// Trouble with disk space or certificates, in words.
     pub warnings: Vec<String>,
     /// Why it does not use all settings that it read at the last SIGHUP.
     pub reload: Option<String>,
     /// The nodes that it suspected to be dead in the last hour, once for each time.
     pub suspected: Vec<NodeId>,
+}
+
+/// A node's part in the shards.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Shards {
+    /// The cluster's number of shards.
+    pub count: u32,
+    /// Whether the node should own some, by its state, weight and zone.
+    pub should_own: bool,
+    /// The size on disk of each shard that it owns.
+    pub owned_bytes: Vec<u64>,
 }
 
 /// A publish to a room that the node owns, and its steps as in [`StageTimes`](roomkeeper_cluster::StageTimes).

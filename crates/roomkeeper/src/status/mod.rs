@@ -27,7 +27,7 @@ use crate::cli::{ConnectArgs, print};
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     connect: ConnectArgs,
-    /// Show all shards, not only those with problems or notes
+    /// Show all shards with their load and size, not only those with problems or notes
     #[arg(long)]
     shards: bool,
     /// Print one JSON object

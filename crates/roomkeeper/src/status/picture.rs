@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer, TransferPhase};
-use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry, ShardMove, Survival, SurvivalGap};
+use roomkeeper_client::{
+    ClusterMap, NodeLoad, NodeVersion, ShardEntry, ShardMove, ShardUsage, Survival, SurvivalGap,
+};
 use serde::Serialize;
 
 use super::View;
@@ -105,6 +107,9 @@ pub(super) struct ShardState {
     /// Its last move for load or disk space, if that still decides its place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) moved: Option<ShardMove>,
+    /// Its load and size, if its owner has reported them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) usage: Option<ShardUsage>,
 }
 
 /// One copy of a shard.
@@ -165,6 +170,10 @@ impl Picture {
         }
         let mut moves = newest_moves(answered.clone());
         shards.iter_mut().for_each(|shard| shard.moved = moves.remove(&shard.shard).cloned());
+        let usage = usage_by_owner(answered.clone());
+        for shard in &mut shards {
+            shard.usage = shard.owner.and_then(|owner| usage.get(&(shard.shard, owner)).copied());
+        }
         let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
         transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
         shards.iter_mut().for_each(|shard| shard.note_transfers(&transfers));
@@ -204,6 +213,11 @@ impl Picture {
         self.is_served()
             && self.nodes.iter().all(|it| it.ready)
             && self.shards.iter().all(|it| it.problems.is_empty())
+    }
+
+    /// Whether the cluster has switched to this format, or a later one.
+    pub(crate) fn has_format(&self, format: u32) -> bool {
+        self.nodes.iter().filter_map(|node| node.version.as_ref()).any(|version| version.format >= format)
     }
 
     /// The format that all nodes read, if the cluster has an older one.
@@ -368,6 +382,7 @@ fn judge_shard(said: &[(NodeId, &ShardEntry)], answers: &impl Fn(NodeId) -> bool
         away,
         moving_to,
         moved: None,
+        usage: None,
     })
 }
 
@@ -385,6 +400,20 @@ fn newest_moves<'v>(views: impl Iterator<Item = &'v View>) -> BTreeMap<ShardId, 
     let mut moves: Vec<&ShardMove> = views.flat_map(|view| &view.moves).collect();
     moves.sort_by_key(|moved| moved.at);
     moves.into_iter().map(|moved| (moved.shard, moved)).collect()
+}
+
+/// The figures of each shard and owner. The owner's own answer is the newest, but one of an earlier release has none.
+fn usage_by_owner<'v>(views: impl Iterator<Item = &'v View>) -> BTreeMap<(ShardId, NodeId), ShardUsage> {
+    let mut newest = BTreeMap::new();
+    for view in views {
+        for usage in &view.shard_usage {
+            let known = newest.entry((usage.shard, usage.owner)).or_insert(*usage);
+            if usage.owner == view.node.node {
+                *known = *usage;
+            }
+        }
+    }
+    newest
 }
 
 /// The nodes that say that their replica of the shard is in quarantine.

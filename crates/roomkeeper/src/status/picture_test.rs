@@ -54,6 +54,7 @@ fn view(id: u32, map: ClusterMap) -> View {
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
+        shard_usage: Vec::new(),
         survival: None,
         detour: None,
         node: node(id, true),
@@ -71,6 +72,7 @@ fn silent(id: u32) -> View {
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
+        shard_usage: Vec::new(),
         survival: None,
         detour: None,
         node: node(id, true),
@@ -98,6 +100,20 @@ fn all_well_is_healthy() {
     assert_eq!(picture.shards[0].replicas[1].lag, Some(0), "the owner's word counts");
     assert_eq!((picture.nodes[0].owned, picture.nodes[1].owned, picture.nodes[1].replicas), (1, 0, 1));
     assert_eq!(picture.nodes[2].seen_by, [NodeId(1), NodeId(2), NodeId(3)]);
+}
+
+#[test]
+fn shard_has_the_usage_that_its_present_owner_reports() {
+    let reporting = |node, owner, size_bytes| {
+        let mut usage = ShardUsage::default();
+        usage.owner = NodeId(owner);
+        usage.size_bytes = size_bytes;
+        View { shard_usage: vec![usage], ..view(node, map(ALL, Some(2), 4, EVEN)) }
+    };
+    let size = |views: &[View]| Picture::of(views).shards[0].usage.map(|usage| usage.size_bytes);
+    assert_eq!(size(&[reporting(1, 2, 10), reporting(2, 2, 20), reporting(3, 2, 30)]), Some(20));
+    assert_eq!(size(&[reporting(1, 2, 10), view(2, map(ALL, Some(2), 4, EVEN))]), Some(10));
+    assert_eq!(size(&[reporting(1, 1, 10)]), None);
 }
 
 #[test]

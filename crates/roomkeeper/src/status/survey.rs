@@ -8,7 +8,8 @@ use futures::future::{join_all, join3};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{ClusterId, NodeId, Transfer};
 use roomkeeper_client::{
-    Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeReport, NodeVersion, ShardMove, Survival,
+    Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeReport, NodeVersion, ShardMove, ShardUsage,
+    Survival,
 };
 
 use crate::cli::ConnectArgs;
@@ -35,6 +36,8 @@ pub(crate) struct View {
     pub(super) transfers: Vec<Transfer>,
     /// The moves for load or disk space that it knows of.
     pub(super) moves: Vec<ShardMove>,
+    /// The shards' load and size, as their owners have told it.
+    pub(super) shard_usage: Vec<ShardUsage>,
     /// What it says that the cluster would survive.
     pub(super) survival: Option<Survival>,
     /// Whether it asks clients for a token. `None`: it did not say.
@@ -95,6 +98,7 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
                         version: report.version,
                         transfers: report.transfers,
                         moves: report.moves,
+                        shard_usage: report.shard_usage,
                         survival: report.survival,
                         detour: Some(detour),
                         ..direct.0
@@ -166,6 +170,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     let version = report.as_ref().ok().and_then(|report| report.version.clone());
     let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
     let moves = report.as_ref().map(|report| report.moves.clone()).unwrap_or_default();
+    let shard_usage = report.as_ref().map(|report| report.shard_usage.clone()).unwrap_or_default();
     let survival = report.as_ref().ok().and_then(|report| report.survival.clone());
     let awaits_nodes = report.as_ref().is_ok_and(awaits_nodes);
     let map = report.map(|report| report.map);
@@ -179,6 +184,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
         version,
         transfers,
         moves,
+        shard_usage,
         survival,
         detour: None,
         ready: ready.map_err(|error| reason(&error)),

@@ -1,5 +1,6 @@
 //! Renders a [`Picture`] as tables, a summary and the next step.
 
+use indicatif::HumanBytes;
 use roomkeeper_client::types::NodeId;
 use roomkeeper_client::{GapKind, SurvivalGap};
 
@@ -70,11 +71,31 @@ pub(super) fn show(picture: &Picture, all_shards: bool) {
     let shown: Vec<&ShardState> =
         picture.shards.iter().filter(|shard| all_shards || says_more_than_the_nodes(shard)).collect();
     if !shown.is_empty() {
-        let mut shards = print::table(["SHARD", "OWNER", ">EPOCH", "REPLICAS (LAG)", "STATE"]);
+        let mut shards = print::table([
+            "SHARD",
+            "OWNER",
+            ">EPOCH",
+            "REPLICAS (LAG)",
+            ">MSG/S",
+            ">OUT/S",
+            ">SUBS",
+            ">ON DISK",
+            "STATE",
+        ]);
         for shard in shown {
             let owner = shard.owner.map_or("none".to_owned(), |owner| owner.to_string());
             let epoch = shard.epoch.get().to_string();
-            shards.add_row([shard.shard.to_string(), owner, epoch, replicas(shard), words(shard)]);
+            shards.add_row([
+                shard.shard.to_string(),
+                owner,
+                epoch,
+                replicas(shard),
+                figure(shard.usage.map(|usage| usage.messages_per_s)),
+                figure(shard.usage.map(|usage| usage.deliveries_per_s)),
+                figure(shard.usage.map(|usage| usage.subscribers)),
+                shard.usage.map_or("-".to_owned(), |usage| HumanBytes(usage.size_bytes).to_string()),
+                words(shard),
+            ]);
         }
         println!();
         print::show(&shards);

@@ -82,6 +82,13 @@ impl Shared {
         verdict.map(|verdict| verdict.findings.differing).unwrap_or_default()
     }
 
+    /// The damaged replicas that could not be replaced, and still vote.
+    pub(crate) fn damaged_replicas(&self) -> BTreeSet<Member> {
+        let verdicts = self.verification_records().into_iter().filter_map(|(_, record)| record.last);
+        let lasting = verdicts.filter(|verdict| !verdict.is_replaced);
+        lasting.flat_map(|verdict| verdict.findings.damaged).map(|damage| damage.member).collect()
+    }
+
     /// The mismatches, the damage that stays, and the overdue passes.
     pub(crate) fn verification_gaps(&self) -> Vec<Gap> {
         record::gaps(&self.verification_records(), self.pings.clock().now())
@@ -110,17 +117,25 @@ impl Node {
         &self,
         only: Option<ShardId>,
     ) -> Result<Vec<Verification>, OperateError> {
-        let count = self.shards().get();
-        let shards = match only {
-            None => self.shards().iter().collect(),
-            Some(shard) if shard.0 < count => vec![shard],
-            Some(shard) => {
-                let why = format!("there is no shard {shard}: the cluster has s0 to s{}", count - 1);
-                return Err(OperateError::Refused(why));
-            }
-        };
+        let shards = self.select_shards(only)?;
         let requests = futures::stream::iter(shards).map(|shard| self.request_pass(shard));
         requests.buffered(REQUESTS_AT_ONCE).try_collect().await
+    }
+
+    /// One shard, or all.
+    ///
+    /// # Errors
+    /// The shard does not exist.
+    pub fn select_shards(&self, only: Option<ShardId>) -> Result<Vec<ShardId>, OperateError> {
+        let count = self.shards().get();
+        match only {
+            None => Ok(self.shards().iter().collect()),
+            Some(shard) if shard.0 < count => Ok(vec![shard]),
+            Some(shard) => {
+                let why = format!("there is no shard {shard}: the cluster has s0 to s{}", count - 1);
+                Err(OperateError::Refused(why))
+            }
+        }
     }
 
     async fn request_pass(&self, shard: ShardId) -> Result<Verification, OperateError> {
