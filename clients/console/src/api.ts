@@ -37,6 +37,17 @@ export interface ShardEntry {
   readonly moving_to?: readonly number[];
 }
 
+/** A shard's load and size, as its owner reports them. */
+export interface ShardUsage {
+  readonly shard: number;
+  readonly owner: number;
+  readonly messages_per_s: number;
+  readonly deliveries_per_s: number;
+  readonly subscribers: number;
+  /** On disk, without the rows that are not flushed yet. */
+  readonly size_bytes: number;
+}
+
 /** The last move of a shard for load or disk space. */
 export interface ShardMove {
   readonly shard: number;
@@ -76,6 +87,8 @@ export interface ClusterMap {
   readonly shards: readonly ShardEntry[];
   readonly nodes: readonly NodeEntry[];
   readonly moves?: readonly ShardMove[];
+  /** Absent for tokens without a role. It leaves out shards without an owner. */
+  readonly shard_usage?: readonly ShardUsage[];
   /** Why the node that answered is not ready. */
   readonly not_ready?: string;
   /** What is wrong with the requests, disk, clock or certificates of the node that answered. */

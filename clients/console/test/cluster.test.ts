@@ -4,10 +4,13 @@ import type { ClusterMap, NodeEntry, ShardEntry } from "../src/api.js";
 import { health, holdings } from "../src/cluster/health.js";
 import { describeRelief } from "../src/cluster/moves.js";
 import { about } from "../src/cluster/ring.js";
+import { rank } from "../src/cluster/shards.js";
+import { vitals } from "../src/cluster/vitals.js";
 import { merge } from "../src/cluster/use-cluster.js";
 import { group, type NodeEvent } from "../src/cluster/event-groups.js";
 import { isBehindProxy } from "../src/nodes.js";
 import { toRoomName } from "../src/rooms/name.js";
+import { nodeColor } from "../src/ui/node-tag.js";
 import { claims, secondsLeft } from "../src/token.js";
 
 function node(node: number, more: Partial<NodeEntry> = {}): NodeEntry {
@@ -41,6 +44,29 @@ test("a moved shard and its former node say why it moved", () => {
   expect(about(shard(2, 3, 4), moves)).toBe("On n1, n2, and n3; epoch 4");
   expect(describeRelief(1, moves)).toMatch(/^Gave up 2 shards\. s0 went to n2 on .*, because n1 had 300% of the mean load\.$/);
   expect(describeRelief(2, moves)).toBeUndefined();
+});
+
+test("no two nodes share a colour", () => {
+  expect(new Set(Array.from({ length: 200 }, (_, index) => nodeColor(index + 1))).size).toBe(200);
+});
+
+test("shards are ranked by the chosen figure, and idle ones by their size", () => {
+  const idle = { owner: 1, messages_per_s: 0, deliveries_per_s: 0, subscribers: 0, size_bytes: 0 };
+  const usage = [{ ...idle, shard: 0 }, { ...idle, shard: 1, size_bytes: 9 }, { ...idle, shard: 2, messages_per_s: 5, size_bytes: 1 }];
+  expect(rank(usage, "messages_per_s").map(({ shard }) => shard)).toEqual([2, 1, 0]);
+  expect(rank(usage, "size_bytes").map(({ shard }) => shard)).toEqual([1, 2, 0]);
+});
+
+test("a node shows its disk use and latencies, and nothing that it has not measured", () => {
+  const links = [{ median_ms: 0.42 }, { median_ms: 80.4 }];
+  const stages = { publish: { count: 3, mean_ms: 2.34 } };
+  expect(vitals({ disk_size_bytes: 4e9, disk_free_bytes: 1e9, stages, links })).toEqual({
+    diskUsed: "75%",
+    diskFree: "1 GB",
+    publish: "2.3 ms",
+    roundTrip: "80 ms",
+  });
+  expect(vitals({ disk_size_bytes: 0, disk_free_bytes: 0, stages: { publish: { count: 0, mean_ms: 0 } } })).toEqual({});
 });
 
 test("a shard whose owner is dead has none", () => {

@@ -1,21 +1,25 @@
 import type { ReactNode } from "react";
 
 import type { ClusterMap, NodeEntry } from "../api.js";
-import { hue, NodeTag } from "../ui/node-tag.js";
+import { nodeStyle, NodeTag } from "../ui/node-tag.js";
 import { DrainButton } from "./drain-button.js";
 import { holdings } from "./health.js";
 import { describeRelief } from "./moves.js";
+import type { Examination } from "./reports.js";
 import type { ClusterView } from "./use-cluster.js";
+import { vitals } from "./vitals.js";
 import "./nodes.css";
 
 interface NodesProps {
   readonly map: ClusterMap;
   readonly rates: ClusterView["rates"];
+  /** Has no nodes on a client port. */
+  readonly examination: Examination | undefined;
   readonly mayDrain: boolean;
 }
 
 /** The nodes with what they have to do. */
-export function Nodes({ map, rates, mayDrain }: NodesProps): ReactNode {
+export function Nodes({ map, rates, examination, mayDrain }: NodesProps): ReactNode {
   const most = Math.max(10, ...[...rates.values()].flat());
   return (
     <section className="panel nodes" aria-labelledby="nodes">
@@ -24,6 +28,8 @@ export function Nodes({ map, rates, mayDrain }: NodesProps): ReactNode {
         {map.nodes.map((node) => {
           const has = holdings(node.node, map.shards);
           const relief = describeRelief(node.node, map.moves ?? []);
+          const examined = examination?.nodes.find((examined) => examined.node === node.node);
+          const { diskUsed, diskFree, publish, roundTrip } = vitals(examined?.report);
           return (
             <li key={node.node} data-alive={node.alive || undefined}>
               <div className="node-head">
@@ -40,6 +46,14 @@ export function Nodes({ map, rates, mayDrain }: NodesProps): ReactNode {
                 <Figure name="shards owned" value={has.owned} />
                 <Figure name="copies" value={has.held} />
                 <Figure name="entries behind" value={has.lag} />
+                {examined && (
+                  <>
+                    <Figure name="disk used" value={diskUsed} />
+                    <Figure name="disk free" value={diskFree} />
+                    <Figure name="mean publish" value={publish} />
+                    <Figure name="farthest ping" value={roundTrip} />
+                  </>
+                )}
               </dl>
               {relief && <p className="hint">{relief}</p>}
             </li>
@@ -65,11 +79,11 @@ function state(node: NodeEntry, held: number): string {
 
 const NUMBER = new Intl.NumberFormat("en");
 
-function Figure({ name, value }: { readonly name: string; readonly value: number | undefined }): ReactNode {
+function Figure({ name, value }: { readonly name: string; readonly value: number | string | undefined }): ReactNode {
   return (
     <div>
       <dt>{name}</dt>
-      <dd>{value === undefined ? "–" : NUMBER.format(value)}</dd>
+      <dd>{typeof value === "number" ? NUMBER.format(value) : (value ?? "–")}</dd>
     </div>
   );
 }
@@ -95,7 +109,7 @@ function Curve({
   return (
     <svg
       className="curve"
-      data-hue={hue(node)}
+      style={nodeStyle(node)}
       viewBox={`0 0 ${POINTS - 1} ${HEIGHT}`}
       preserveAspectRatio="none"
       aria-hidden="true"

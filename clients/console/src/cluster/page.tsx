@@ -5,6 +5,7 @@ import { FindRoom } from "./find-room.js";
 import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
+import { Shards } from "./shards.js";
 import { useCluster } from "./use-cluster.js";
 import { failingNodes, Reports, useExamination } from "./reports.js";
 import { Limits } from "./limits.js";
@@ -96,7 +97,10 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
         </p>
         <FindRoom map={map} address={roomsAt} onFound={setFound} />
       </section>
-      <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
+      <div className="panels">
+        <Nodes map={map} rates={rates} examination={examination.value} mayDrain={access === "operator"} />
+        {map.shard_usage && <Shards usage={map.shard_usage} onChoose={setHovered} />}
+      </div>
       {access === "operator" ? (
         <>
           <Reports {...examination} />

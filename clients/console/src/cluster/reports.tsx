@@ -20,11 +20,16 @@ interface JobStatus {
 }
 
 /** A part of the response to `GET /v1/cluster/doctor`. Nodes of earlier releases report no jobs or failures. */
-interface Examination {
+export interface Examination {
   readonly nodes: readonly { readonly node: number; readonly report?: Report }[];
 }
 
-interface Report {
+export interface Report {
+  readonly disk_size_bytes?: number;
+  readonly disk_free_bytes?: number;
+  /** The publishes of the last minute, in rooms that the node owns. */
+  readonly stages?: { readonly publish: { readonly count: number; readonly mean_ms: number } };
+  readonly links?: readonly { readonly median_ms: number }[];
   readonly jobs?: readonly JobStatus[];
   readonly failures?: readonly FailedRequests[];
 }

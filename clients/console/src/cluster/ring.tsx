@@ -1,7 +1,7 @@
 import type { ReactNode } from "react";
 
 import type { ClusterMap, ShardEntry, ShardMove } from "../api.js";
-import { hue } from "../ui/node-tag.js";
+import { nodeStyle } from "../ui/node-tag.js";
 import "./ring.css";
 
 const SIZE = 240;
@@ -51,7 +51,8 @@ export function Ring({ map, chosen, onChoose, children }: RingProps): ReactNode 
               <path
                 d={arc(INNER, OUTER, from, to)}
                 className="ring-owner"
-                data-hue={owner && hue(owner)}
+                style={owner === undefined ? undefined : nodeStyle(owner)}
+                data-owned={owner === undefined ? undefined : ""}
                 data-moving={shard.moving_to ? "" : undefined}
               />
               {copies.map((node, place) => {
@@ -61,7 +62,7 @@ export function Ring({ map, chosen, onChoose, children }: RingProps): ReactNode 
                     key={node}
                     d={arc(radius - COPIES_WIDTH, radius, from, to)}
                     className="ring-copy"
-                    data-hue={hue(node)}
+                    style={nodeStyle(node)}
                     data-dead={alive.has(node) ? undefined : ""}
                   />
                 );
