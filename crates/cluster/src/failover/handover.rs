@@ -1,6 +1,6 @@
 //! Planned transfers of ownership: no command in flight is lost or ends with an unknown outcome.
 //!
-//! 1. The owner proposes nothing more and waits for the batch in flight; commands queue up meanwhile.
+//! 1. The owner confirms the reads that wait for a heartbeat. It then proposes nothing more and waits for the batch in flight; commands queue up meanwhile.
 //! 2. The target has the whole log, and is asked to campaign past this leader's lease.
 //! 3. The moment it is elected, ownership here ends: what queued was never proposed and goes to the new owner.
 //!
@@ -80,6 +80,8 @@ impl Leadership {
         let held = self.table.known(shard).held.ok_or(HandOverError::NotOwner(id))?;
         let local = self.shards.get(shard).ok_or(HandOverError::NotOwner(id))?;
         let target = self.target(&local.group, to)?;
+        // After a timeout, a waiting read fails with the ownership, and its client asks again.
+        let _no_lazy_reads = timeout(QUIET_MAX, held.suspend_lazy_reads()).await;
         let begun = Instant::now();
         // Held to the end: what queues up behind it is proposed here or, when this is no owner any more, nowhere.
         let quiet = timeout(QUIET_MAX, held.quiet()).await;

@@ -257,6 +257,11 @@ impl Ownership {
         }
     }
 
+    /// Confirms the lazy reads that wait, which the end of this ownership would fail. No read is lazy while the permit is held.
+    pub(crate) async fn suspend_lazy_reads(&self) -> tokio::sync::SemaphorePermit<'_> {
+        self.inner.lazy_reads.suspend(self.read()).await
+    }
+
     async fn read_after(
         &self,
         confirmation: BoxFuture<'_, Result<(), GroupError>>,

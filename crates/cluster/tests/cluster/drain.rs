@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, SubmitError};
@@ -132,5 +133,20 @@ async fn next_owner_waits_for_a_stream_of_the_former_one_and_can_cancel_it() {
         waiting.await;
     }
     former.open_streams().all_ended().await;
+    stop_all(sites).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_that_waits_for_a_heartbeat_is_confirmed_before_the_hand_over() {
+    let sites = three_tuned(3, |tuning| tuning.shard.heartbeat = Duration::from_secs(1)).await;
+    let nodes: Vec<&Node> = sites.iter().map(|site| site.node()).collect();
+    let held = owner(&nodes, nodes[0].shard_of(&rooms(1)[0])).unwrap();
+    let former = *nodes.iter().find(|node| owner(&[**node], held.shard()).is_ok()).unwrap();
+    // Reads are lazy only once the quorum has answered quickly.
+    for _ in 0..10 {
+        held.read().await.unwrap();
+    }
+    let (read, _) = tokio::join!(held.read_lazily(), former.drain(Instant::now() + PATIENCE));
+    assert_eq!(read.err(), None);
     stop_all(sites).await;
 }
