@@ -363,11 +363,16 @@ async fn reset_link_reports_no_member_as_gone() {
 
 #[tokio::test(start_paused = true)]
 async fn returning_member_gets_a_place_once_the_limit_is_raised() {
-    Way::each(async |way| {
+    let by_naming_the_room = Way::ALL.map(|way| (way, false));
+    let by_leaving_it_out = [Way::Session, Way::FarSession].map(|way| (way, true));
+    for (way, is_compact) in by_naming_the_room.into_iter().chain(by_leaving_it_out) {
         let (cluster, owner, other) = two_nodes().await;
         cluster.create("a", RoomOptions { max_members: Some(1), ..RoomOptions::default() });
         let beat = |here: bool| json!({ "rooms": { "a": { "here": here } } });
         let (mut bob, _) = way.join((&owner, &other), "a", "bob", json!({})).await;
+        if is_compact {
+            bob.ok("hello", json!({ "user": "bob", "features": ["compact"] })).await;
+        }
         bob.ok("heartbeat", beat(false)).await;
         tokio::time::sleep(QUIET).await;
         let (mut ann, _) = Way::Session.join((&owner, &other), "a", "ann", told()).await;
@@ -377,8 +382,7 @@ async fn returning_member_gets_a_place_once_the_limit_is_raised() {
 
         let raise = json!({ "options": { "max_members": 2 } }).to_string();
         assert_eq!(owner.rest().send(Method::PATCH, "/v1/rooms/a", &raise).await.status, 200);
-        bob.ok("heartbeat", beat(true)).await;
+        bob.ok("heartbeat", if is_compact { json!({ "rooms": {} }) } else { beat(true) }).await;
         assert_eq!(changes(&mut ann, 2).await.0, set(["bob"]), "{way:?}");
-    })
-    .await;
+    }
 }

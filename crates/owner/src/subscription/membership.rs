@@ -46,6 +46,24 @@ impl PresenceRules {
     }
 }
 
+/// What a client's heartbeats have said about its presence.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReportedPresence {
+    NeverAway,
+    Away,
+    Returned,
+}
+
+impl ReportedPresence {
+    pub(super) fn after(self, is_here: bool) -> Self {
+        match self {
+            _ if !is_here => Self::Away,
+            Self::NeverAway => Self::NeverAway,
+            Self::Away | Self::Returned => Self::Returned,
+        }
+    }
+}
+
 /// A client that the owner serves without a mirror.
 pub(crate) struct Counted {
     rules: PresenceRules,

@@ -33,6 +33,7 @@ use catch_up::CatchUp;
 use credit::Credit;
 use events::{Attendance, Events, HoldsMissed};
 use guard::Guard;
+use membership::ReportedPresence;
 
 pub use credit::Grant;
 pub(crate) use membership::PresenceRules;
@@ -74,6 +75,7 @@ pub struct Subscription {
     heartbeats: HeartbeatState,
     /// The heartbeat that is being answered.
     beat: Option<Beat>,
+    reported_presence: ReportedPresence,
     /// Limits what heartbeats fetch.
     synced: Bucket,
     /// Everything besides messages. `None`: the user has lost its grant.
@@ -162,6 +164,7 @@ impl Subscription {
             catch_up: CatchUp::new((!identity.is_of_node()).then(|| Payer::of(identity))),
             heartbeats: HeartbeatState::new(from),
             beat: None,
+            reported_presence: ReportedPresence::NeverAway,
             synced: Bucket::default(),
             events: None,
             watch: None,
@@ -194,12 +197,7 @@ impl Subscription {
 
     /// Handles a heartbeat. The caller must queue the subscription.
     pub fn beat(&mut self, seen: Seen, resumed: bool) {
-        if let Some(events) = &mut self.events {
-            events.note_here(seen.here);
-        }
-        if let Some(followed) = self.source.mirrored() {
-            followed.set_here(seen.here);
-        }
+        self.note_here(seen.here);
         let mut beat = self.heartbeats.beat(self.position, seen, resumed);
         beat.go_on_at(self.at_join.start);
         self.beat = (!self.skips_items).then_some(beat);
@@ -207,11 +205,27 @@ impl Subscription {
 
     /// Handles a heartbeat that leaves the room out. Returns whether the caller must queue the subscription.
     pub fn repeat_beat(&mut self) -> bool {
+        // A full room may have refused the client's return.
+        if self.reported_presence == ReportedPresence::Returned {
+            self.note_here(true);
+        }
         let repeated = self.heartbeats.repeat(self.position).filter(|_| !self.skips_items);
-        let Some(mut beat) = repeated else { return false };
+        let Some(mut beat) = repeated else {
+            return self.events.as_mut().is_some_and(|events| events.returning().is_some());
+        };
         beat.go_on_at(self.at_join.start);
         self.beat = Some(beat);
         true
+    }
+
+    fn note_here(&mut self, is_here: bool) {
+        self.reported_presence = self.reported_presence.after(is_here);
+        if let Some(events) = &mut self.events {
+            events.note_here(is_here);
+        }
+        if let Some(followed) = self.source.mirrored() {
+            followed.set_here(is_here);
+        }
     }
 
     /// Adds credit. The caller must queue the subscription.
