@@ -9,12 +9,16 @@ use std::time::Duration;
 
 use roomkeeper_cluster::{Node, NodeConfig, Observer, StartError};
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
 /// How long a cancelled start waits for a database that is being opened.
 const OPENING_MAX: Duration = Duration::from_secs(30);
+
+/// The runtime gets half as many workers as that of the clients, up to this number. An entry passes through several short tasks, and
+/// each wakes an idle worker if there is one. Beyond this number, the one thread that writes the logs is the limit.
+const WORKERS_MAX: usize = 8;
 
 /// Runs the tasks of a [`Node`] until it is dropped.
 pub(super) struct ClusterRuntime(Option<Runtime>);
@@ -22,6 +26,7 @@ pub(super) struct ClusterRuntime(Option<Runtime>);
 impl ClusterRuntime {
     pub(super) fn new() -> io::Result<Self> {
         Builder::new_multi_thread()
+            .worker_threads(Handle::current().metrics().num_workers().div_ceil(2).min(WORKERS_MAX))
             .thread_name("cluster")
             .enable_all()
             .build()
