@@ -17,8 +17,10 @@ use roomkeeper_owner::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
 use roomkeeper_owner::watches::Unwritten;
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
 use roomkeeper_types::{LifeId, RoomName};
+use tokio::task::yield_now;
 use tokio::time::sleep;
 
+use super::pairing::Pairing;
 use super::{Claim, Client, Outgoing, Scope, compact};
 use crate::node::ClientNode;
 
@@ -42,6 +44,7 @@ pub struct Deliveries {
     rooms: HashMap<RoomName, SubscriptionId>,
     /// The charges of the last two pages of the log. A transport may have queued one, and wait with the other.
     unwritten: [Option<Box<Charge>>; 2],
+    pairing: Pairing,
 }
 
 impl Deliveries {
@@ -61,6 +64,7 @@ impl Deliveries {
             subscriptions: Subscriptions::new(client.ready.clone()),
             rooms: HashMap::new(),
             unwritten: [None, None],
+            pairing: Pairing::default(),
         };
         // Boxed: it is passed through several async functions, and each would reserve room for it.
         (client, Box::new(deliveries))
@@ -95,6 +99,22 @@ impl Deliveries {
             };
             if delivery.is_some() {
                 return delivery;
+            }
+        }
+    }
+
+    /// As [`Deliveries::next`], but gives an ack and the sender's copy a chance to share a write.
+    pub async fn next_of_write(&mut self) -> Option<Delivery> {
+        loop {
+            match self.next().await {
+                // A client without rooms gets no copies.
+                Some(delivery) if self.rooms.is_empty() => return Some(delivery),
+                Some(delivery) => {
+                    self.pairing.add(&delivery, &self.client);
+                    return Some(delivery);
+                }
+                None if self.pairing.try_end_write() => return None,
+                None => yield_now().await,
             }
         }
     }

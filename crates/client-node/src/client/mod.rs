@@ -5,12 +5,14 @@
 //! - `responder`: the reply to one command.
 //! - `lines`: the summaries that it watches.
 //! - `deliveries`: all that it receives, in order.
+//! - `pairing`: an ack and the sender's copy share a write.
 //! - `compact`: leaves out of its pushes what it already knows.
 
 mod compact;
 mod deliveries;
 mod lines;
 mod outstanding;
+mod pairing;
 mod responder;
 
 use std::borrow::Cow;

@@ -90,7 +90,7 @@ where
                 () = deliveries.ready() => {}
                 () = &mut check => check.as_mut().reset(self.check_client().await?),
             }
-            while let Some(delivery) = deliveries.next().await {
+            while let Some(delivery) = deliveries.next_of_write().await {
                 let delivery = match codec {
                     Codec::Json => deliveries.for_json(delivery),
                     Codec::Proto => delivery,

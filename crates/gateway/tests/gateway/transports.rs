@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_client_node::{ClientNode, Delivery, Received, Scope, Setup};
+use futures::StreamExt;
+use roomkeeper_client_node::{ClientNode, Deliveries, Delivery, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
-use roomkeeper_protocol::{Codec, Command, From, Join, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch};
+use roomkeeper_protocol::{
+    Codec, Command, Frame, From, Join, Limits, Push, Reply, Request, RoomRef, SUMMARY_VIEW, Watch,
+};
 use roomkeeper_types::RoomName;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Log, two_nodes, uuid};
+use crate::common::{Log, Served, two_nodes, uuid};
 
 /// A push as a server-sent event.
 struct Sse(String);
@@ -147,5 +150,71 @@ async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
             heads.push(serde_json::from_slice::<Value>(&value).unwrap()["head"].take());
         }
         assert_eq!(heads, [2, 3, 4]);
+    }
+}
+
+/// Ann's connection, which has joined the room `a`.
+struct Sender {
+    requests: futures::channel::mpsc::UnboundedSender<Request>,
+    deliveries: Box<Deliveries>,
+}
+
+impl Sender {
+    async fn at(node: &Served) -> Self {
+        let principal = Principal::unverified("ann".parse().unwrap());
+        let (connection, deliveries) =
+            node.clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+        let (requests, received) = futures::channel::mpsc::unbounded();
+        let received =
+            received.map(|request| Ok(Received { request: Ok(request), bytes: 0, is_metered: true }));
+        tokio::spawn(connection.serve(received));
+        let mut sender = Self { requests, deliveries };
+        sender.send(json!({ "id": 1, "join": { "room": "a" } }));
+        while !sender.write().await.contains(&"reply") {}
+        sender
+    }
+
+    fn send(&self, frame: Value) {
+        let request =
+            Codec::Json.decode_request(&Frame::Text(frame.to_string().into()), &Limits::default()).unwrap();
+        self.requests.unbounded_send(request).unwrap();
+    }
+
+    fn publish(&self, room: &str) {
+        self.send(json!({ "id": 2, "publish": { "room": room, "messages": [{ "id": uuid(), "data": 1 }] } }));
+    }
+
+    /// The replies and messages of the next write that has any, sorted.
+    async fn write(&mut self) -> Vec<&'static str> {
+        let mut frames = Vec::new();
+        while frames.is_empty() {
+            self.deliveries.ready().await;
+            while let Some(delivery) = self.deliveries.next_of_write().await {
+                match delivery {
+                    Delivery::Reply(_, reply, _) => frames.push(reply.map(|_| "reply").unwrap()),
+                    Delivery::Push(push) if matches!(push.push(), Push::Messages { .. }) => {
+                        frames.push("messages")
+                    }
+                    Delivery::Push(_) | Delivery::Close(..) => {}
+                }
+            }
+        }
+        frames.sort_unstable();
+        frames
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_and_the_senders_copy_share_a_write() {
+    let (_cluster, owner, other) = two_nodes().await;
+    for node in [&owner, &other] {
+        let mut sender = Sender::at(node).await;
+        // Only a client that has had an ack expects copies.
+        sender.publish("b");
+        assert_eq!(sender.write().await, ["reply"]);
+        for _ in 0..10 {
+            sender.publish("a");
+            assert_eq!(sender.write().await, ["messages", "reply"]);
+        }
     }
 }
