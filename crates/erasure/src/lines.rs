@@ -147,7 +147,7 @@ fn json(bytes: &[u8]) -> Result<Box<RawValue>, RowsError> {
 }
 
 fn meta_of<R: Rows>(rows: &R, room: &Room) -> Result<Option<Box<RawValue>>, RowsError> {
-    let Some(info) = read::life(rows, room.life)? else { return Ok(None) };
+    let Some(info) = read::stored_life(rows, room.life)? else { return Ok(None) };
     read::meta(rows, &info)?.as_deref().map(json).transpose()
 }
 

@@ -3,7 +3,7 @@
 use roomkeeper_export::removals::{Erased, erased_event};
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::transfer::erasure_timer_id;
-use roomkeeper_room::{Command, Delete, Rows, RowsError};
+use roomkeeper_room::{Command, Delete, Rows, RowsError, trash};
 
 use crate::steps::{STEP_MAX, Step};
 use crate::survey::Survey;
@@ -21,9 +21,13 @@ pub fn replay<R: Rows>(shard: &OfflineShard<'_, R>, erasures: &[Erased]) -> Resu
         next = walk::page(shard.rows, from, PAGE_BYTES, &mut survey)?;
         for ((life, room, index), work) in survey.take_work() {
             let Erased { user, id, .. } = &erasures[index];
+            let is_in_trash = trash::find(shard.rows, life)?.is_some();
             for step in work.steps(&room, life, user) {
                 match step {
                     Step::Erase(erase) => shard.apply(Command::Erase(erase))?,
+                    Step::DeleteSession | Step::TellApp { .. } if is_in_trash => {
+                        shard.apply(trash::purge([life]))?
+                    }
                     Step::DeleteSession => delete(room.clone(), life)?,
                     Step::TellApp { is_last: true } => {
                         shard.add_timer(life, erasure_timer_id(*id), erased_event(user))?
@@ -34,6 +38,9 @@ pub fn replay<R: Rows>(shard: &OfflineShard<'_, R>, erasures: &[Erased]) -> Resu
         }
     }
     for Erased { user, .. } in erasures {
+        for life in walk::trashed_private_rooms(shard.rows, user, usize::MAX)? {
+            shard.apply(trash::purge([life]))?;
+        }
         let mut after = None;
         loop {
             let names = walk::private_rooms(shard.rows, user, after.as_ref(), STEP_MAX)?;

@@ -1,4 +1,4 @@
-//! Reads all rooms of a shard, a page at a time.
+//! Reads all rooms of a shard, also those in the trash, a page at a time.
 //!
 //! Each page has a new view of the rows, so that a long walk keeps no removed content on disk. A walk sees everything that was stored
 //! when it began and is still there, and reads each row once.
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use roomkeeper_cluster::{Ownership, Reads, SubmitError};
 use roomkeeper_room::read::{self, AppRange, NameRange, Names, OpenHold};
 use roomkeeper_room::row::{CursorRow, FileRow, RoomRow};
-use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, Table, keys};
+use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, Table, keys, trash};
 use roomkeeper_types::{ConsumerId, LifeId, NotifySetting, Offset, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -113,6 +113,7 @@ impl Part {
             | Table::Uncounted
             | Table::Slot
             | Table::Granted
+            | Table::Trash
             | Table::Share
             | Table::Rooms
             | Table::Uploads
@@ -160,7 +161,8 @@ impl Room {
 
     /// Reads nothing if no user of the room has any.
     pub(crate) fn settings<R: Rows>(&self, rows: &R, user: &UserId) -> Result<Settings, RowsError> {
-        let info = if self.row.conversation.has_user_rows() { read::life(rows, self.life)? } else { None };
+        let info =
+            if self.row.conversation.has_user_rows() { read::stored_life(rows, self.life)? } else { None };
         let Some(info) = info else { return Ok(Settings::default()) };
         Ok(Settings {
             notify: read::notify_setting(rows, &info, user)?,
@@ -285,7 +287,7 @@ fn read_part<R: Rows, V: Visitor>(
             (entry.into_iter().map(Entry::File).collect(), Some(next))
         }
         Part::Items(from) => {
-            let items = read::history(rows, *life, from, row.next, usize::MAX, READ_BYTES)?;
+            let items = read::stored_history(rows, (*life, row), from, row.next, usize::MAX, READ_BYTES)?;
             let next = items.last().map(|last| last.offset.next()).filter(|next| *next < row.next);
             let end = next.is_none().then_some(Entry::End);
             (items.into_iter().map(Entry::Item).chain(end).collect(), next.map(Part::Items))
@@ -322,6 +324,20 @@ pub(crate) fn private_rooms<R: Rows>(
     };
     let mut looks = limit;
     read::names(rows, range, limit, &mut looks, |name, _| Ok(!name.is_audit()))
+}
+
+/// The first `limit` of a user's private rooms in the trash.
+pub(crate) fn trashed_private_rooms<R: Rows>(
+    rows: &R,
+    user: &UserId,
+    limit: usize,
+) -> Result<Vec<LifeId>, RowsError> {
+    let mut lives = Vec::new();
+    trash::scan(rows, &RoomName::private_prefix(user), None, |room| {
+        lives.push(room.life);
+        lives.len() < limit
+    })?;
+    Ok(lives)
 }
 
 /// The room with the least life from `life` on.

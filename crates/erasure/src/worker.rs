@@ -14,8 +14,8 @@ use roomkeeper_cluster::{
 use roomkeeper_export::removals::erased_event;
 use roomkeeper_owner::{Call, Deadline, Rooms, publish_of};
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_room::read;
 use roomkeeper_room::{Command, Delete, Due, Erase, Outcome, Refusal, RowsError};
+use roomkeeper_room::{read, trash};
 use roomkeeper_types::{LifeId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -158,6 +158,7 @@ impl Worker<'_> {
             Stage::PrivateRooms => {
                 for (job, counts) in jobs.iter().zip(&mut counts) {
                     self.delete_private_rooms(&job.user, counts).await?;
+                    self.purge_private_rooms(&job.user, counts).await?;
                     self.request_scrub(&job.user).await?;
                 }
             }
@@ -274,7 +275,7 @@ impl Worker<'_> {
             let code = failure.error.code;
             if !self.owned.is_current() {
                 return Err(SubmitError::NotProposed.into());
-            } else if matches!(code, ErrorCode::NotFound | ErrorCode::Recreated) {
+            } else if self.purge(life).await? || matches!(code, ErrorCode::NotFound | ErrorCode::Recreated) {
                 return Ok(());
             } else if code.is_retryable() && attempt < TELL_ATTEMPTS {
                 sleep(RETRY_PAUSE).await;
@@ -330,6 +331,33 @@ impl Worker<'_> {
         }
     }
 
+    async fn purge_private_rooms(&self, user: &UserId, counts: &mut Counts) -> Result<(), Error> {
+        loop {
+            let store = self.owned.read().await?;
+            let user = user.clone();
+            let read = move || walk::trashed_private_rooms(&store.view(), &user, STEP_MAX);
+            let lives = self.rooms.reads().wait(read).await?;
+            if lives.is_empty() {
+                return Ok(());
+            }
+            for life in lives {
+                counts.private_rooms += u64::from(self.purge(life).await?);
+            }
+        }
+    }
+
+    /// Purges a room if it is in the trash, and returns whether it was. No app runs there, so nothing else removes a user from its rows.
+    async fn purge(&self, life: LifeId) -> Result<bool, Error> {
+        let store = self.owned.read().await?;
+        if self.rooms.reads().wait(move || trash::find(&store, life)).await?.is_none() {
+            return Ok(false);
+        }
+        match self.submit(trash::purge([life])).await? {
+            Outcome::Swept => Ok(true),
+            other => Err(Error::Outcome(other.into())),
+        }
+    }
+
     /// Any step makes the replicas scrub their files, which may hold trimmed messages of the user even where no room has any.
     async fn request_scrub(&self, user: &UserId) -> Result<(), Error> {
         let no_life = LifeId { shard: self.owned.shard(), index: u64::MAX, ordinal: 0 };
@@ -359,7 +387,7 @@ impl Worker<'_> {
         match self.submit(Command::Delete(Delete { room, life: Some(life) })).await? {
             Outcome::Deleted { .. } => Ok(true),
             Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. } | Refusal::WrongShard(_)) => {
-                Ok(false)
+                self.purge(life).await
             }
             other => Err(Error::Outcome(other.into())),
         }

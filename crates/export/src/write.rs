@@ -32,6 +32,14 @@ impl Writer {
     /// The rows could not be read.
     pub fn open(rows: &impl Rows, room: &RoomName, has_lineage: bool) -> Result<Option<Self>, RowsError> {
         let Some(records) = Records::open(rows, room)? else { return Ok(None) };
+        Self::of(rows, records, has_lineage).map(Some)
+    }
+
+    /// The same for records that were opened in these rows.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn of(rows: &impl Rows, records: Records, has_lineage: bool) -> Result<Self, RowsError> {
         // The oldest version that can say all of it, so that earlier releases import it.
         let version = if records.need_format_5(rows)? {
             3
@@ -41,15 +49,16 @@ impl Writer {
             1
         };
         let lineage = if has_lineage { records.lineage(rows)? } else { Vec::new() };
-        let header = HeaderLine::new(version, room, records.header(), records.next_offset(), lineage);
-        Ok(Some(Self {
+        let header =
+            HeaderLine::new(version, records.name(), records.header(), records.next_offset(), lineage);
+        Ok(Self {
             header: Some(header),
             records: Some(records),
             count: 0,
             segments: VecDeque::new(),
             key: None,
             left_out: HashSet::new(),
-        }))
+        })
     }
 
     /// Whether an import needs the export's time to compare it with erasures: retention has trimmed all items, or the room has

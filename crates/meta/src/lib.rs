@@ -30,6 +30,7 @@ mod shard;
 mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod trash;
 
 pub use apps::{AppChange, AppOrder, AppRefusal, Deployment, Deployments, NEVER_RAN};
 pub use certificates::{CertificateOrder, Certificates};

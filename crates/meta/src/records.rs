@@ -53,10 +53,12 @@ pub enum RecordTable {
     Verifications = 10,
     /// Erasures that wait for their time, by user.
     ScheduledErasures = 11,
+    /// One record, while deleted rooms are kept in the trash.
+    Trash = 12,
 }
 
 impl RecordTable {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -69,6 +71,7 @@ impl RecordTable {
         Self::FilePlace,
         Self::Verifications,
         Self::ScheduledErasures,
+        Self::Trash,
     ];
 
     /// The first format that has the table.
@@ -77,7 +80,7 @@ impl RecordTable {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
             Self::Pause | Self::FilePlace => Format(6),
-            Self::Verifications | Self::ScheduledErasures => Format(7),
+            Self::Verifications | Self::ScheduledErasures | Self::Trash => Format(7),
         }
     }
 
@@ -85,7 +88,7 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services | Self::Files => 32,
-            Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause => 1,
+            Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause | Self::Trash => 1,
             Self::FilePlace => 2,
             Self::Limits => 1_000,
             Self::Verifications => ShardCount::MAX as usize,
@@ -108,6 +111,7 @@ impl fmt::Display for RecordTable {
             Self::Files => "adoptions of files",
             Self::FilePlace => "places of files",
             Self::Verifications => "verifications of replicas",
+            Self::Trash => "settings for deleted rooms",
             Self::Pause => "pauses of outbound requests",
         })
     }

@@ -87,6 +87,11 @@ pub trait Host: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// How long a room that a client deletes now stays in the trash. `None`: its rows are deleted at once.
+    fn keep_deleted_ms(&self) -> Option<u64> {
+        None
+    }
+
     /// Resolves when no backup pauses the outbox.
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
@@ -338,6 +343,10 @@ impl Host for cluster::Node {
         let records = self.records().borrow().clone();
         let erasures = records.iter().filter(|((table, _), _)| *table == cluster::RecordTable::Erasures);
         erasures.map(|(_, record)| record.clone()).collect()
+    }
+
+    fn keep_deleted_ms(&self) -> Option<u64> {
+        cluster::trash::keep_ms(&self.records().borrow())
     }
 
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {

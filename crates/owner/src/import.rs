@@ -49,9 +49,9 @@ pub struct Import {
 /// A room that was imported.
 #[derive(Debug, Serialize)]
 pub struct Imported {
-    room: RoomName,
-    life: LifeId,
-    messages: u64,
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    pub(crate) messages: u64,
     kept_removals: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     unsorted_line: Option<usize>,

@@ -18,6 +18,7 @@ mod import_files;
 mod import_removals;
 mod single;
 pub mod subscription;
+pub mod trash;
 
 mod call;
 

@@ -50,6 +50,7 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
                 _ if matches!(table, Table::File | Table::Piece | Table::Uploads) => None,
                 Deletion::Range | Deletion::Rows => Some(table.of_life(*life)),
                 Deletion::Index if table == Table::Name => Some(single(&keys::name(room))),
+                Deletion::Index if table == Table::Trash => Some(single(&keys::trash(room, *life))),
                 Deletion::Index => Some(table.range()),
                 Deletion::Search | Deletion::Never => None,
             }));

@@ -37,7 +37,7 @@ pub mod restore;
 // Formats of earlier releases. They add methods to the types of the other layers.
 mod released;
 
-pub use apply::removal::{hidden_parts, orphans, tombstones, trimmed_parts};
+pub use apply::removal::{hidden_parts, orphans, tombstones, trash, trimmed_parts};
 pub use apply::run::work;
 pub use entry::{command, due, quotas};
 pub use restore::{later_tombstones, offline};
@@ -64,7 +64,7 @@ pub use entry::command::file::{
 };
 pub use entry::command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
+    Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trash, Trim,
 };
 pub use entry::due::{Due, DueKind, HoldId, PublishId, TellId};
 pub use entry::payload::{PARTS_MAX, STREAM_BYTES_MAX};

@@ -424,6 +424,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         ))
     });
     let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
+    let trash = roomkeeper_gateway::admin::trash::start(node.clone(), rooms.clone(), stop.clone());
     rooms.customers().register_metrics(&mut registry);
     rooms.searches().register_metrics(&mut registry);
     let figures = metrics::routes(registry);
@@ -436,6 +437,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(erasure)
         .merge(files)
         .merge(limits)
+        .merge(trash)
         .merge(figures.clone())
         .merge(monitor.routes())
         .merge(token_keys::routes(key_follower.clone()))

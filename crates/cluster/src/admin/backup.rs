@@ -48,6 +48,19 @@ impl Node {
         self.ask_handler(node, Request::UserExport(request), timeout).await
     }
 
+    /// As [`Node::serve_backups`], for [`Node::ask_trash`].
+    pub fn serve_trash(&self, handler: Weak<dyn BackupHandler>) {
+        self.shared.backups.trash.get_or_init(|| handler);
+    }
+
+    /// As [`Node::ask_backup`], to the other node's handler of deleted rooms. Needs format 7.
+    ///
+    /// # Errors
+    /// Why there is no answer.
+    pub async fn ask_trash(&self, node: NodeId, request: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        self.ask_handler(node, Request::Trash(request), timeout).await
+    }
+
     pub(crate) async fn ask_handler(
         &self,
         node: NodeId,

@@ -105,18 +105,20 @@ fn scan(rows: &impl Rows, from: LifeId, limit: u16, count: usize) -> Result<Larg
     let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
     let mut page = LargestRooms {
         next: found.get(count).map(|(life, _)| *life),
-        rooms: found.into_iter().take(count).map(|(_, size)| size).collect(),
+        rooms: found.into_iter().take(count).filter_map(|(_, size)| size).collect(),
         errors: Vec::new(),
     };
     page.keep_largest(limit);
     Ok(page)
 }
 
-fn decode(key: &[u8], value: &[u8]) -> Result<(LifeId, RoomSize), RowsError> {
+/// A room in the trash has no size: its name may belong to another room.
+fn decode(key: &[u8], value: &[u8]) -> Result<(LifeId, Option<RoomSize>), RowsError> {
     let life = LifeId::from_bytes(key[1..].try_into().map_err(|_| RowsError::corrupt(key, "invalid life"))?);
     let row = RoomRow::decode(key, value)?;
     let bytes = row.shard_bytes();
-    Ok((life, RoomSize { room: row.name, shard: life.shard, messages: row.messages, bytes }))
+    let size = RoomSize { room: row.name, shard: life.shard, messages: row.messages, bytes };
+    Ok((life, row.trashed.is_none().then_some(size)))
 }
 
 #[cfg(test)]
@@ -137,7 +139,7 @@ mod tests {
             FileTallies { next_number: 4, upload_bytes: 50_300, embedded_bytes: 320, object_bytes: 54_000 };
         let row = RoomRow { bytes: 4_021, files: Some(files), ..empty };
         let key = keys::room(LifeId { shard: ShardId(3), index: 1, ordinal: 0 });
-        assert_eq!(decode(&key, &row.encode()).unwrap().1.bytes, 321);
+        assert_eq!(decode(&key, &row.encode()).unwrap().1.unwrap().bytes, 321);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-/// Answers other nodes' requests during a backup, during the export of a user's data, or about customers' usage.
+/// Answers other nodes' requests during a backup, during the export of a user's data, or about customers' usage and deleted rooms.
 pub trait BackupHandler: Send + Sync {
     /// Answers a request. Both are opaque to this crate.
     fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes>;
@@ -17,6 +17,7 @@ pub(crate) struct Backups {
     pub(crate) handler: OnceLock<Weak<dyn BackupHandler>>,
     pub(crate) user_exports: OnceLock<Weak<dyn BackupHandler>>,
     pub(crate) usage: OnceLock<Weak<dyn BackupHandler>>,
+    pub(crate) trash: OnceLock<Weak<dyn BackupHandler>>,
     /// The number of [`OutboxPause`]s.
     pub(crate) pauses: watch::Sender<usize>,
 }

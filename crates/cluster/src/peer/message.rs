@@ -121,6 +121,8 @@ pub(crate) enum Request {
     HashRows(HashRequest),
     /// This replica is damaged, and a majority is intact: put it into quarantine. From format 7 on.
     ReportDamage { shard: ShardId, replica: ReplicaId, reason: String },
+    /// For the node's handler of deleted rooms. From format 7 on.
+    Trash(Bytes),
 }
 
 /// A node that wants in.
@@ -194,7 +196,7 @@ pub(crate) enum Answer {
     Members(Vec<LoggedMembers>),
     /// To `Version`.
     Version(Version),
-    /// To `Backup`, `UserExport` and `Usage`.
+    /// To `Backup`, `UserExport`, `Usage` and `Trash`.
     Backup(Bytes),
     /// To `LargestRooms`.
     LargestRooms(LargestRooms),

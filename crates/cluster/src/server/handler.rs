@@ -199,6 +199,7 @@ impl Shared {
             Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
             Request::Backup(request) => Ok(delegate(self.backups.handler.get(), request).await),
             Request::UserExport(request) => Ok(delegate(self.backups.user_exports.get(), request).await),
+            Request::Trash(request) => Ok(delegate(self.backups.trash.get(), request).await),
             Request::Usage(question) => Ok(delegate(self.backups.usage.get(), question).await),
             Request::Stream { id, cancels } => Ok(match self.streams.find(MessageId(id), cancels) {
                 true => Answer::Done,

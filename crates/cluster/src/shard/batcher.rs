@@ -501,12 +501,13 @@ impl Batcher {
     }
 }
 
-/// Whether a command leaves less on the disk than there was.
+/// Whether a command leaves less on the disk than there was, or lets a purge do that.
 fn makes_room(command: &Command) -> bool {
     matches!(
         command,
         Command::Delete(_)
             | Command::DeleteAndReport(..)
+            | Command::Trash(_)
             | Command::SetOptions(_)
             | Command::Trim(_)
             | Command::Rollback(_)

@@ -42,6 +42,7 @@ fn items(command: &Command) -> usize {
         Command::Create(_)
         | Command::Delete(_)
         | Command::DeleteAndReport(..)
+        | Command::Trash(_)
         | Command::FenceApp(_)
         | Command::SetOptions(_)
         | Command::Grant(_)

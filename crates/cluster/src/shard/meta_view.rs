@@ -24,11 +24,15 @@ pub(crate) struct MetaView {
 impl MetaView {
     /// Names the room's webhooks in a deletion, because applying cannot read meta.
     pub(super) fn add_reporters(&self, command: &mut Command) {
-        let (Command::Delete(delete), Some(reporters)) = (&*command, self.reporters.get()) else { return };
+        let (Some(room), Some(reporters)) = (command.room(), self.reporters.get()) else { return };
         let records = self.published.records.borrow().clone();
-        let webhooks = reporters(&records, &delete.room);
-        if !webhooks.is_empty() {
-            *command = Command::DeleteAndReport(delete.clone(), webhooks);
+        let webhooks = reporters(&records, room);
+        match command {
+            Command::Trash(trash) => trash.webhooks = webhooks,
+            Command::Delete(delete) if !webhooks.is_empty() => {
+                *command = Command::DeleteAndReport(delete.clone(), webhooks);
+            }
+            _ => {}
         }
     }
 }

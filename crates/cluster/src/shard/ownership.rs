@@ -212,7 +212,7 @@ impl Ownership {
             tokio::spawn(async move { done.complete(Err(SubmitError::Unknown(why))) });
             return;
         }
-        if matches!(command, Command::Delete(_)) {
+        if matches!(command, Command::Delete(_) | Command::Trash(_)) {
             self.inner.view.add_reporters(&mut command);
         }
         self.inner.queue.submit(command, done).await;

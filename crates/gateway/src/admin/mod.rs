@@ -6,6 +6,7 @@ pub mod limits;
 mod own_rooms;
 mod revocations;
 mod sizes;
+pub mod trash;
 mod verification;
 
 use std::collections::BTreeMap;

@@ -161,6 +161,13 @@ impl Ledger {
         self.rules.load().bounds(sender, room)
     }
 
+    /// The prefixes whose bytes a room counts for, each with its limit.
+    pub(crate) fn byte_limits(&self, room: &RoomName) -> Vec<(String, u64)> {
+        let limit_of = |bound: Bound| Some((bound.account.prefix()?.to_owned(), bound.limit.bytes?.get()));
+        // No sender's account has such a limit.
+        self.bounds(&UserId::from(room), room).into_iter().filter_map(limit_of).collect()
+    }
+
     /// Charges a load to all accounts, or to none. Unless it `may_wait` for a measurement, estimates decide.
     pub(crate) fn admit(
         self: &Arc<Self>,

@@ -40,7 +40,7 @@ pub(crate) use ledger::{Denial, Reservation, Verdict};
 pub use listing::{Listed, Listing, Usage};
 pub(crate) use rules::Bound;
 pub use rules::{Limit, LimitChange, Subject};
-pub(crate) use stored::{MESSAGE_OVERHEAD, ROOM_BYTES_MIN};
+pub(crate) use stored::{MESSAGE_OVERHEAD, ROOM_BYTES_MIN, counted_bytes};
 
 /// The parts of this node that answer questions about customers.
 pub(crate) struct LocalNode {

@@ -25,6 +25,11 @@ const KEEP: Duration = Duration::from_secs(30);
 /// Longest wait for a scan. The scan goes on afterwards.
 const SCAN_WAIT: Duration = Duration::from_millis(700);
 
+/// What a room counts for, with these stored bytes and messages.
+pub(crate) fn counted_bytes(stored_bytes: u64, messages: u64) -> u64 {
+    (stored_bytes + messages * MESSAGE_OVERHEAD).max(ROOM_BYTES_MIN)
+}
+
 /// The latest size of each prefix.
 #[derive(Default)]
 pub(super) struct Sizes {
@@ -127,8 +132,8 @@ fn scan(rows: &impl Rows, prefix: &str) -> Result<Found, RowsError> {
     let add = |name: &RoomName, life| {
         if let Some(room) = read::life(rows, life)?.filter(|_| !name.is_audit()) {
             let Found { bytes, rooms } = total.get();
-            let size = room.stored_bytes + room.messages * MESSAGE_OVERHEAD;
-            total.set(Found { bytes: bytes + size.max(ROOM_BYTES_MIN), rooms: rooms.saturating_add(1) });
+            let size = counted_bytes(room.stored_bytes, room.messages);
+            total.set(Found { bytes: bytes + size, rooms: rooms.saturating_add(1) });
         }
         // No name is collected, so the scan covers the whole range in constant memory.
         Ok(false)

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::{Act, Command, Delete as DeleteEntry, Outcome, RoomOptions, SetOptions, Trim};
+use roomkeeper_room::{Act, Command, Delete as DeleteEntry, Outcome, RoomOptions, SetOptions, Trash, Trim};
 use roomkeeper_types::{LifeId, OptionsChange};
 
 use super::LocalRoom;
@@ -12,18 +12,29 @@ use super::write::unexpected;
 use crate::{audit, errors};
 
 impl LocalRoom {
-    /// Deletes the room and all its messages.
+    /// Deletes the room and all its messages for good.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable`, …
     pub async fn delete(&self, life: Option<LifeId>) -> Result<(), Error> {
-        match self.submit(Command::Delete(DeleteEntry { room: self.name.clone(), life })).await? {
+        self.submit_deletion(life, None).await
+    }
+
+    async fn submit_deletion(&self, life: Option<LifeId>, keep_ms: Option<u64>) -> Result<(), Error> {
+        let delete = DeleteEntry { room: self.name.clone(), life };
+        let command = match keep_ms {
+            // The ownership adds the webhooks.
+            Some(keep_ms) => Command::Trash(Trash { delete, webhooks: Vec::new(), keep_ms }),
+            None => Command::Delete(delete),
+        };
+        match self.submit(command).await? {
             Outcome::Deleted { .. } => Ok(()),
             other => Err(unexpected(&other)),
         }
     }
 
     /// Deletes the room for a client, and records that in the audit log unless the deletion is known not to have happened.
+    /// The room goes to the trash if the cluster keeps deleted rooms.
     ///
     /// # Errors
     /// `forbidden`, or as [`LocalRoom::delete`].
@@ -35,7 +46,8 @@ impl LocalRoom {
     ) -> Result<(), Error> {
         let life = self.check_rights(identity, Act::Delete, life).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("DELETE", &self.name, identity, from));
-        self.audited(act, async move { room.delete(life).await }).await
+        let keep_ms = self.rooms.host.keep_deleted_ms();
+        self.audited(act, async move { room.submit_deletion(life, keep_ms).await }).await
     }
 
     /// Changes the room's limits for a client, records that in the audit log, and returns all options.

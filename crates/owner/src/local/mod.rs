@@ -236,7 +236,7 @@ impl LocalRoom {
 ///
 /// # Errors
 /// `unavailable` without a quorum, `timeout`.
-async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
+pub(crate) async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
     view_in_time(rooms, owned.read()).await
 }
 

@@ -6,10 +6,10 @@ use roomkeeper_export::removals::{Answer, AsOf, Query};
 use roomkeeper_export::{Segment, Spool, Writer};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::row::RoomRow;
-use roomkeeper_room::transfer::{Record, Step};
+use roomkeeper_room::transfer::{Record, Records, Step};
 use roomkeeper_room::{
     Command, Import, Outcome, Piece, PieceContent, Refusal, Rows, RowsError, UploadError, count_staged, keys,
-    read,
+    read, trash,
 };
 use roomkeeper_types::{LifeId, RoomName};
 use serde::{Deserialize, Serialize};
@@ -18,6 +18,7 @@ use tokio::task::spawn_blocking;
 use super::LocalRoom;
 use super::write::unexpected;
 use crate::errors;
+use crate::host::View;
 
 /// Bytes of rows that an export reads at a time.
 const PAGE_BYTES: usize = 256 << 10;
@@ -58,6 +59,31 @@ impl LocalRoom {
         if writer.needs_date() {
             writer.set_as_of(AsOf { time, erasures: Vec::new() });
         }
+        Ok(self.pages_of(writer, view))
+    }
+
+    /// The same for a room in the trash of this shard, whatever its name was.
+    pub(crate) async fn export_trashed(
+        &self,
+        life: LifeId,
+    ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
+        let time = self.rooms.host.clock().now();
+        let view = self.current_view().await?;
+        let open = move |view: &View| {
+            let room = trash::find(view, life)?;
+            room.map(|room| Writer::of(view, Records::of(life, room.row), true)).transpose()
+        };
+        let mut writer = self.read(&view, open).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        // The erasures that have finished by now have reached it.
+        writer.set_as_of(AsOf { time, erasures: Vec::new() });
+        Ok(self.pages_of(writer, view))
+    }
+
+    fn pages_of(
+        &self,
+        writer: Writer,
+        view: View,
+    ) -> impl Stream<Item = Result<Bytes, Error>> + Send + use<> {
         let room = self.clone();
         let pages = stream::try_unfold(Spool::new(writer, view, SPOOL_BYTES), move |mut spool| {
             let room = room.clone();
@@ -69,7 +95,7 @@ impl LocalRoom {
                 room.lines_of(segment).await.map(|lines| Some((lines, spool)))
             }
         });
-        Ok(pages.try_filter(|page| future::ready(!page.is_empty())))
+        pages.try_filter(|page| future::ready(!page.is_empty()))
     }
 
     async fn lines_of(&self, segment: Segment) -> Result<Bytes, Error> {

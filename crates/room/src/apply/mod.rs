@@ -224,6 +224,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::DeleteAndReport(delete, webhooks) => {
                 self.delete_and_report(stamp, delete, &webhooks, effects)
             }
+            Command::Trash(trash) => self.trash(stamp, trash, effects),
             Command::Grant(grant) => self.grant(stamp, &grant, effects),
             Command::Erase(erase) => self.erase(stamp, &erase, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),

@@ -472,7 +472,7 @@ pub enum Effect {
         /// Its new life.
         life: LifeId,
     },
-    /// The room ended.
+    /// The room ended. If it went to the trash, its purge has this effect again.
     Deleted {
         /// The room.
         room: RoomName,

@@ -41,7 +41,11 @@ impl<R: Rows> Applier<'_, R> {
             if waits || (is_early && !self.is_orphan(due)?) {
                 continue;
             }
-            let Some(len) = self.overlay.run().due(due)? else {
+            if due.what == DueKind::Purge {
+                self.purge(due.life, now, effects)?;
+                continue;
+            }
+            let Some(value) = self.overlay.run().due(due)? else {
                 self.schedule_found_parts(due, now)?;
                 continue;
             };
@@ -73,12 +77,15 @@ impl<R: Rows> Applier<'_, R> {
                 self.sweep_without_room(due, now)?;
                 continue;
             };
+            if room.suspend_timer(run, due, &value)? {
+                continue;
+            }
             if matches!(due.what, DueKind::Tell(tell) if !tell.is_notice()) {
-                room.forget_tell(len)?;
+                room.forget_tell(value.len())?;
             }
             let (done, effect) = carry_out(room, run, due, left, now)?;
             left = left.saturating_sub(done);
-            effects.extend(effect);
+            effects.extend(effect.filter(|_| !room.is_in_trash()));
         }
         Ok(Outcome::Swept)
     }
@@ -94,6 +101,9 @@ impl<R: Rows> Applier<'_, R> {
 
     /// Whether a due may be swept early: see `apply/removal/orphans.rs`.
     fn is_orphan(&mut self, due: &Due) -> Result<bool, RowsError> {
+        if matches!(due.what, DueKind::Upload(..)) && self.is_in_trash(due.life)? {
+            return Ok(true);
+        }
         Ok(self.overlay.run().rules >= Rules::Format4
             && due.what.has_content()
             && self.overlay.find_life(due.life)?.is_none()
@@ -160,6 +170,7 @@ fn carry_out<R: Rows>(
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
         // These need no room.
         DueKind::Grants(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) | DueKind::Deleted(_) => {}
+        DueKind::Purge => unreachable!("the sweep has carried it out"),
         // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {

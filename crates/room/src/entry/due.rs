@@ -99,4 +99,6 @@ pub enum DueKind {
     Deleted(ConsumerId),
     /// Rewrite some [hidden parts](crate::hidden_parts) of this stream. Needs format 6.
     HiddenParts(MessageId),
+    /// Delete the rows of a room in the [trash](crate::trash), which has one of these. A sweep may name any earlier time. Needs format 7.
+    Purge,
 }

@@ -151,6 +151,14 @@ pub fn life<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomInfo>, RowsErr
     Ok(room_row(rows, life)?.map(|row| info(life, row)))
 }
 
+/// The same for a room that may be in the trash. Only for erasing and exporting a user's data.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn stored_life<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomInfo>, RowsError> {
+    Ok(stored_row(rows, life)?.map(|row| info(life, row)))
+}
+
 /// Describes a room's life. Reads one row.
 ///
 /// # Errors
@@ -177,6 +185,21 @@ pub fn history<R: Rows>(
     max_bytes: usize,
 ) -> Result<Vec<Item>, RowsError> {
     let Some(room) = room_row(rows, life)? else { return Ok(Vec::new()) };
+    stored_history(rows, (life, &room), from, last, limit, max_bytes)
+}
+
+/// As [`history`], of the room that has this row in the view. It may be in the trash.
+///
+/// # Errors
+/// As [`history`].
+pub fn stored_history<R: Rows>(
+    rows: &R,
+    (life, room): (LifeId, &RoomRow),
+    from: Offset,
+    last: Offset,
+    limit: usize,
+    max_bytes: usize,
+) -> Result<Vec<Item>, RowsError> {
     let from = from.max(room.first);
     // Exclusive from here on. `next` bounds it, so that `last` may be as large as it likes.
     let end = if last < room.next { last.next() } else { room.next };
@@ -528,7 +551,13 @@ pub fn name_row<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<NameRow>, R
     rows.get(&key)?.map(|value| NameRow::decode(&key, &value)).transpose()
 }
 
+/// The row of a life that is not over.
 pub(crate) fn room_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow>, RowsError> {
+    Ok(stored_row(rows, life)?.filter(|row| row.trashed.is_none()))
+}
+
+/// The same, or the row of a room in the trash.
+pub(crate) fn stored_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow>, RowsError> {
     let key = keys::room(life);
     rows.get(&key)?.map(|value| RoomRow::decode(&key, &value)).transpose()
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, UserId, Via};
 
-use super::room_row;
+use super::stored_row;
 use crate::item::Item;
 use crate::message_log::mask::mask;
 use crate::message_log::{IdState, MessageLog};
@@ -37,7 +37,7 @@ impl Target {
     /// # Errors
     /// The rows could not be read.
     pub fn read<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Self, RowsError> {
-        let Some(room) = room_row(rows, life)? else { return Ok(Self::Unknown) };
+        let Some(room) = stored_row(rows, life)? else { return Ok(Self::Unknown) };
         let mut target = Self::find(rows, &MessageLog::new(life), room.first, id, |key| rows.get(key))?;
         if let Self::Kept(item) = &mut target {
             mask(rows, life, [item])?;

@@ -141,6 +141,7 @@ impl RoomRow {
                 tallies: Tallies::default(),
                 conversation: Conversation::default(),
                 files: None,
+                trashed: None,
             };
             if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })

@@ -29,7 +29,7 @@ impl Command {
             | Self::Sweep(_)
             | Self::Index(_) => false,
             // Its sender checks the format.
-            Self::Trim(_) | Self::DeleteAndReport(..) | Self::FenceApp(_) => false,
+            Self::Trim(_) | Self::DeleteAndReport(..) | Self::Trash(_) | Self::FenceApp(_) => false,
         }
     }
 }

@@ -113,6 +113,10 @@ impl LaterTombstones {
                 room.rewrite_all_hidden_parts(run, id)
             })
         })?;
+        // A revocation would drop the room that has the name now from the user's list. An undelete reads the tombstones itself.
+        if row.trashed.is_some() {
+            return Ok(());
+        }
         for_each_row(shard.rows, Table::Grant.of_life(life), |key, _| {
             let user = keys::read_user_key(key)?;
             let Some(latest) = find(Removed::Grant(&user)) else { return Ok(()) };

@@ -129,7 +129,7 @@ impl RestoreTag {
             | Table::Piece
             | Table::Lineage => 1,
             Table::Due | Table::Tell => 9,
-            Table::Deleted => key.len().saturating_sub(LifeId::LEN),
+            Table::Deleted | Table::Trash => key.len().saturating_sub(LifeId::LEN),
         };
         let mut renamed = key.to_vec();
         let life = renamed.get_mut(life_at..).and_then(<[u8]>::first_chunk_mut::<{ LifeId::LEN }>);

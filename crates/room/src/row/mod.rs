@@ -12,6 +12,7 @@ mod relations;
 mod room;
 mod sender;
 mod share;
+mod trashed;
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
@@ -36,6 +37,7 @@ pub(crate) use relations::{HiddenParts, RelationCounts, Removal};
 pub use room::{NameRow, RoomRow, Tallies};
 pub use sender::Sender;
 pub use share::{CountRow, ShareRow};
+pub use trashed::Trashed;
 
 use crate::RowsError;
 use crate::entry::wire::{Reader, Reason, WriteExt};
@@ -48,6 +50,7 @@ pub(crate) const V4: u8 = 4;
 pub(crate) const V5: u8 = 5;
 pub(crate) const V6: u8 = 6;
 pub(crate) const V7: u8 = 7;
+pub(crate) const V8: u8 = 8;
 
 /// Where a consumer is.
 ///

@@ -3,7 +3,9 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{Conversation, FileTallies, RelationIndex, RoomApp, V1, V2, V3, V4, V5, V6, V7, read, read_v1};
+use super::{
+    Conversation, FileTallies, RelationIndex, RoomApp, Trashed, V1, V2, V3, V4, V5, V6, V7, V8, read, read_v1,
+};
 use crate::RowsError;
 use crate::entry::command::{RoomOptions, Rules};
 use crate::entry::wire::{Reader, Reason, WriteExt};
@@ -75,6 +77,7 @@ impl NameRow {
 /// version u8 = 5 │ as version 4 │ relations: from u64, items u64, parts u64
 /// version u8 = 6 │ as version 4 │ relations: 0, or 1 and as in version 5 │ conversation
 /// version u8 = 7 │ as version 6 │ files
+/// version u8 = 8 │ deleted u64 │ expires u64 │ the row in an earlier version
 /// ```
 ///
 /// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, versions 1 to 3 have no tallies, and such rows are written so. A room
@@ -113,6 +116,8 @@ pub struct RoomRow {
     pub conversation: Conversation,
     /// `None` until the room first has an upload, or a message with files.
     pub files: Option<FileTallies>,
+    /// Set once the room is deleted, while its rows are kept. Only from format 7 on.
+    pub trashed: Option<Trashed>,
 }
 
 /// Counts that are zero in a room of plain messages without grants.
@@ -163,6 +168,7 @@ impl RoomRow {
             relations: None,
             conversation: Conversation::default(),
             files: None,
+            trashed: None,
         }
     }
 
@@ -220,6 +226,11 @@ impl RoomRow {
 
     /// Writes the row's value.
     pub(crate) fn put(&self, out: &mut impl BufMut) {
+        if let Some(Trashed { deleted, expires }) = self.trashed {
+            out.put_u8(V8);
+            out.put_time(deleted);
+            out.put_time(expires);
+        }
         let has_conversation = self.conversation != Conversation::default() || self.files.is_some();
         let has_tallies = self.tallies != Tallies::default() || self.relations.is_some() || has_conversation;
         if !has_tallies && let Some(value) = self.encode_format_1() {
@@ -288,6 +299,16 @@ impl RoomRow {
     /// # Errors
     /// [`RowsError::Corrupt`].
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+        if value.first() != Some(&V8) {
+            return Self::decode_unmarked(key, value);
+        }
+        let (trashed, rest) = read(key, value, V8, |_, row| {
+            Ok((Trashed { deleted: row.time()?, expires: row.time()? }, row.bytes(row.left())?))
+        })?;
+        Ok(Self { trashed: Some(trashed), ..Self::decode_unmarked(key, rest)? })
+    }
+
+    fn decode_unmarked(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         if Self::has_format_1_layout(value) {
             return Self::decode_format_1(key, value);
         }
@@ -316,6 +337,7 @@ impl RoomRow {
                 relations: None,
                 conversation: Conversation::default(),
                 files: None,
+                trashed: None,
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);

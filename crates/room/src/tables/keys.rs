@@ -41,13 +41,14 @@
 //! bytes     26 │ alone                                                                   see `row/file.rs`
 //! deleted   2e │ consumer, 00 │ life (16)                                                see `apply/removal/deletions.rs`
 //! fence     2f │ app                                                                     see `app_fences.rs`
+//! trash     30 │ room name, 00 │ life (16)                                               see `apply/removal/trash.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
 //!                             10 │ publish id (16)                 12 │ tombstone id (16)             14 │ user, 00
-//!                             15 │ user, 00 │ file id (16)    20 │ consumer, 00       13, 21 │ message id (16)
+//!                             15 │ user, 00 │ file id (16)    20 │ consumer, 00       13, 21 │ message id (16)     22 │ nothing
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -232,6 +233,14 @@ pub(crate) fn deleted(webhook: &ConsumerId, life: LifeId) -> Vec<u8> {
 
 pub(crate) fn deleted_prefix(webhook: &ConsumerId) -> Vec<u8> {
     [&[Table::Deleted.byte()], webhook.as_str().as_bytes(), &[0]].concat()
+}
+
+pub(crate) fn trash(name: &RoomName, life: LifeId) -> Vec<u8> {
+    [&trash_prefix(name.as_str())[..], &[0], &life.to_bytes()].concat()
+}
+
+pub(crate) fn trash_prefix(prefix: &str) -> Vec<u8> {
+    [&[Table::Trash.byte()], prefix.as_bytes()].concat()
 }
 
 pub(crate) fn lineage(life: LifeId) -> Vec<u8> {

@@ -100,6 +100,8 @@ tables! {
     Deleted = 0x2e,
     /// App → where meta's log last changed it.
     AppFence = 0x2f,
+    /// Room name and life, for each room in the trash.
+    Trash = 0x30,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -167,7 +169,7 @@ impl Table {
             | Self::Sender
             | Self::Author => Deletion::Range,
             Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
-            Self::Name | Self::Rooms | Self::Granted | Self::Uploads => Deletion::Index,
+            Self::Name | Self::Rooms | Self::Granted | Self::Uploads | Self::Trash => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
             Self::AppFence
             | Self::Deleted

@@ -13,7 +13,7 @@ use crate::message_log::mask::mask;
 use crate::message_log::{IdState, KnownId, MessageLog, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{
-    self, CursorRow, GrantRow, HoldRow, RoomRow, Sender, TellRow, decode_app_row, decode_meta,
+    self, CursorRow, GrantRow, HoldRow, RoomRow, Sender, TellRow, Trashed, decode_app_row, decode_meta,
     decode_restriction, decode_setting,
 };
 use crate::tables::keys::{self, LIFE_END};
@@ -47,6 +47,12 @@ impl Records {
     /// The rows could not be read.
     pub fn open<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<Self>, RowsError> {
         let Found::Here(life, room) = find(rows, name)? else { return Ok(None) };
+        Ok(Some(Self::of(life, room)))
+    }
+
+    /// The start of the room that has this row in the view. It may be in the trash.
+    #[must_use]
+    pub fn of(life: LifeId, room: RoomRow) -> Self {
         let mut tables = Table::ALL.to_vec();
         tables.retain(|table| rank(*table).is_some() && !table.is_unused_by(&room));
         tables.sort_by_key(|table| rank(*table));
@@ -66,15 +72,13 @@ impl Records {
         }
         ranges.retain(|(from, to)| from < to);
         let owes_description = room.conversation.has_meta || room.conversation.receipts;
-        Ok(Some(Self {
-            life,
-            room,
-            ranges,
-            messages: 0,
-            owes_description,
-            files: None,
-            has_hidden_parts: false,
-        }))
+        Self { life, room, ranges, messages: 0, owes_description, files: None, has_hidden_parts: false }
+    }
+
+    /// The room's name.
+    #[must_use]
+    pub fn name(&self) -> &RoomName {
+        &self.room.name
     }
 
     /// The room's header.
@@ -272,7 +276,8 @@ impl Records {
             Table::Tell => {
                 let (due, tell) = (keys::read_due_key(key)?, TellRow::decode(key, value)?);
                 let is_timer = due.life == self.life && tell.via() == Via::Timer;
-                is_timer.then_some(Record::Timer { id: tell.id, at: due.time, event: tell.event })
+                let at = if self.room.trashed.is_some() { Trashed::resumed(due.time) } else { due.time };
+                is_timer.then_some(Record::Timer { id: tell.id, at, event: tell.event })
             }
             _ => return Err(corrupt("its table has no records")),
         })
@@ -318,6 +323,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::AppFence
         | Table::PrivateName
         | Table::Deleted
+        | Table::Trash
         | Table::FileBytes => None,
     }
 }

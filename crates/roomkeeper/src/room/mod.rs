@@ -4,6 +4,7 @@ mod activity;
 mod caption;
 mod conversation;
 mod create;
+mod deleted;
 mod download;
 mod files;
 mod full_disk;
@@ -104,7 +105,7 @@ enum RoomCommand {
     Import(transfer::ImportArgs),
     /// Show the busiest rooms and users, and the clients that reach a limit
     Top(top::TopArgs),
-    /// Delete a room and all its messages
+    /// Delete a room and all its messages. If the cluster keeps deleted rooms, `room undelete` brings it back for a day
     Delete {
         /// The room
         room: RoomName,
@@ -114,6 +115,14 @@ enum RoomCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
+    /// List the deleted rooms that can be brought back. Requires the role operator
+    Deleted(deleted::ListArgs),
+    /// Bring a deleted room back, with its messages, files, members and app state. Requires the role admin
+    Undelete(deleted::UndeleteArgs),
+    /// Remove the deleted rooms of a name for good, now. Requires the role admin
+    Purge(deleted::PurgeArgs),
+    /// Show or set whether the cluster keeps deleted rooms for a day. Setting it requires the role admin
+    KeepDeleted(deleted::KeepArgs),
     /// Print messages in their latest state: the newest, around one, from a time on, or of a thread
     Read(read::ReadArgs),
     /// List the rooms in which you have a grant by their last message, with unread counts
@@ -180,6 +189,10 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
         RoomCommand::Top(top) => top::top(&client, &args.connect, top, args.json).await,
         RoomCommand::Delete { room, yes, admin } => delete(&client, &args.connect, &admin, room, yes).await,
+        RoomCommand::Deleted(list) => deleted::list(&args.connect, list, args.json).await,
+        RoomCommand::Undelete(undelete) => deleted::undelete(&args.connect, undelete, args.json).await,
+        RoomCommand::Purge(purge) => deleted::purge(&args.connect, purge).await,
+        RoomCommand::KeepDeleted(keep) => deleted::keep(&args.connect, keep, args.json).await,
         RoomCommand::Read(read) => read::read(&client, read, args.json).await,
         RoomCommand::Inbox { follow } => inbox::inbox(&client, follow, args.json).await,
         RoomCommand::Unread(unread) => conversation::unread(&client, unread, args.json).await,
@@ -341,21 +354,26 @@ async fn delete(
     yes: bool,
 ) -> Result<()> {
     if !yes {
-        if !std::io::stdin().is_terminal() {
-            bail!("deleting {room} loses all its messages: pass --yes to skip the confirmation");
-        }
-        print!("Delete {room} and all its messages? Type the room's name: ");
-        std::io::stdout().flush()?;
-        let mut typed = String::new();
-        std::io::stdin().read_line(&mut typed)?;
-        if typed.trim() != room.as_str() {
-            bail!("the name does not match: nothing was deleted");
-        }
+        let warning = format!("deleting {room} loses all its messages");
+        confirm_by_name(&room, &warning, &format!("Delete {room} and all its messages?"))?;
     }
     if let Err(refusal) = client.room(room.clone()).delete().await {
         Retry { admin, connect, room: &room, refusal }.delete().await?;
     }
     println!("{room} deleted");
+    Ok(())
+}
+
+/// Asks the operator to type the room's name. Without a terminal, fails with the `warning`.
+fn confirm_by_name(room: &RoomName, warning: &str, question: &str) -> Result<()> {
+    if !std::io::stdin().is_terminal() {
+        bail!("{warning}: pass --yes to skip the confirmation");
+    }
+    print!("{question} Type the room's name: ");
+    std::io::stdout().flush()?;
+    let mut typed = String::new();
+    std::io::stdin().read_line(&mut typed)?;
+    ensure!(typed.trim() == room.as_str(), "the name does not match: nothing was deleted");
     Ok(())
 }
 

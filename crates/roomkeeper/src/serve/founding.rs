@@ -5,6 +5,7 @@ use std::path::Path;
 
 use roomkeeper_cluster::{BOOTSTRAP_FILE, Node, NodeConfig, Start, StartError, has_identity};
 use roomkeeper_gateway::admin::limits;
+use roomkeeper_owner::trash;
 
 use super::ServeError;
 use crate::config::Config;
@@ -32,14 +33,17 @@ pub(super) async fn is_founding_peer(config: &Config, node: &NodeConfig) -> Resu
     Ok(is_first && uses_peers && node.are_all_seeds_empty().await?)
 }
 
-/// Once the node has an identity: sets a new cluster's first limit, and deletes the file of `roomkeeper init`.
+/// Once the node has an identity: sets a new cluster's first limit, has it keep deleted rooms, and deletes the file of `roomkeeper init`.
 pub(super) async fn finish(node: &Node, data_dir: &Path, founds: bool) {
     let path = data_dir.join(BOOTSTRAP_FILE);
     // The file is still there if the founder's first start ended early.
-    if (founds || path.exists())
-        && let Err(error) = limits::set_initial(node).await
-    {
-        tracing::warn!(%error, "users' own rooms have no limit: run `roomkeeper limit set --own-rooms`");
+    if founds || path.exists() {
+        if let Err(error) = limits::set_initial(node).await {
+            tracing::warn!(%error, "users' own rooms have no limit: run `roomkeeper limit set --own-rooms`");
+        }
+        if let Err(error) = trash::set_keeping(node, true).await {
+            tracing::warn!(%error, "deleted rooms cannot be brought back: run `roomkeeper room keep-deleted on`");
+        }
     }
     if let Err(error) = std::fs::remove_file(&path)
         && error.kind() != ErrorKind::NotFound

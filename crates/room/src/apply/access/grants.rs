@@ -99,7 +99,7 @@ impl<R: Rows> Applier<'_, R> {
     }
 
     /// Visits at most `limit` of a life's slots below `below`, and makes their users' index agree with the room that has the name now.
-    /// The grants of a life that is over are deleted. Returns how many slots it visited; the rest is due at once.
+    /// The grants of a life that is over are deleted, unless it is in the trash. Returns how many slots it visited; the rest is due at once.
     pub(crate) fn sweep_grants(
         &mut self,
         (life, below): (LifeId, u32),
@@ -107,6 +107,7 @@ impl<R: Rows> Applier<'_, R> {
         now: Timestamp,
     ) -> Result<usize, RowsError> {
         let rest = below.saturating_sub(limit as u32);
+        let is_in_trash = self.is_in_trash(life)?;
         for number in rest..below {
             let Some(SlotRow { user, room }) = self.overlay.run().slot(life, number)? else { continue };
             let open = match self.overlay.find(&room)? {
@@ -119,7 +120,7 @@ impl<R: Rows> Applier<'_, R> {
             }
             let run = self.overlay.run();
             let is_over = present != Some(life);
-            if is_over {
+            if is_over && !is_in_trash {
                 run.delete(keys::grant(life, &user));
                 run.delete(keys::slot(life, number));
                 let rows =
@@ -128,7 +129,12 @@ impl<R: Rows> Applier<'_, R> {
             }
             let has_grant = present.map(|present| run.grant(present, &user)).transpose()?.flatten().is_some();
             // A later room of the name has announced its own grant.
-            if !(is_over && has_grant) {
+            let is_succeeded = is_over && has_grant;
+            // So has a room that is purged from the trash, when it was deleted.
+            let is_announced = is_over
+                && run.rules >= Rules::Format7
+                && run.get(&keys::granted(&user, room.as_str()))?.is_none();
+            if !is_succeeded && !is_announced {
                 // No item has such an offset.
                 let at = Offset(u64::MAX - u64::from(number));
                 run.announce((&room, life), (&user, has_grant), at, now);
@@ -271,9 +277,9 @@ impl<R: Rows> Run<'_, R> {
     ) {
         let key = keys::granted(user, room.as_str());
         if has_grant {
-            self.writes.put(key, Bytes::from_static(row::EMPTY));
+            self.put(key, Bytes::from_static(row::EMPTY));
         } else {
-            self.writes.delete(key);
+            self.delete(key);
         }
         let Some(to) = notice_room(user).filter(|to| to != room) else { return };
         let event =

@@ -60,7 +60,7 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// Removes an upload that has expired, or else moves its due. The caller has deleted the former due.
+    /// Removes an upload that has expired or is in the trash, or else moves its due. The caller has deleted the former due.
     pub(crate) fn expire_upload<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
@@ -69,7 +69,7 @@ impl OpenRoom {
     ) -> Result<(), RowsError> {
         let Some(mut file) = self.file(run, id)? else { return Ok(()) };
         let Some(expires) = file.expires() else { return Ok(()) };
-        if expires <= now {
+        if expires <= now || self.is_in_trash() {
             return self.remove_file(run, id, &file);
         }
         if let FileState::Unattached { due, .. } = &mut file.state {
@@ -93,7 +93,9 @@ impl OpenRoom {
         }
         subtract(&mut self.file_tallies().embedded_bytes, file.embedded_bytes(), &keys::room(life))?;
         subtract(&mut self.file_tallies().object_bytes, file.object_bytes(), &keys::room(life))?;
-        run.release_embedded(file.embedded_bytes())?;
+        if !self.is_in_trash() {
+            run.release_embedded(file.embedded_bytes())?;
+        }
 
         let key = keys::file(life, id);
         run.discarded.push(single(&key));
@@ -112,13 +114,20 @@ impl OpenRoom {
 impl<R: Rows> Run<'_, R> {
     /// Accounts for the files of a room that is deleted or discarded. The caller deletes their rows.
     pub(crate) fn release_files(&mut self, life: LifeId, room: &RoomRow) -> Result<(), RowsError> {
-        let Some(tallies) = room.files else { return Ok(()) };
+        if room.files.is_none() {
+            return Ok(());
+        }
         self.discarded.extend([
             Table::File.of_life(life),
             Table::Piece.of_life(life),
             Table::Uploads.range(),
         ]);
-        self.release_embedded(tallies.embedded_bytes)
+        if room.trashed.is_some() { Ok(()) } else { self.uncount_files(room) }
+    }
+
+    /// Takes a room's files out of the shard's sum, which leaves out the trash.
+    pub(crate) fn uncount_files(&mut self, room: &RoomRow) -> Result<(), RowsError> {
+        self.release_embedded(room.files.map_or(0, |tallies| tallies.embedded_bytes))
     }
 
     /// Takes an upload of a deleted room off its user's list.

@@ -11,7 +11,7 @@ use roomkeeper_rows::keys::single;
 use roomkeeper_types::{ConsumerId, Epoch, LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use super::retention::after;
-use crate::apply::run::overlay::{Run, Stamp};
+use crate::apply::run::overlay::{Run, Slot, Stamp};
 use crate::apply::{Applier, Effect, Outcome, Refusal, Stop, check_life};
 use crate::entry::command::{Command, CursorId, Delete};
 use crate::entry::due::{Due, DueKind};
@@ -117,6 +117,17 @@ impl<R: Rows> Applier<'_, R> {
         webhooks: &[ConsumerId],
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
+        self.report_deletion(stamp, &delete, webhooks)?;
+        self.delete(stamp.time, delete, effects)
+    }
+
+    /// Finds the room that is about to be deleted, and keeps the news for these webhooks.
+    pub(crate) fn report_deletion(
+        &mut self,
+        stamp: Stamp,
+        delete: &Delete,
+        webhooks: &[ConsumerId],
+    ) -> Result<(Slot, LifeId), Stop> {
         let slot = self.enter(&delete.room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(delete.life, room.life)?;
@@ -134,7 +145,7 @@ impl<R: Rows> Applier<'_, R> {
             run.put(keys::deleted(webhook, room.life), deleted.encode());
             run.put_due(deleted.due(webhook, room.life));
         }
-        self.delete(stamp.time, delete, effects)
+        Ok((slot, room.life))
     }
 }
 

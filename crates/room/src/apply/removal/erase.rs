@@ -28,6 +28,9 @@ impl<R: Rows> Applier<'_, R> {
         let open = slot.and_then(|slot| self.overlay.open(slot)).filter(|(room, _)| room.row.name == *name);
         // The user's data went with the room.
         let Some((room, run)) = open else { return Ok(Outcome::Erased { messages: 0 }) };
+        // Nobody follows a life in the trash.
+        let mut unheard = Vec::new();
+        let effects = if room.is_in_trash() { &mut unheard } else { effects };
         let (sender, next) = ((&UserId::from(name), Via::Room), room.row.next);
 
         let id = derived_id(&seed.0, *life, TellId { at: next, place: 0 });

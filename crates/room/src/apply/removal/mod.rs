@@ -6,5 +6,6 @@ pub mod hidden_parts;
 pub mod orphans;
 pub(crate) mod retention;
 pub mod tombstones;
+pub mod trash;
 pub(crate) mod trimmed;
 pub mod trimmed_parts;

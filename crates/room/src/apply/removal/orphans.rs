@@ -1,10 +1,12 @@
 //! Finds the **orphans** of deleted rooms: timers, which hold an app's data, and the dues of cursors, restrictions and uploads, which name users. Both are keyed
 //! by time, so a deletion cannot find them. The shard's owner searches outside the log, and sweeps them before they are due.
+//! A room in the trash keeps them, except for its unattached uploads, which count against their users' quotas.
 
 use bytes::Bytes;
 use roomkeeper_types::Via;
 
 use crate::entry::due::{Due, DueKind};
+use crate::read::stored_row;
 use crate::row::TellRow;
 use crate::tables::keys;
 use crate::tables::scan::{Budget, Order, scan_while};
@@ -50,7 +52,11 @@ pub fn page<R: Rows>(rows: &R, table: Table, from: &[u8], max_bytes: usize) -> R
         Ok(true)
     })?;
     for due in candidates {
-        if rows.get(&keys::room(due.life))?.is_none() && rows.get(&keys::staging(due.life))?.is_none() {
+        let is_orphan = match stored_row(rows, due.life)? {
+            Some(room) => room.trashed.is_some() && matches!(due.what, DueKind::Upload(..)),
+            None => rows.get(&keys::staging(due.life))?.is_none(),
+        };
+        if is_orphan {
             page.orphans.push(due);
         }
     }
@@ -71,6 +77,7 @@ impl DueKind {
             | Self::Parts(_)
             | Self::HiddenParts(_)
             | Self::Age
+            | Self::Purge
             | Self::Import
             | Self::Timers(_)
             | Self::Grants(_)

@@ -106,7 +106,7 @@ pub fn page<R: Rows>(rows: &R, from: &[u8]) -> Result<Page, RowsError> {
     let last = counted.get(PAGE_ROWS - 1);
     let mut page = Page { orphans: Vec::new(), next: last.and_then(|((life, id), _)| after(*life, *id)) };
     for ((life, stream), _) in counted.into_iter().filter(|(_, counts)| counts.parts > 0) {
-        let first = read::room_row(rows, life)?.map_or(Offset::FIRST, |room| room.first);
+        let first = read::stored_row(rows, life)?.map_or(Offset::FIRST, |room| room.first);
         if first > Offset::FIRST && read::offset_of(rows, life, stream)?.is_none_or(|offset| offset < first) {
             let due = Due { time: Timestamp(0), life, what: DueKind::Parts(stream) };
             page.orphans.extend(has_work(rows, life, first, stream)?.then_some(due));

@@ -18,7 +18,7 @@ use crate::entry::command::{RoomOptions, Rules};
 use crate::entry::due::{Due, DueKind, HoldId};
 use crate::entry::quotas::{QuotaError, Quotas};
 use crate::read::{self, Found};
-use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
+use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, Trashed, encode_app_row};
 use crate::tables::keys;
 use crate::tables::table::{Deletion, Table};
 use crate::tables::write_buffer::WriteBuffer;
@@ -52,8 +52,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) has_noticed: bool,
     /// See [`Applier::has_hidden_parts`](crate::Applier::has_hidden_parts).
     pub(crate) has_hidden_parts: bool,
-    /// What the run put into the due and tell tables, with the length of its value, or took out of them.
-    dues: HashMap<Due, Option<usize>>,
+    /// What the run put into the due and tell tables, with its value, or took out of them.
+    dues: HashMap<Due, Option<Bytes>>,
     /// Rows that the run has met through [`Run::get`], [`Run::put`] and [`Run::delete`].
     met: HashMap<Vec<u8>, Option<Bytes>>,
     /// See [`Applier::take_discarded`](crate::Applier::take_discarded).
@@ -130,11 +130,15 @@ impl<'r, R: Rows> Overlay<'r, R> {
         Ok(*entry.insert(Place::Here(slot)))
     }
 
-    /// Where the room of this life is, if the life is not over.
+    /// Where the room of this life is, if the life is not over or is in the trash.
     pub(crate) fn find_life(&mut self, life: LifeId) -> Result<Option<Slot>, RowsError> {
         if !self.lives.contains_key(&life) {
-            let Some(row) = read::room_row(self.run.rows, life)? else { return Ok(None) };
-            self.find(&row.name)?;
+            let Some(row) = read::stored_row(self.run.rows, life)? else { return Ok(None) };
+            if row.trashed.is_some() {
+                self.add_nameless(OpenRoom::new(life, row, false));
+            } else {
+                self.find(&row.name)?;
+            }
         }
         // A name that the run met before it met the life has brought the life along, if the rows make sense.
         let slot = self.lives.get(&life).copied();
@@ -222,29 +226,71 @@ impl<'r, R: Rows> Overlay<'r, R> {
         let Some(OpenRoom { row, .. }) = self.rooms[slot.0].take() else {
             return Err(RowsError::missing(&keys::room(life)));
         };
-        if let Some(creator) = row.creator.clone() {
-            if self.created_by(&creator)? == 0 {
-                return Err(RowsError::missing(&keys::rooms(&creator)));
+        self.release_name(name, &row)?;
+        self.delete_rows(life, &row, now)
+    }
+
+    /// Takes the name from the room there, and keeps its rows. From now on only its life finds it.
+    pub(crate) fn trash(&mut self, slot: Slot, life: LifeId, trashed: Trashed) -> Result<(), RowsError> {
+        let mut room = self.rooms[slot.0].take().ok_or_else(|| RowsError::missing(&keys::room(life)))?;
+        self.release_name(&room.row.name, &room.row)?;
+        self.run.uncount_files(&room.row)?;
+        self.run.writes.put(keys::trash(&room.row.name, life), Bytes::from_static(row::EMPTY));
+        self.run.put_due(Due { time: trashed.expires, life, what: DueKind::Purge });
+        self.sweep_grants_soon(life, &room.row, trashed.deleted);
+        room.row.trashed = Some(trashed);
+        room.changed = true;
+        self.add_nameless(room);
+        Ok(())
+    }
+
+    /// Removes the room there if it is in the trash, and returns its name.
+    pub(crate) fn purge(&mut self, slot: Slot, now: Timestamp) -> Result<Option<RoomName>, RowsError> {
+        let Some(trashed) = self.room(slot).and_then(|room| room.row.trashed) else { return Ok(None) };
+        let Some(OpenRoom { life, row, .. }) = self.rooms[slot.0].take() else { return Ok(None) };
+        self.run.writes.delete(keys::trash(&row.name, life));
+        self.run.delete_due(Due { time: trashed.expires, life, what: DueKind::Purge });
+        self.delete_rows(life, &row, now)?;
+        Ok(Some(row.name))
+    }
+
+    fn add_nameless(&mut self, room: OpenRoom) {
+        self.lives.insert(room.life, Slot(self.rooms.len()));
+        self.rooms.push(Some(room));
+    }
+
+    /// Frees a room's name, and its place in its creator's quota.
+    fn release_name(&mut self, name: &RoomName, row: &RoomRow) -> Result<(), RowsError> {
+        if let Some(creator) = &row.creator {
+            if self.created_by(creator)? == 0 {
+                return Err(RowsError::missing(&keys::rooms(creator)));
             }
-            count_rooms(&mut self.run, &mut self.created, &creator, |count| count - 1);
+            count_rooms(&mut self.run, &mut self.created, creator, |count| count - 1);
         }
-        // The run's own rows of this life were pushed before, so the range takes them too.
         self.run.writes.delete(keys::name(name));
+        self.run.release_name(row)
+    }
+
+    fn delete_rows(&mut self, life: LifeId, row: &RoomRow, now: Timestamp) -> Result<(), RowsError> {
+        // The run's own rows of this life were pushed before, so the range takes them too.
         self.run.writes.delete(keys::room(life));
-        self.run.release_name(&row)?;
-        self.run.release_files(life, &row)?;
+        self.run.release_files(life, row)?;
         if self.run.get(&keys::lineage(life))?.is_some() {
             self.run.delete(keys::lineage(life));
         }
         for table in Table::ALL {
-            if table.deletion() == Deletion::Range && !table.is_unused_by(&row) {
+            if table.deletion() == Deletion::Range && !table.is_unused_by(row) {
                 self.run.writes.delete_range(keys::life_range(table, life));
             }
         }
+        self.sweep_grants_soon(life, row, now);
+        Ok(())
+    }
+
+    fn sweep_grants_soon(&mut self, life: LifeId, row: &RoomRow, now: Timestamp) {
         if row.tallies.grants > 0 {
             self.run.put_due(Due { time: now, life, what: DueKind::Grants(row.tallies.grants) });
         }
-        Ok(())
     }
 
     /// Gives away a name that no room here has.
@@ -317,10 +363,10 @@ impl<R: Rows> Run<'_, R> {
         self.met.insert(key, None);
     }
 
-    /// The length of the value with which this stands in its table, if it does.
-    pub(crate) fn due(&self, due: &Due) -> Result<Option<usize>, RowsError> {
-        if let Some(len) = self.dues.get(due) {
-            return Ok(*len);
+    /// The value with which this stands in its table, if it does.
+    pub(crate) fn due(&self, due: &Due) -> Result<Option<Bytes>, RowsError> {
+        if let Some(value) = self.dues.get(due) {
+            return Ok(value.clone());
         }
         let key = keys::due(due);
         let Some(value) = self.rows.get(&key)? else { return Ok(None) };
@@ -328,7 +374,7 @@ impl<R: Rows> Run<'_, R> {
             DueKind::Tell(_) => drop(TellRow::decode(&key, &value)?),
             _ => row::check_due(&key, &value)?,
         }
-        Ok(Some(value.len()))
+        Ok(Some(value))
     }
 
     pub(crate) fn put_due(&mut self, due: Due) {
@@ -336,9 +382,8 @@ impl<R: Rows> Run<'_, R> {
     }
 
     pub(crate) fn put_due_with(&mut self, due: Due, value: Bytes) {
-        let len = value.len();
-        self.writes.put(keys::due(&due), value);
-        self.dues.insert(due, Some(len));
+        self.writes.put(keys::due(&due), value.clone());
+        self.dues.insert(due, Some(value));
     }
 
     pub(crate) fn delete_due(&mut self, due: Due) {

@@ -36,6 +36,7 @@
 //!           30 │ room │ see `file.rs`                                                        upload
 //!           34 │ room │ life? │ count u32 │ consumer …                                      delete and report
 //!           35 │ see `tables/app_fences.rs`                                                  fence an app
+//!           36 │ as 34 │ keep_ms u64                                                         trash
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -44,6 +45,7 @@
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
 //!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)      or 13 │ message id (16)
 //!                                       or 14 │ user, 00      or 15 │ user, 00 │ file id (16)      or 20 │ consumer, 00
+//!                                       or 21 │ message id (16)      or 22
 //! expect                offset u64                         life   16 bytes        ran   see `entry/ran.rs`
 //! ```
 //!
@@ -57,14 +59,14 @@ pub(crate) mod conversation;
 pub(crate) mod file;
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
+use roomkeeper_types::{ConsumerId, LifeId, MessageId, OptionsChange, ShardId, Via};
 
 use crate::entry::app_fence::AppFence;
 use crate::entry::command::conversation::{CreateConversation, Describe, Notify, Restrict};
 use crate::entry::command::file::Upload;
 use crate::entry::command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, Publish, Refuse, RoomOptions, Rules, SetOptions, Trim,
+    Import, Publish, Refuse, RoomOptions, Rules, SetOptions, Trash, Trim,
 };
 use crate::entry::digests::Digest;
 use crate::entry::due::{Due, DueKind, PublishId, TellId, TombstoneId};
@@ -109,6 +111,7 @@ const REFUSE: u8 = 29;
 const UPLOAD: u8 = 30;
 const DELETE_AND_REPORT: u8 = 34;
 const FENCE_APP: u8 = 35;
+const TRASH: u8 = 36;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -126,6 +129,7 @@ const DUE_RESTRICTION: u8 = 14;
 const DUE_UPLOAD: u8 = 15;
 const DUE_DELETED: u8 = 20;
 const DUE_HIDDEN_PARTS: u8 = 21;
+const DUE_PURGE: u8 = 22;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -217,9 +221,8 @@ impl Command {
                 1 + create.from.as_str().len() + 1 + options + app
             }
             Self::Delete(delete) => life(delete.life),
-            Self::DeleteAndReport(delete, webhooks) => {
-                life(delete.life) + 4 + webhooks.iter().map(|name| 1 + name.as_str().len()).sum::<usize>()
-            }
+            Self::DeleteAndReport(delete, webhooks) => life(delete.life) + webhooks_len(webhooks),
+            Self::Trash(trash) => life(trash.delete.life) + webhooks_len(&trash.webhooks) + 8,
             Self::SetOptions(set) => life(set.life) + change_len(&set.change),
             Self::Trim(_) => LifeId::LEN + 8,
             Self::Import(import) => 1 + 8 + import.step.len(),
@@ -286,6 +289,11 @@ impl Command {
             Self::DeleteAndReport(delete, webhooks) => {
                 out.put_option(delete.life, WriteExt::put_life);
                 out.put_list(webhooks, |out, name| out.put_name(name.as_str()));
+            }
+            Self::Trash(Trash { delete, webhooks, keep_ms }) => {
+                out.put_option(delete.life, WriteExt::put_life);
+                out.put_list(webhooks, |out, name| out.put_name(name.as_str()));
+                out.put_u64(*keep_ms);
             }
             Self::SetOptions(set) => {
                 out.put_option(set.life, WriteExt::put_life);
@@ -374,6 +382,7 @@ impl Command {
             Self::Create(_) => CREATE_WITH,
             Self::Delete(_) => DELETE,
             Self::DeleteAndReport(..) => DELETE_AND_REPORT,
+            Self::Trash(_) => TRASH,
             Self::SetOptions(_) => SET_OPTIONS,
             Self::Trim(_) => TRIM,
             Self::Import(_) => IMPORT,
@@ -402,6 +411,10 @@ impl Command {
             Self::Upload(_) => UPLOAD,
         }
     }
+}
+
+fn webhooks_len(webhooks: &[ConsumerId]) -> usize {
+    4 + webhooks.iter().map(|name| 1 + name.as_str().len()).sum::<usize>()
 }
 
 /// Whether the first layout of a create says all of it.
@@ -514,6 +527,14 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         DELETE_AND_REPORT => {
             let delete = Delete { room: entry.room()?, life: entry.option(Reader::life)? };
             Ok(Command::DeleteAndReport(delete, entry.list(2, Reader::consumer)?))
+        }
+        TRASH => {
+            let delete = Delete { room: entry.room()?, life: entry.option(Reader::life)? };
+            Ok(Command::Trash(Trash {
+                delete,
+                webhooks: entry.list(2, Reader::consumer)?,
+                keep_ms: entry.u64()?,
+            }))
         }
         number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP | PUBLISH_WITH_GRANTS
         | PUBLISH_REFUSED) => Ok(Command::Publish(read_publish(entry, bytes, number)?)),
@@ -629,6 +650,7 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_slice(&stream.0);
         }
         DueKind::Age => out.put_u8(DUE_AGE),
+        DueKind::Purge => out.put_u8(DUE_PURGE),
         DueKind::FormerCursor(consumer) => {
             out.put_u8(DUE_FORMER_CURSOR);
             out.put_ended(consumer.as_str());
@@ -684,6 +706,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_PARTS => DueKind::Parts(bytes.message_id()?),
         DUE_HIDDEN_PARTS => DueKind::HiddenParts(bytes.message_id()?),
         DUE_AGE => DueKind::Age,
+        DUE_PURGE => DueKind::Purge,
         DUE_FORMER_CURSOR => DueKind::FormerCursor(bytes.ended_consumer()?),
         DUE_CURSOR => {
             DueKind::Cursor(CursorId { user: bytes.ended_user()?, consumer: bytes.ended_consumer()? })
@@ -710,7 +733,7 @@ pub(crate) fn due_len(due: &Due) -> usize {
         | DueKind::HiddenParts(_)
         | DueKind::Refusal(_)
         | DueKind::Tombstone(_) => 16,
-        DueKind::Age | DueKind::Import => 0,
+        DueKind::Age | DueKind::Import | DueKind::Purge => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::Deleted(consumer) | DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,

@@ -54,6 +54,8 @@ pub enum Command {
     Delete(Delete),
     /// The same, and keep a [`DeletedRoom`](crate::DeletedRoom) for the webhooks with these cursors. Needs format 6.
     DeleteAndReport(Delete, Vec<ConsumerId>),
+    /// Delete a room, but keep its rows in the [trash](crate::trash). Needs format 7.
+    Trash(Trash),
     /// Tell later owners that an app exists. Needs format 6.
     FenceApp(AppFence),
     /// Change a room's limits.
@@ -115,6 +117,7 @@ impl Command {
             Self::Delete(_)
             | Self::FenceApp(_)
             | Self::DeleteAndReport(..)
+            | Self::Trash(_)
             | Self::SetOptions(_)
             | Self::Trim(_)
             | Self::Import(_)
@@ -132,6 +135,7 @@ impl Command {
         match self {
             Self::Create(create) => Some(&create.room),
             Self::Delete(delete) | Self::DeleteAndReport(delete, _) => Some(&delete.room),
+            Self::Trash(trash) => Some(&trash.delete.room),
             Self::SetOptions(set) => Some(&set.room),
             Self::Trim(trim) => Some(&trim.room),
             Self::Import(import) => Some(&import.room),
@@ -213,6 +217,17 @@ pub struct Delete {
     pub room: RoomName,
     /// Only this life of it.
     pub life: Option<LifeId>,
+}
+
+/// Delete a room, and keep its rows for a time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trash {
+    /// The room.
+    pub delete: Delete,
+    /// As in [`Command::DeleteAndReport`].
+    pub webhooks: Vec<ConsumerId>,
+    /// How long the rows are kept, from the stamp of the entry.
+    pub keep_ms: u64,
 }
 
 /// Change a room's limits, and trim the messages beyond them.

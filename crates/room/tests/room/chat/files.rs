@@ -751,3 +751,15 @@ proptest! {
         shard.assert_no_files();
     }
 }
+
+#[test]
+fn trash_keeps_attached_files_outside_the_quotas() {
+    let mut shard = Shard { rules: Rules::Format7, ..shard_with_file() };
+    let life = shard.info().life;
+    shard.upload("bob", 3, b"secret upload");
+    shard.ok(super::trash::to_trash());
+    shard.ok(Command::Sweep(super::trash::find_orphans(&shard)));
+    assert_eq!([Table::File, Table::Uploads, Table::FileBytes].map(|table| shard.count(table)), [2, 0, 0]);
+    shard.ok(roomkeeper_room::trash::purge([life]));
+    shard.assert_no_files();
+}

@@ -16,6 +16,7 @@ mod removals;
 mod search;
 mod settings;
 mod streams;
+mod trash;
 mod unread;
 mod work;
 

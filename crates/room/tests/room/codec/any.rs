@@ -312,6 +312,7 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
             gone,
             options,
             age_due,
+            trashed: None,
             app,
             tallies,
             files: (bytes % 5 == 0).then_some(FileTallies {

@@ -386,3 +386,22 @@ fn reported_deletion_and_fence_keep_their_bytes() {
         assert_eq!(Batch::decode(batch.encode()).unwrap(), batch);
     }
 }
+
+#[test]
+fn trash_keeps_its_bytes() {
+    let delete = Delete { room: "r".parse().unwrap(), life: None };
+    let trash = roomkeeper_room::Trash { delete, webhooks: vec!["w".parse().unwrap()], keep_ms: 9 };
+    let commands = vec![Command::Trash(trash), roomkeeper_room::trash::purge([LifeId::NONE])];
+    let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format7, commands };
+    let expected =
+        format!("240172000000000101770000000000000009 0b00000001{}16", "00".repeat(24)).replace(' ', "");
+    assert!(hex(&batch.encode()).contains(&expected), "{}", hex(&batch.encode()));
+    assert_eq!(Batch::decode(batch.encode()), Ok(batch));
+
+    let row =
+        RoomRow::new("r".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
+    let trashed = Some(roomkeeper_room::row::Trashed { deleted: Timestamp(2), expires: Timestamp(3) });
+    let marked = RoomRow { trashed, ..row.clone() };
+    assert_eq!(hex(&marked.encode()), format!("0800000000000000020000000000000003{}", hex(&row.encode())));
+    assert_eq!(RoomRow::decode(b"", &marked.encode()).unwrap(), marked);
+}

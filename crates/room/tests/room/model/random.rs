@@ -386,6 +386,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         Command::Create(_)
         | Command::Delete(_)
         | Command::DeleteAndReport(..)
+        | Command::Trash(_)
         | Command::FenceApp(_)
         | Command::SetOptions(_)
         | Command::Trim(_)

@@ -163,6 +163,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::FormerCursor(consumer) => format!("former_cursor-{consumer}"),
         DueKind::Cursor(id) => format!("cursor-{}-{}", id.user, id.consumer),
         DueKind::Age => String::from("age"),
+        DueKind::Purge => String::from("purge"),
         DueKind::Import => String::from("import"),
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),

@@ -99,6 +99,7 @@ impl Model {
                 effects.push(Effect::Deleted { room: delete.room.clone(), life });
                 Ok(Outcome::Deleted { life })
             }
+            Command::Trash(_) => unreachable!("`chat/trash.rs` tests it"),
             Command::DeleteAndReport(..) | Command::FenceApp(_) => {
                 unreachable!("the crate that submits it tests it")
             }
@@ -271,6 +272,7 @@ impl Model {
             | DueKind::Refusal(_)
             | DueKind::Parts(_)
             | DueKind::HiddenParts(_)
+            | DueKind::Purge
             | DueKind::Restriction(_)
             | DueKind::Upload(..)
             | DueKind::Tombstone(_)

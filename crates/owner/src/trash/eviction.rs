@@ -1,0 +1,190 @@
+//! Purges the oldest rooms before they expire: while a disk is filling, and while a customer's deleted rooms exceed its limit.
+//!
+//! The trash does not count against a limit, because a deletion must free the customer's space at once. So it has a bound of the same size.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_fair::Mutex;
+use roomkeeper_room::Effect;
+use roomkeeper_timing::shared_tick;
+use roomkeeper_types::{LifeId, ShardId};
+use tokio::time::{Instant, sleep};
+
+use super::Trash;
+use super::wire::{DeletedRoom, Oldest, Operation, TrashError};
+use crate::audit::Act;
+use crate::host::Route;
+
+const POLL: Duration = Duration::from_secs(1);
+/// One round for a filling disk purges this part of the trash.
+const DISK_PART: u64 = 5;
+/// Lets compactions free the space of one such round before the next. A full disk does not wait.
+const DISK_PAUSE: Duration = Duration::from_secs(15);
+/// A check of limits pauses this many times as long as it took.
+const PAUSE_FACTOR: u32 = 4;
+/// Further deletions are not noted until these are checked. A customer's next deletion makes up for that.
+const NOTED_MAX: usize = 10_000;
+/// Most prefixes of one request.
+const PREFIXES_MAX: usize = 256;
+
+/// The limit in bytes of each prefix that has lost a room of a shard.
+type Noted = BTreeMap<(ShardId, String), u64>;
+
+impl Trash {
+    /// Never returns.
+    pub async fn evict(&self) {
+        tokio::join!(self.evict_for_disks(), self.evict_for_limits());
+    }
+
+    async fn evict_for_disks(&self) {
+        let host = &self.rooms.host;
+        let mut paused_until = Instant::now();
+        loop {
+            shared_tick(POLL).await;
+            if !self.node.has_format_7() || (Instant::now() < paused_until && !host.is_disk_full()) {
+                continue;
+            }
+            let mut shards = self.all_shards();
+            shards
+                .retain(|shard| self.is_owned(*shard) && host.replica_without_upload_space(*shard).is_some());
+            if shards.is_empty() {
+                continue;
+            }
+            let allowed = |bytes: u64| bytes - bytes.div_ceil(DISK_PART);
+            if let Err(error) = self.purge_oldest(&shards, "", allowed, "a disk is nearly full").await {
+                tracing::warn!(%error, "cannot purge deleted rooms for a filling disk, will retry");
+            }
+            paused_until = Instant::now() + DISK_PAUSE;
+        }
+    }
+
+    async fn evict_for_limits(&self) {
+        let noted = self.note_deletions();
+        let mut limits = BTreeMap::new();
+        loop {
+            shared_tick(POLL).await;
+            let deletions = std::mem::take(&mut *noted.lock());
+            let own = deletions.into_iter().filter(|((shard, _), _)| self.is_owned(*shard));
+            let space = NOTED_MAX.saturating_sub(limits.len());
+            limits.extend(own.map(|((_, prefix), limit)| (prefix, limit)).take(space));
+            if limits.is_empty() || !self.is_keeping() {
+                limits.clear();
+                continue;
+            }
+            let began = Instant::now();
+            match self.enforce(limits.clone().into_iter().collect()).await {
+                Ok(()) => limits.clear(),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot compare deleted rooms with their limits, will retry")
+                }
+            }
+            sleep(began.elapsed() * PAUSE_FACTOR).await;
+        }
+    }
+
+    fn note_deletions(&self) -> Arc<Mutex<Noted>> {
+        let noted = Arc::new(Mutex::new(Noted::new()));
+        let listening = noted.clone();
+        let ledger = self.rooms.customers.ledger.clone();
+        self.rooms.hub.listen_to_effects(Box::new(move |shard: ShardId, effects: &[Effect]| {
+            for effect in effects {
+                let Effect::Deleted { room, .. } = effect else { continue };
+                let mut noted = listening.lock();
+                if noted.len() < NOTED_MAX {
+                    noted.extend(
+                        ledger.byte_limits(room).into_iter().map(|(prefix, limit)| ((shard, prefix), limit)),
+                    );
+                }
+            }
+        }));
+        noted
+    }
+
+    fn is_owned(&self, shard: ShardId) -> bool {
+        matches!(self.rooms.host.route(shard), Route::Owned(_))
+    }
+
+    async fn enforce(&self, limits: Vec<(String, u64)>) -> Result<(), TrashError> {
+        let shards = self.all_shards();
+        for limits in limits.chunks(PREFIXES_MAX) {
+            let measure = Operation::Measure(limits.iter().map(|(prefix, _)| prefix.clone()).collect());
+            let mut sums = vec![0; limits.len()];
+            for (_, bytes) in self.ask_each::<Vec<u64>>(&shards, &measure).await {
+                for (sum, bytes) in sums.iter_mut().zip(bytes?) {
+                    *sum += bytes;
+                }
+            }
+            for ((prefix, limit), sum) in limits.iter().zip(sums) {
+                if sum > *limit {
+                    let reason = format!("the deleted rooms {prefix}* exceed their limit");
+                    self.purge_oldest(&shards, prefix, |_| *limit, &reason).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Purges the oldest rooms with a prefix. `allowed` gets the bytes of all of them, and returns how many may stay.
+    async fn purge_oldest(
+        &self,
+        shards: &[ShardId],
+        prefix: &str,
+        allowed: impl FnOnce(u64) -> u64,
+        reason: &str,
+    ) -> Result<(), TrashError> {
+        let mut oldest = self.oldest(shards, prefix).await?;
+        let allowed = allowed(oldest.bytes);
+        while oldest.bytes > allowed {
+            let evicted = beyond(&oldest, allowed);
+            let mut by_shard: BTreeMap<ShardId, Vec<LifeId>> = BTreeMap::new();
+            for room in evicted {
+                by_shard.entry(room.life.shard).or_default().push(room.life);
+            }
+            for (shard, lives) in by_shard {
+                let count = lives.len();
+                self.ask::<()>(shard, &Operation::Evict(lives)).await?;
+                self.record_eviction(shard, count, reason);
+            }
+            if evicted.len() < oldest.rooms.len() {
+                break;
+            }
+            oldest = self.oldest(shards, prefix).await?;
+        }
+        Ok(())
+    }
+
+    async fn oldest(&self, shards: &[ShardId], prefix: &str) -> Result<Oldest, TrashError> {
+        let mut all = Oldest::default();
+        for (_, oldest) in self.ask_each::<Oldest>(shards, &Operation::Oldest(prefix.to_owned())).await {
+            let oldest = oldest?;
+            all.bytes += oldest.bytes;
+            all.rooms.extend(oldest.rooms);
+        }
+        all.sort_and_bound();
+        Ok(all)
+    }
+
+    fn record_eviction(&self, shard: ShardId, count: usize, reason: &str) {
+        self.rooms.audit.record_deletion(Act {
+            request: "DELETE /v1/deleted-rooms".to_owned(),
+            user: None,
+            role: None,
+            from: None,
+            status: 200,
+            note: Some(format!("the oldest {count} of shard {shard}, because {reason}")),
+        });
+    }
+}
+
+/// The oldest rooms without which the others fit into `allowed`, as far as they are listed.
+fn beyond(oldest: &Oldest, allowed: u64) -> &[DeletedRoom] {
+    let mut left = oldest.bytes;
+    let too_much = oldest.rooms.iter().take_while(|room| {
+        let is_too_much = left > allowed;
+        left = left.saturating_sub(room.bytes);
+        is_too_much
+    });
+    &oldest.rooms[..too_much.count()]
+}

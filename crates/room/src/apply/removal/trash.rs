@@ -1,0 +1,131 @@
+//! Moves deleted rooms to the **trash**, and purges them from it. From format 7 on.
+//!
+//! A room in the trash keeps its rows under its life, and its own row is [marked](Trashed). It gives up its name, its place in its
+//! members' lists and its share of the quotas. Dues and erasures still find it by its life, but cause no effects. Nothing here brings
+//! it back: that is an import of its rows, which begins a new life.
+//!
+//! ```text
+//! trash    room name, 00 │ life (16)        nothing but a version
+//! ```
+
+use bytes::Bytes;
+use roomkeeper_types::{LifeId, RoomName, Timestamp, Via};
+
+use super::retention::after;
+use crate::apply::run::open::OpenRoom;
+use crate::apply::run::overlay::{Run, Stamp};
+use crate::apply::{Applier, Effect, Outcome, Stop};
+use crate::entry::command::{Command, Trash};
+use crate::entry::due::{Due, DueKind};
+use crate::read::stored_row;
+use crate::row::{RoomRow, TellRow, Trashed};
+use crate::tables::keys;
+use crate::tables::scan::{Order, scan_while};
+use crate::{Rows, RowsError};
+
+/// A room in the trash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TrashedRoom {
+    /// The life that the deletion ended.
+    pub life: LifeId,
+    /// When it was deleted, and when it will be purged.
+    pub trashed: Trashed,
+    /// Its name and counters.
+    pub row: RoomRow,
+}
+
+/// The room of this life, if it is in the trash. Reads one row.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn find<R: Rows>(rows: &R, life: LifeId) -> Result<Option<TrashedRoom>, RowsError> {
+    Ok(stored_row(rows, life)?.and_then(|row| Some(TrashedRoom { life, trashed: row.trashed?, row })))
+}
+
+/// Visits the rooms in the trash whose names have this prefix, by name and then by life, while `visit` returns true.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn scan<R: Rows>(
+    rows: &R,
+    prefix: &str,
+    after: Option<(&RoomName, LifeId)>,
+    mut visit: impl FnMut(TrashedRoom) -> bool,
+) -> Result<(), RowsError> {
+    let mut from = keys::trash_prefix(prefix);
+    let to = keys::successor(from.clone());
+    if let Some((name, life)) = after {
+        from = from.max([keys::trash(name, life), vec![0]].concat());
+    }
+    if from >= to {
+        return Ok(());
+    }
+    scan_while(rows, (&from, &to), Order::Forward, |key, _| {
+        let life = key.last_chunk().ok_or_else(|| RowsError::corrupt(key, "its key has no life"))?;
+        let life = LifeId::from_bytes(*life);
+        Ok(visit(find(rows, life)?.ok_or_else(|| RowsError::missing(&keys::room(life)))?))
+    })
+}
+
+/// The command that purges these lives now. It passes over those that are not in the trash.
+pub fn purge(lives: impl IntoIterator<Item = LifeId>) -> Command {
+    let due = |life| Due { time: Timestamp(0), life, what: DueKind::Purge };
+    Command::Sweep(lives.into_iter().map(due).collect())
+}
+
+impl<R: Rows> Applier<'_, R> {
+    pub(crate) fn trash(
+        &mut self,
+        stamp: Stamp,
+        Trash { delete, webhooks, keep_ms }: Trash,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let (slot, life) = self.report_deletion(stamp, &delete, &webhooks)?;
+        let trashed = Trashed { deleted: stamp.time, expires: after(stamp.time, keep_ms) };
+        self.overlay.trash(slot, life, trashed)?;
+        effects.push(Effect::Deleted { room: delete.room, life });
+        Ok(Outcome::Deleted { life })
+    }
+
+    /// Deletes the rows of a life, if it is in the trash.
+    pub(crate) fn purge(
+        &mut self,
+        life: LifeId,
+        now: Timestamp,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), RowsError> {
+        let Some(slot) = self.overlay.find_life(life)? else { return Ok(()) };
+        effects.extend(self.overlay.purge(slot, now)?.map(|room| Effect::Deleted { room, life }));
+        Ok(())
+    }
+
+    pub(crate) fn is_in_trash(&mut self, life: LifeId) -> Result<bool, RowsError> {
+        let slot = self.overlay.find_life(life)?;
+        Ok(slot.and_then(|slot| self.overlay.room(slot)).is_some_and(OpenRoom::is_in_trash))
+    }
+}
+
+impl OpenRoom {
+    pub(crate) fn is_in_trash(&self) -> bool {
+        self.row.trashed.is_some()
+    }
+
+    /// Keeps a timer that the outbox could not deliver, because the room is in the trash. Returns whether the due was such a timer.
+    pub(crate) fn suspend_timer<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        due: &Due,
+        value: &Bytes,
+    ) -> Result<bool, RowsError> {
+        if !self.is_in_trash() || !matches!(due.what, DueKind::Tell(_)) {
+            return Ok(false);
+        }
+        let Some(time) = Trashed::suspended(due.time) else { return Ok(false) };
+        if TellRow::decode(&keys::due(due), value)?.via() != Via::Timer {
+            return Ok(false);
+        }
+        run.delete_due(due.clone());
+        run.put_due_with(Due { time, ..due.clone() }, value.clone());
+        Ok(true)
+    }
+}
