@@ -270,8 +270,10 @@ export function drain(node: number, how: "drain" | "drain-anyway" | "undrain"): 
   return operate(`/v1/nodes/${node}/${path}`);
 }
 
+/** A change on the admin port needs these. Pages of other sites cannot send them. */
+export const ADMIN_HEADERS = { "Roomkeeper-Admin": "1" };
+
 /** Posts a change to the admin port. */
 export function operate<T>(path: string): Promise<T> {
-  // Pages of other sites cannot send this header.
-  return ask(`${home()}${path}`, { method: "POST", headers: { "Roomkeeper-Admin": "1" } }, COMMAND_MS);
+  return ask(`${home()}${path}`, { method: "POST", headers: ADMIN_HEADERS }, COMMAND_MS);
 }

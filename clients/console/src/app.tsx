@@ -9,6 +9,7 @@ import { home } from "./home.js";
 import { directNodes } from "./nodes.js";
 import { useOperatorPage } from "./operator-page.js";
 import { RoomsPage } from "./rooms/page.js";
+import { TrashPage } from "./rooms/trash.js";
 import { useRoute } from "./route.js";
 import { session, useSession } from "./session.js";
 import { SignIn } from "./sign-in.js";
@@ -33,7 +34,9 @@ export function App(): ReactNode {
     return (
       <>
         <Header page={page} cluster={state.cluster} />
-        {route.page === "apps" ? <AppsPage route={route} cluster={state.cluster} /> : <ClusterPage access="operator" address={home()} />}
+        {route.page === "apps" && <AppsPage route={route} cluster={state.cluster} />}
+        {page === "deleted" && <TrashPage />}
+        {page === "cluster" && <ClusterPage access="operator" address={home()} />}
       </>
     );
   }
@@ -55,9 +58,10 @@ function ClientPages({ cluster }: { readonly cluster: ClusterMap | undefined }):
       <Header page={route.page} cluster={cluster} admin={admin}>
         <ClientControls />
       </Header>
-      {route.page === "rooms" && <RoomsPage route={route} />}
+      {route.page === "rooms" && <RoomsPage route={route} admin={admin} />}
       {route.page === "apps" && <ClientAppsPage route={route} admin={admin} />}
-      {route.page === "cluster" && <ClusterPage access="client" address={address} />}
+      {/* It says how to reach an admin port, which the list of deleted rooms needs. */}
+      {(route.page === "cluster" || route.page === "deleted") && <ClusterPage access="client" address={address} />}
     </>
   );
 }

@@ -40,6 +40,11 @@ export function Header({ page, cluster, admin, children }: HeaderProps): ReactNo
         <a href={`${operators}#/cluster`} aria-current={page === "cluster" ? "page" : undefined}>
           Cluster
         </a>
+        {isAdminPort && (
+          <a href="#/deleted" aria-current={page === "deleted" ? "page" : undefined}>
+            Deleted
+          </a>
+        )}
       </nav>
       <div className="header-end">{children}</div>
     </header>

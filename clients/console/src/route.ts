@@ -15,7 +15,7 @@ export interface AppsRoute {
 }
 
 /** What the address shows, after its `#`. */
-export type Route = RoomsRoute | AppsRoute | { readonly page: "cluster" };
+export type Route = RoomsRoute | AppsRoute | { readonly page: "cluster" } | { readonly page: "deleted" };
 
 function subscribe(listener: () => void): () => void {
   window.addEventListener("hashchange", listener);
@@ -28,7 +28,7 @@ export function useRoute(): Route {
   if (page === "apps") {
     return { page, app: first, room: second };
   }
-  return page === "cluster" ? { page } : { page: "rooms", room: first, isTop: page === "top" };
+  return page === "cluster" || page === "deleted" ? { page } : { page: "rooms", room: first, isTop: page === "top" };
 }
 
 function decode(part: string): string | undefined {

@@ -21,6 +21,7 @@ export function Deleted({ name, rejoin }: { readonly name: string; readonly rejo
       <button type="button" aria-disabled={isBusy} onClick={() => create("granted")}>
         Create it with grants
       </button>
+      <p className="hint">An operator may be able to bring it back, from the list of deleted rooms.</p>
       <Problem error={error} />
     </div>
   );

@@ -5,6 +5,7 @@ import { toRoom } from "../route.js";
 import { CreateGranted } from "./create-granted.js";
 import { toRoomName } from "./name.js";
 import { RoomRow } from "./room-row.js";
+import { useRoomSearch } from "./use-room-search.js";
 import type { RoomEntry } from "./use-rooms.js";
 import "./room-list.css";
 
@@ -13,10 +14,12 @@ interface RoomListProps {
   readonly open: string | undefined;
   /** Whether the busiest rooms are shown beside the list. */
   readonly isTop: boolean;
+  /** The origin of the admin port's console, if the browser reaches it. */
+  readonly admin: string | undefined;
 }
 
 /** All rooms, with what is new in them, and a field that finds or makes one. */
-export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNode {
+export function RoomList({ rooms: known, open, isTop, admin }: RoomListProps): ReactNode {
   const [text, setText] = useState("");
   /** Times of the last messages in rooms that are followed. */
   const [heard, setHeard] = useState<ReadonlyMap<string, number>>(new Map());
@@ -26,9 +29,14 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
   const field = useRef<HTMLInputElement>(null);
   const list = useRef<HTMLUListElement>(null);
   const name = toRoomName(text);
+  const names = rooms.map((room) => room.name);
+  const searched = useRoomSearch(name);
   // The notices of grants are for programs; a search still finds them.
-  const found = name === "" ? rooms.filter((room) => room.name === open || !/^~[^:]*:grants$/.test(room.name)) : rooms.filter((room) => room.name.includes(name));
-  const isNew = name !== "" && !rooms.some((room) => room.name === name);
+  const found =
+    name === ""
+      ? names.filter((other) => other === open || !/^~[^:]*:grants$/.test(other))
+      : [...new Set([...names.filter((other) => other.includes(name)), ...(searched ?? [])])];
+  const isNew = name !== "" && searched !== undefined && !found.includes(name);
   const offered = isNew ? name : known?.length === 0 && open === undefined ? "hello" : undefined;
   const isUnlisted = open !== undefined && name === "" && !rooms.some((room) => room.name === open);
 
@@ -79,7 +87,7 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
       </form>
       <ul ref={list}>
         {isUnlisted && <RoomRow key={open} name={open} isOpen onHeard={onHeard} />}
-        {found.map(({ name }) => (
+        {found.map((name) => (
           <RoomRow key={name} name={name} isOpen={name === open} onHeard={onHeard} />
         ))}
         {offered !== undefined && (
@@ -96,6 +104,11 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
           Busiest rooms
         </a>
         <ImportButton />
+        {admin !== undefined && (
+          <a className="button" href={`${admin}/#/deleted`}>
+            Deleted rooms
+          </a>
+        )}
       </div>
     </nav>
   );
