@@ -40,6 +40,7 @@ export async function check(run: Run): Promise<void> {
   advance(run);
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
+  await system.until(async () => assertSame((await system.deletedLives()).length, model.trash.length, "the trash is wrong: it has"));
   // The stamps have shown which messages are direct answers.
   pushes.observe();
   for (const user of online) await returnKeptMark(run, user);
@@ -191,7 +192,8 @@ function checkConsumer(model: Model, { worker }: System): void {
 
 /** Passes once the nodes have scrubbed their files and the devices have compacted theirs. */
 export function checkFiles(model: Model, system: System, written: Text[]): void {
-  const kept = [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model)];
+  const trashed = [...texts(model.trashed()), ...textsIn(model.trash.map(({ timers, pinned }) => [timers, pinned]))];
+  const kept = [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model), ...trashed];
   for (const node of system.cluster.nodes) {
     const files = node.files();
     const found = written.filter((text) => files.some((file) => fileContains(file, text)));

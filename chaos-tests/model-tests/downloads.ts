@@ -83,7 +83,7 @@ export async function checkDownloads(model: Model, system: System, user: User): 
   }
 }
 
-/** A node's disk has exactly the names and contents of the retained files, and the contents of the unattached uploads. */
+/** A node's disk has exactly the names and contents of the retained files, and the contents of the unattached uploads. It may have the files of the trash. */
 export function checkDisk(model: Model, url: string, disk: Buffer[]): void {
   const files = model.retained().flatMap(({ files = [] }) => files);
   const bodies = [...files, ...(model.room?.uploads ?? [])].map(({ body }) => body).filter(({ size }) => size > 0);
@@ -91,7 +91,8 @@ export function checkDisk(model: Model, url: string, disk: Buffer[]): void {
   const marks = [...model.names, ...model.bodies.map(({ mark }) => mark)];
   const found = marks.filter((mark) => disk.some((file) => fileContains(file, mark)));
   const missing = kept.filter((mark) => !found.includes(mark));
-  const surplus = found.filter((mark) => !kept.includes(mark));
+  const trashed = model.trashed().flatMap(({ files = [], isTrimmed }) => (isTrimmed ? [] : files.flatMap(({ name, body }) => [name, body.mark])));
+  const surplus = found.filter((mark) => !kept.includes(mark) && !trashed.includes(mark));
   assertSame(missing, [], `a node's disk lacks a file: ${url} lacks`);
   assertSame(surplus, [], `a node's disk keeps a file: ${url} has`);
 }

@@ -27,7 +27,7 @@ export function texts(entries: Entry[]): Text[] {
 }
 
 function newCluster(founded: number): Cluster {
-  return { founded, removals: [], revocations: [], formerCreator: undefined, hasCheck: false };
+  return { founded, removals: [], revocations: [], formerCreator: undefined, hasCheck: false, keepsDeleted: false, trash: [] };
 }
 
 function newDevice(): Device {
@@ -72,6 +72,27 @@ export class Model {
 
   set hasCheck(hasCheck: boolean) {
     this.#cluster.hasCheck = hasCheck;
+  }
+
+  get keepsDeleted(): boolean {
+    return this.#cluster.keepsDeleted;
+  }
+
+  set keepsDeleted(keepsDeleted: boolean) {
+    this.#cluster.keepsDeleted = keepsDeleted;
+  }
+
+  get trash(): Room[] {
+    return this.#cluster.trash;
+  }
+
+  get hasErasures(): boolean {
+    return this.#cluster.removals.some(({ kind }) => kind === "erasure");
+  }
+
+  /** The entries of deleted rooms that the nodes' disks may have. */
+  trashed(): Entry[] {
+    return this.trash.flatMap(({ log }) => log.filter((entry) => !entry.isRemoved));
   }
 
   get log(): Entry[] {
@@ -181,7 +202,20 @@ export class Model {
 
   delete(): void {
     this.#cluster.formerCreator = this.room!.access === "granted" ? this.room!.creator.name : undefined;
+    if (this.keepsDeleted) this.trash.push(this.room!);
     this.room = undefined;
+  }
+
+  /** It is an import of the room as it was deleted. */
+  undelete(deleted: Room, lastOffset: number): void {
+    const room = structuredClone(deleted);
+    room.lineage.set(room.began, lastOffset);
+    this.purge(deleted);
+    this.#import(room, "current", []);
+  }
+
+  purge(deleted: Room): void {
+    this.trash.splice(this.trash.indexOf(deleted), 1);
   }
 
   /** Without an entry, trims them all. */
@@ -231,6 +265,7 @@ export class Model {
     const room = this.room!;
     this.jump = { time: ++this.#time, backups: this.backups.length };
     room.uploads = [];
+    this.trash.length = 0;
     for (const [user, { until }] of room.restrictions) if (until < nowMs) room.restrictions.delete(user);
     for (const setting of room.settings.values()) if ((setting.mutedUntil ?? 0) < nowMs) setting.mutedUntil = undefined;
     for (const tickets of this.tickets.values()) tickets.isRevoked = true;
@@ -281,6 +316,9 @@ export class Model {
   erase(user: User): void {
     this.revokeTokens(user);
     this.revoke(user);
+    for (const { created, grants } of this.trash) {
+      if (grants.has(user)) this.#cluster.revocations.push({ time: ++this.#time, room: created, user, start: undefined, isManager: false });
+    }
     this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
 
@@ -315,7 +353,10 @@ export class Model {
 
   /** Takes back no removal that is known, except revocations if the saved grants are chosen. */
   importRoom(backup: number, grants: "current" | "saved", erasures: Removal[] = []): void {
-    const room = structuredClone(this.backups[backup]!.room!);
+    this.#import(structuredClone(this.backups[backup]!.room!), grants, erasures);
+  }
+
+  #import(room: Room, grants: "current" | "saved", erasures: Removal[]): void {
     const original = this.room?.created === room.created ? this.room : undefined;
     this.room = room;
     room.began = ++this.#time;
@@ -386,12 +427,14 @@ export class Model {
   #remove(removal: Removal): void {
     this.#cluster.removals.push(removal);
     this.#apply(removal);
+    // A redaction in a restored room reaches its deleted original only when that is undeleted.
+    if (removal.kind === "erasure") for (const deleted of this.trash) this.#apply(removal, deleted);
   }
 
   /** A removal spares what was written or granted after it. */
-  #apply(removal: Removal): void {
-    if (!this.room) return;
-    const { log, votes, grants, marks, settings, restrictions } = this.room;
+  #apply(removal: Removal, room = this.room): void {
+    if (!room) return;
+    const { log, votes, grants, marks, settings, restrictions } = room;
     switch (removal.kind) {
       case "redaction":
         for (const entry of log) entry.isRemoved ||= entry.message === removal.message || entry.text === removal.message;
@@ -399,7 +442,7 @@ export class Model {
         break;
       case "erasure":
         for (const entry of [...log, ...votes]) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
-        this.room.uploads = this.room.uploads.filter(({ user, time }) => user !== removal.user || time > removal.time);
+        room.uploads = room.uploads.filter(({ user, time }) => user !== removal.user || time > removal.time);
         for (const byUser of [grants, marks, settings, restrictions]) {
           if ((byUser.get(removal.user)?.time ?? Infinity) < removal.time) byUser.delete(removal.user);
         }

@@ -21,6 +21,7 @@ import {
   untilMarked,
 } from "./operations/operation.js";
 import { RIGHTS_OPERATIONS } from "./operations/rights.js";
+import { purgeAll, TRASH_OPERATIONS } from "./operations/trash.js";
 import { mayWrite } from "./rules/rights.js";
 import { countsOf, newsOf } from "./rules/unread.js";
 import { USERS, type User } from "./state.js";
@@ -54,6 +55,7 @@ function untilStored({ system, text }: Context): Promise<void> {
 export const OPERATIONS: Record<string, Operation> = {
   ...ITEM_OPERATIONS,
   ...RIGHTS_OPERATIONS,
+  ...TRASH_OPERATIONS,
   ...NODE_OPERATIONS,
   ...CONVERSATION_OPERATIONS,
   ...FILE_OPERATIONS,
@@ -246,11 +248,14 @@ export const OPERATIONS: Record<string, Operation> = {
   erase: operation({
     weight: 2,
     args: [USERS],
-    async run({ model, system }, user) {
+    async run(context, user) {
+      const { model, system } = context;
       const path = `/v1/erasures/~${user}`;
       model.erase(user);
       await system.admin("POST", path, { revoke_for_ms: MONTH_MS });
       await system.until(async () => assert((await system.admin<{ finished: unknown }>("GET", path)).finished, "an erasure is stuck"));
+      // It has purged those that know the user.
+      if (system.hasApp) await purgeAll(context);
     },
   }),
 
@@ -269,9 +274,11 @@ export const OPERATIONS: Record<string, Operation> = {
     weight: 3,
     args: [AGES],
     when: ({ model }, age) => model.backups[pickBackup(model, age)],
-    async run({ model, system }, age) {
+    async run(context, age) {
+      const { model, system } = context;
       model.restoreCluster(pickBackup(model, age));
       await system.restoreCluster(pickBackup(model, age));
+      if (system.hasApp && model.hasErasures) await purgeAll(context);
     },
   }),
 

@@ -18,8 +18,8 @@ const FOCUSES = [
   ["stream", "redactPart", "backUp", "restoreRoom"],
   ["announce", "visit", "changeForeign", "delete", "create", "openChannel"],
   ["grant", "revoke", "publish", "backUp", "restoreRoom", "import"],
-  ["offline", "online", "publish", "revoke", "grant", "retry"],
-  ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete"],
+  ["offline", "online", "publish", "revoke", "grant", "retry", "deleteByMistake"],
+  ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete", "keepDeleted", "undelete"],
 ];
 const CONVERSATION_ESSENTIAL = [...ESSENTIAL, "createPair", "say", "mention", "addCheck", "stopOwner", "awaitPushes"];
 const CONVERSATION_FOCUSES = [
@@ -34,7 +34,7 @@ const CONVERSATION_FOCUSES = [
   ["say", "burst", "retract", "readUpTo", "awaitPushes"],
   ["say", "readUpTo", "read", "vote", "notify", "jumpClock"],
   ["whileFull", "throttle", "publish", "loseAck", "retry"],
-  ["say", "answer", "revoke", "admit", "readUpTo", "backUp", "restoreRoom"],
+  ["say", "answer", "revoke", "admit", "readUpTo", "backUp", "restoreRoom", "deleteByMistake"],
   [],
 ];
 const FILE_ESSENTIAL = [...ESSENTIAL, "sendFiles", "takeTickets", "stopOwner"];
@@ -43,7 +43,7 @@ const FILE_FOCUSES = [
   ["sendFiles", "offline", "online", "reload", "revoke", "retry"],
   ["upload", "resumeUpload", "attach", "backUp", "restoreCluster"],
   ["takeTickets", "grant", "revoke", "toggleManage", "revokeToken"],
-  ["sendFiles", "redact", "backUp", "restoreRoom", "import", "delete"],
+  ["sendFiles", "redact", "backUp", "restoreRoom", "import", "delete", "deleteByMistake"],
   ["upload", "resumeUpload", "attach", "stopOwner", "move", "erase"],
   [],
 ];

@@ -154,6 +154,9 @@ export interface Cluster {
   /** The creator of the room that was deleted last, if that room had grants. */
   formerCreator: Actor | undefined;
   hasCheck: boolean;
+  keepsDeleted: boolean;
+  /** The deleted rooms that it keeps, oldest first. */
+  trash: Room[];
 }
 
 export interface Backup {

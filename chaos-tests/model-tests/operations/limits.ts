@@ -5,6 +5,7 @@ import { mayWrite } from "../rules/rights.js";
 import { USERS, type User } from "../state.js";
 import { filler } from "./items.js";
 import { type Context, type Operation, operation } from "./operation.js";
+import { purgeAll } from "./trash.js";
 
 /** `online` sends a whole outbox, which may repeat a stored message. */
 const STEPS = {
@@ -37,6 +38,8 @@ export const LIMIT_OPERATIONS: Record<string, Operation> = {
     args: [USERS, Object.keys(STEPS) as (keyof typeof STEPS)[]],
     when: (context, user, step) => mayWrite(context.model, user) && context.applies(STEPS[step](user)),
     async run(context, user, step) {
+      // They exceed that limit, and would be purged at some later time.
+      await purgeAll(context);
       await setFull(context, true);
       await check(context);
       await context.perform(STEPS[step](user));

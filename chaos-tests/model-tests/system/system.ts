@@ -331,6 +331,21 @@ export class System {
     return this.#command("backup", "restore", PLACE, "--backup", this.#backupIds[backup]!, "--room", this.room, "--replace", ...flags);
   }
 
+  /** The lives of the deleted rooms that have the room's name, oldest first. */
+  async deletedLives(): Promise<string[]> {
+    type Listing = { rooms: { life: string; deleted: number }[]; errors: string[] };
+    const { rooms } = await this.until(async () => {
+      const listing = await this.admin<Listing>("GET", `/v1/deleted-rooms?prefix=${this.room}`);
+      assert(listing.errors.length === 0, `deleted rooms cannot be listed: ${listing.errors}`);
+      return listing;
+    });
+    return rooms.sort((one, other) => one.deleted - other.deleted).map(({ life }) => life);
+  }
+
+  undelete(life: string): Promise<void> {
+    return this.#command("room", "undelete", this.room, "--life", life, "--admin", this.cluster.next().adminUrl);
+  }
+
   exportRoom(backup: number): Promise<void> {
     return this.#command("room", "export", this.room, `${backup}.jsonl`);
   }

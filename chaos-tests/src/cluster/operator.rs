@@ -113,6 +113,14 @@ impl Cluster {
     /// # Errors
     /// It cannot be run, or was killed.
     pub async fn roomkeeper(&self, args: &[&str]) -> Result<(i32, String)> {
+        self.prepare_roomkeeper(args)?.await
+    }
+
+    /// The same as a future that does not borrow the cluster, so that nodes can be killed meanwhile.
+    pub(crate) fn prepare_roomkeeper(
+        &self,
+        args: &[&str],
+    ) -> Result<impl Future<Output = Result<(i32, String)>> + use<>> {
         let running = (0..self.size()).filter(|k| self.runs(*k)).map(|k| self.url(k));
         let mut command = Command::new(binary::roomkeeper()?);
         binary::remove_inherited_settings(command.as_std_mut());
@@ -122,10 +130,12 @@ impl Cluster {
             .env("ROOMKEEPER_CLUSTER_SECRET", &self.secret);
         command.envs(self.settings.iter().filter(|(name, _)| name.starts_with("AWS_")).cloned());
         command.env(MARKER, marker()?).stdin(Stdio::null()).kill_on_drop(true);
-        let output = command.output().await?;
-        let said = [output.stdout, output.stderr].concat();
-        let code = output.status.code().with_context(|| format!("{}", output.status))?;
-        Ok((code, String::from_utf8_lossy(&said).trim().to_owned()))
+        Ok(async move {
+            let output = command.output().await?;
+            let said = [output.stdout, output.stderr].concat();
+            let code = output.status.code().with_context(|| format!("{}", output.status))?;
+            Ok((code, String::from_utf8_lossy(&said).trim().to_owned()))
+        })
     }
 }
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::{
-    Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, surroundings, upgrade,
+    Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, surroundings, undelete,
+    upgrade,
 };
 use crate::check::counts::{
     FINAL_UNREAD_COUNTS, MALFORMED, OWNER_CHANGES, REBUILT_OWNERS, REVOKED_AFTER_RESUMING, UNOWNED_MS_MAX,
@@ -149,6 +150,18 @@ pub const SUITE: &[Scenario] = &[
             ]
         },
         at_least: &[("kills", 8), ("elections", 4), ("deduped", 1), ("faults_under_load", 5)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "undelete",
+        about: "kill -9 of the owner of a room that is being deleted, and again while it is being brought back",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: memberless,
+        steps: |_, _| vec![undelete::step(), undelete::step()],
+        at_least: &[("kills", 4), (undelete::UNDELETED, 2)],
         at_most: &[],
     },
     Scenario {

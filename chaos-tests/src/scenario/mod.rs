@@ -13,6 +13,7 @@ mod regions;
 pub mod run;
 mod slow_rebuild;
 mod surroundings;
+mod undelete;
 mod upgrade;
 
 use std::time::Duration;

@@ -46,5 +46,6 @@ mod service;
 mod sessions;
 mod smoke;
 mod tls;
+mod undelete;
 mod webhooks;
 mod zombie;

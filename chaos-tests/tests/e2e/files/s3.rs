@@ -74,6 +74,30 @@ async fn upload_outlasts_an_outage_and_only_a_redaction_removes_its_objects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_room_keeps_its_objects_until_it_is_purged() {
+    let seaweed = Seaweed::start().await;
+    let cluster = Cluster::start_with_settings(Setup::plain(1), &seaweed.settings()).await.unwrap();
+    run(&cluster, &["room", "keep-deleted", "on"]).await;
+    let file = send(&cluster, "chat").await;
+    let objects = seaweed.objects().await;
+    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    assert_eq!(file.download(&cluster, 0, None).await.0, 404);
+
+    // A later room of the name is in the same shard, so the end of its object shows that a sweep has passed.
+    send(&cluster, "chat").await.redact(&cluster).await;
+    until_only(&seaweed, &objects).await;
+    run(&cluster, &["room", "undelete", "chat", "--as", "old"]).await;
+    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    run(&cluster, &["room", "delete", "old", "--yes"]).await;
+    run(&cluster, &["room", "undelete", "old", "--as", "chat"]).await;
+    file.assert_whole(&cluster, 0).await;
+
+    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    run(&cluster, &["room", "purge", "chat", "--yes"]).await;
+    until_only(&seaweed, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_cluster_reads_the_files_of_production_and_deletes_none_until_it_adopts_them() {
     let seaweed = Seaweed::start().await;
     let scratch = Scratch::new().unwrap();
