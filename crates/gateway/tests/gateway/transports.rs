@@ -184,6 +184,13 @@ impl Sender {
         self.send(json!({ "id": 2, "publish": { "room": room, "messages": [{ "id": uuid(), "data": 1 }] } }));
     }
 
+    /// The next write, which begins while the connection's task has yet to answer a heartbeat.
+    async fn write_beside_a_heartbeat(&mut self) -> Vec<&'static str> {
+        sleep(Duration::from_secs(1)).await;
+        self.send(json!({ "id": 3, "heartbeat": { "rooms": {} } }));
+        self.write().await
+    }
+
     /// The replies and messages of the next write that has any, sorted.
     async fn write(&mut self) -> Vec<&'static str> {
         let mut frames = Vec::new();
@@ -205,16 +212,16 @@ impl Sender {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ack_and_the_senders_copy_share_a_write() {
-    let (_cluster, owner, other) = two_nodes().await;
-    for node in [&owner, &other] {
-        let mut sender = Sender::at(node).await;
-        // Only a client that has had an ack expects copies.
-        sender.publish("b");
-        assert_eq!(sender.write().await, ["reply"]);
-        for _ in 0..10 {
-            sender.publish("a");
-            assert_eq!(sender.write().await, ["messages", "reply"]);
-        }
-    }
+async fn write_of_only_an_ack_or_the_senders_copy_takes_what_other_tasks_are_about_to_deliver() {
+    let (_cluster, owner, _other) = two_nodes().await;
+    let mut sender = Sender::at(&owner).await;
+    let mut second_device = owner.client("/v1/ws?user=ann").await;
+    let mut bob = owner.client("/v1/ws?user=bob").await;
+
+    sender.publish("b");
+    assert_eq!(sender.write_beside_a_heartbeat().await, ["reply", "reply"]);
+    second_device.publish(Some("a"), json!(1)).await;
+    assert_eq!(sender.write_beside_a_heartbeat().await, ["messages", "reply"]);
+    bob.publish(Some("a"), json!(2)).await;
+    assert_eq!(sender.write_beside_a_heartbeat().await, ["messages"]);
 }
