@@ -162,12 +162,6 @@ impl AdminArgs {
                     troubles.push(format!("{address}: {why}"));
                 }
                 (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
-                (StatusCode::NOT_FOUND, Err(why)) if why == status.to_string() => {
-                    is_reached = true;
-                    troubles.push(format!(
-                        "{address} does not know this command ({why}): it runs an earlier release, or is no admin port"
-                    ));
-                }
                 (_, Err(why)) => {
                     // A proxy gives no reason.
                     is_reached |= why != status.to_string();
@@ -198,8 +192,8 @@ mod tests {
 
     use super::*;
 
-    /// The address of an admin port that finds one request invalid.
-    async fn rejecting_port() -> String {
+    /// The address of an admin port that rejects one request.
+    async fn rejecting_port(status: &'static str, body: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
@@ -207,16 +201,13 @@ mod tests {
             let (reader, mut writer) = socket.split();
             let mut lines = BufReader::new(reader).lines();
             while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
-            let body = r#"{"error":"too long"}"#;
-            let reply = format!("HTTP/1.1 400 Bad Request\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            let reply = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
             writer.write_all(reply.as_bytes()).await.unwrap();
         });
         address
     }
 
-    #[tokio::test]
-    async fn invalid_request_is_reported_once() {
-        let ports = vec![rejecting_port().await, rejecting_port().await];
+    async fn error_from(ports: Vec<String>) -> String {
         let connect = ConnectArgs {
             urls: vec![format!("http://{}", ports[0])],
             token: None,
@@ -226,6 +217,19 @@ mod tests {
             is_token_from_profile: false,
         };
         let error = AdminArgs::at(ports).ask(&connect, Method::GET, "/v1/checks").await.unwrap_err();
-        assert_eq!(error.to_string(), "too long");
+        error.to_string()
+    }
+
+    #[tokio::test]
+    async fn invalid_request_is_reported_once() {
+        let port = || rejecting_port("400 Bad Request", r#"{"error":"too long"}"#);
+        assert_eq!(error_from(vec![port().await, port().await]).await, "too long");
+    }
+
+    #[tokio::test]
+    async fn unknown_route_points_to_an_earlier_release() {
+        let body = r#"{"error":{"code":"not_found","message":"there is nothing under this path"}}"#;
+        let error = error_from(vec![rejecting_port("404 Not Found", body).await]).await;
+        assert!(error.contains("it runs an earlier release"), "{error}");
     }
 }

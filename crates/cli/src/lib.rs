@@ -28,6 +28,8 @@ use self::profile::Profile;
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
 /// An admin port that does not take a connection in this time is not reached.
 const ADMIN_CONNECT: Duration = Duration::from_secs(2);
+/// What released nodes answer to a route that they lack.
+const UNKNOWN_ROUTE: &str = "there is nothing under this path";
 
 /// What an admin port answered, or why it did not do what it was asked.
 pub async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::Response, String> {
@@ -38,7 +40,14 @@ pub async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::Response
     let body: serde_json::Value = answer.json().await.unwrap_or_default();
     let error = &body["error"];
     let why = error.as_str().or_else(|| error["message"].as_str());
-    Err(why.map_or_else(|| status.to_string(), str::to_owned))
+    Err(match why {
+        None => status.to_string(),
+        Some(UNKNOWN_ROUTE) => {
+            "the node does not know this command: it runs an earlier release, or this is not its admin port"
+                .to_owned()
+        }
+        Some(why) => why.to_owned(),
+    })
 }
 
 /// Which cluster a command talks to, and as whom: from [flags], the environment and the [profile].
