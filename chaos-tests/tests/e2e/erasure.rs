@@ -69,7 +69,7 @@ async fn export(cluster: &Cluster, user: &str) -> Vec<Value> {
 }
 
 /// What erasing each of the users would remove.
-async fn previews(cluster: &Cluster, users: &[&str]) -> Value {
+pub(crate) async fn previews(cluster: &Cluster, users: &[&str]) -> Value {
     let url = format!("http://{}/v1/erasure-previews", cluster.addresses(0).admin);
     let request = http().build().unwrap().post(url).header("roomkeeper-admin", "test");
     let lines = request.json(&json!({ "users": users })).send().await.unwrap().text().await.unwrap();

@@ -5,7 +5,7 @@ use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::scratch::Scratch;
 use serde_json::Value;
 
-use crate::erasure::{ONE_NODE, SECRET, run, wait_until_scrubbed};
+use crate::erasure::{ONE_NODE, SECRET, previews, run, wait_until_scrubbed};
 use crate::lost_majority::until_said;
 
 const ALARM: &str = r#"
@@ -122,6 +122,12 @@ async fn export_and_erasure_of_a_user_reach_deleted_rooms() {
     let file = scratch.path().join("export");
     run(&cluster, &["user", "export", "ann", file.to_str().unwrap()]).await;
     assert_eq!(std::fs::read_to_string(file).unwrap().matches(SECRET).count(), 3);
+
+    let preview = &previews(&cluster, &["ann"]).await[0];
+    assert_eq!(
+        ["messages", "private_rooms", "deleted_rooms", "purged_rooms"].map(|it| &preview[it]),
+        [2, 1, 2, 1]
+    );
 
     line(&cluster, "user erase ann --yes").await;
     wait_until_scrubbed(&cluster, 0).await;

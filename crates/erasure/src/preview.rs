@@ -1,13 +1,13 @@
 //! Counts what an erasure would remove, and changes nothing. It walks the rooms with the erasure's own [`Survey`], so the two agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt, stream};
 use roomkeeper_cluster::{Ownership, Route};
 use roomkeeper_owner::Rooms;
 use roomkeeper_room::{Item, Rows, RowsError, read};
-use roomkeeper_types::{ItemKind, NodeId, ShardId, Timestamp, UserId, Via};
+use roomkeeper_types::{ItemKind, LifeId, NodeId, ShardId, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::pages::{PageRequest, Pages};
@@ -37,6 +37,10 @@ pub struct Preview {
     pub settings: u64,
     /// Rooms whose app would get the event `erased`.
     pub app_rooms: u64,
+    /// Those of `rooms` that are deleted, and still kept. The other counts include their content.
+    pub deleted_rooms: u64,
+    /// Deleted rooms that would be purged as a whole, because their app knows the user and cannot run there.
+    pub purged_rooms: u64,
     /// When the user stored the newest message that still has its content, in any room.
     pub last_message: Option<Timestamp>,
 }
@@ -53,6 +57,8 @@ impl Preview {
         self.holds += other.holds;
         self.settings += other.settings;
         self.app_rooms += other.app_rooms;
+        self.deleted_rooms += other.deleted_rooms;
+        self.purged_rooms += other.purged_rooms;
         self.last_message = self.last_message.max(other.last_message);
     }
 }
@@ -167,6 +173,8 @@ struct Counter {
     users: Vec<UserId>,
     survey: Survey,
     previews: Vec<Preview>,
+    /// The deleted rooms that end in this page.
+    deleted: BTreeSet<LifeId>,
 }
 
 impl Counter {
@@ -176,11 +184,12 @@ impl Counter {
         for (index, json) in &from.findings {
             survey.restore(*index, Some(serde_json::from_str::<Findings>(json)?));
         }
-        Ok(Self { previews: vec![Preview::default(); users.len()], users, survey })
+        Ok(Self { previews: vec![Preview::default(); users.len()], users, survey, deleted: BTreeSet::new() })
     }
 
     fn into_page(mut self, next: Option<Position>) -> serde_json::Result<Page> {
-        for ((_, _, index), work) in self.survey.take_work() {
+        for ((life, _, index), work) in self.survey.take_work() {
+            let is_deleted = self.deleted.contains(&life);
             let last = work.last.unwrap_or_default();
             self.previews[index].add(&Preview {
                 messages: work.offsets.len() as u64,
@@ -190,7 +199,9 @@ impl Counter {
                 sessions: last.is_session.into(),
                 grants: last.has_grant.into(),
                 settings: last.has_settings.into(),
-                app_rooms: last.has_app.into(),
+                app_rooms: (last.has_app && !is_deleted).into(),
+                deleted_rooms: (last.needs_item && is_deleted).into(),
+                purged_rooms: (last.has_app && is_deleted).into(),
                 ..Preview::default()
             });
         }
@@ -236,7 +247,8 @@ impl Visitor for Counter {
         match &entry {
             Entry::Begin => self.count_room(rows, room)?,
             Entry::Item(item) => self.count_item(room, item),
-            Entry::Cursor(..) | Entry::Hold(_) | Entry::AppRow { .. } | Entry::File(_) | Entry::End => {}
+            Entry::End => self.deleted.extend(room.row.trashed.is_some().then_some(room.life)),
+            Entry::Cursor(..) | Entry::Hold(_) | Entry::AppRow { .. } | Entry::File(_) => {}
         }
         self.survey.visit(rows, room, entry)
     }

@@ -88,10 +88,18 @@ impl Preview {
             sentences.push(format!("{}.", found.join(", ")));
         }
         if self.rooms > 0 {
-            sentences.push(format!("Author or member in {}.", count(self.rooms, "room")));
+            let deleted = match self.deleted_rooms {
+                0 => String::new(),
+                number => format!(" ({number} deleted)"),
+            };
+            sentences.push(format!("Author or member in {}{deleted}.", count(self.rooms, "room")));
         }
         if self.app_rooms > 0 {
             sentences.push(format!("Known to the apps of {}.", count(self.app_rooms, "room")));
+        }
+        if self.purged_rooms > 0 {
+            let rooms = count(self.purged_rooms, "deleted room");
+            sentences.push(format!("Purges {rooms} with an app, including other users' messages."));
         }
         sentences.extend(self.last_message.map(|at| format!("Last message at {}.", time(at))));
         if sentences.is_empty() {
