@@ -86,7 +86,7 @@ impl<'s> Risks<'s> {
             intact.partition(|node| self.alive.contains(node));
         let spare = working.len().checked_sub(voters.len() / 2 + 1)?;
         let is_unreliable = |voter: &&Member| {
-            damaged.contains(*voter) && is_intact(*voter) && self.alive.contains(&voter.node)
+            damaged.contains(*voter) && is_intact(voter) && self.alive.contains(&voter.node)
         };
         let unreliable = voters.iter().filter(is_unreliable).count();
         let spare = spare.saturating_sub(unreliable);

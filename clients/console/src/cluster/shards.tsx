@@ -1,4 +1,4 @@
-import { useState, type ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 
 import type { ShardUsage } from "../api.js";
 import { NodeTag } from "../ui/node-tag.js";
