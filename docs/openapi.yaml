@@ -1137,7 +1137,7 @@ components:
                     description: >
                       Tells apart errors of one code: `token_revoked`, `no_grant`, `restricted`, `no_message`, `no_upload`, `no_file`,
                       `storage_limit`, `disk_full`, `check_unavailable`, `file_storage_unavailable`, `not_owner`, `file_lost`,
-                      `shard_full`, `node_busy`, `too_many_uploads`, `upload_stalled` or `revoked_meanwhile`. Treat an unknown cause as none.
+                      `shard_full`, `node_busy`, `too_many_uploads`, `upload_stalled`, `revoked_meanwhile` or `read_only`. Treat an unknown cause as none.
                   message: {type: string}
                   retry: {type: boolean}
                   first: {type: integer}

@@ -31,6 +31,7 @@ mod guards;
 mod lost_majority;
 mod membership;
 mod metrics;
+mod more_shards;
 mod placement;
 mod proofs;
 mod relays;

@@ -29,6 +29,7 @@ mod chunk;
 mod error;
 mod priority;
 mod protocol;
+mod shards;
 
 pub use create::{Created, Sharing};
 pub use error::Error;
@@ -41,6 +42,7 @@ pub use prune::{Pruned, Selection};
 pub use restore::{Eraser, NewCluster};
 pub use room::FileSource;
 pub use schedule::{Metrics, Schedule, ScheduleState};
+pub use shards::WantedShards;
 #[cfg(feature = "fuzzing")]
 pub use store::fuzzing;
 pub use store::{

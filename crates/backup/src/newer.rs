@@ -9,10 +9,11 @@ use roomkeeper_export::removals::Erased;
 use roomkeeper_meta::{Fingerprint, KeyRing, RecordTable, Removals};
 use roomkeeper_room::Write;
 use roomkeeper_room::later_tombstones::LaterTombstones;
-use roomkeeper_types::{ShardId, Timestamp};
+use roomkeeper_types::{ShardCount, ShardId, Timestamp};
 
 use crate::choice::{Origin, drills};
 use crate::error::Error;
+use crate::room::Shard;
 use crate::store::{BackupId, Listed, Manifest, Repository};
 
 /// What the node that restores knows of token keys.
@@ -158,30 +159,33 @@ impl Repository {
         Ok(clusters)
     }
 
-    /// Reads a shard's tombstones from each cluster's newest intact backup, which also has those of its earlier ones.
+    /// Reads a shard's tombstones from each cluster's newest intact backup, which also has those of its earlier ones. That cluster may
+    /// have another number of `shards`.
     pub(crate) async fn later_tombstones(
         &self,
         backups: &[Vec<(BackupId, Manifest)>],
-        shard: ShardId,
+        (shard, shards): (ShardId, ShardCount),
         restored: &ReplicaStore,
     ) -> Result<LaterTombstones, Error> {
         let later = Arc::new(Mutex::new(LaterTombstones::default()));
         for of_cluster in backups {
             for (id, manifest) in of_cluster {
-                let later = later.clone();
-                let restored = restored.clone();
-                let read = async {
-                    self.shard(manifest, shard)
-                        .await?
-                        .read(move |newer| later.lock().add(newer, &restored))
-                        .await
-                };
-                match read.await {
-                    Ok(()) => break,
-                    Err(error @ Error::Damaged { .. }) => {
-                        tracing::warn!(backup = %id, %shard, %error, "some removals of a newer backup are unreadable, and are not applied");
+                let mut is_intact = true;
+                for related in shards.related_shards(shard, manifest.shard_count()?) {
+                    let later = later.clone();
+                    let restored = restored.clone();
+                    let add = move |newer: &Shard| later.lock().add(newer, &restored);
+                    match async { self.shard(manifest, related).await?.read(add).await }.await {
+                        Ok(()) => {}
+                        Err(error @ Error::Damaged { .. }) => {
+                            tracing::warn!(backup = %id, shard = %related, %error, "some removals of a newer backup are unreadable, and are not applied");
+                            is_intact = false;
+                        }
+                        Err(error) => return Err(error),
                     }
-                    Err(error) => return Err(error),
+                }
+                if is_intact {
+                    break;
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! Fills an empty data directory with the first node of a new cluster, which holds every shard. Nodes that join get their share as in
 //! any cluster that grows.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -9,19 +10,21 @@ use roomkeeper_cluster::{ReplicaStore, RestoreDir};
 use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
 use roomkeeper_export::removals::{Erased, redacted_event};
 use roomkeeper_meta::{
-    FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, file_place, pause,
+    FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, file_place, pause, read_only,
     read_records, refound,
 };
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
-use roomkeeper_room::{RowsError, Write};
+use roomkeeper_room::restore::split::{Distributed, Row, Split};
+use roomkeeper_room::{ReadOnlyFence, RowsError, Write};
 use roomkeeper_storage::{Error as StorageError, Extent};
-use roomkeeper_types::{ClusterId, Epoch, LogIndex, LogPosition, ShardCount, Timestamp};
+use roomkeeper_types::{ClusterId, Epoch, LogIndex, LogPosition, ShardCount, ShardId, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use crate::chunk;
 use crate::error::{Error, blocking};
 use crate::newer::{LaterRemovals, OwnKeys};
+use crate::room::Shard;
 use crate::settle::settle;
 use crate::store::{BackupId, Index, Manifest, OnProgress, PACKS, Progress, Repository};
 
@@ -35,6 +38,8 @@ pub type Eraser = fn(&OfflineShard<'_, ReplicaStore>, &[Erased]) -> Result<(), R
 pub struct NewCluster {
     /// The data directory of its first node.
     pub dir: RestoreDir,
+    /// Its number of shards: a multiple of the backup's.
+    pub shards: ShardCount,
     /// How many copies of each shard it keeps.
     pub replicas: u32,
     /// It serves once this many nodes have joined.
@@ -64,21 +69,16 @@ impl Repository {
         &self,
         id: BackupId,
         manifest: &Manifest,
-        NewCluster { dir, replicas, initial_nodes, erase, own_keys, is_paused }: NewCluster,
+        NewCluster { dir, shards, replicas, initial_nodes, erase, own_keys, is_paused }: NewCluster,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
     ) -> Result<KeyRing, Error> {
         let filling = async {
-            let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
             let (cluster, relay_key) = (ClusterId::generate(), RelayKey::draw());
             let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
             let mut later = self.later_removals(id, manifest, &own_keys).await?;
-            later.writes.push(pause::write(is_paused));
-            let former = manifest.cluster;
-            let meta = self.rows_of(&manifest.meta).await?;
-            later
-                .writes
-                .push(meta.read(move |rows| file_place::add_former(&read_records(rows)?, former)).await?);
+            later.writes.extend([pause::write(is_paused), read_only::removal()]);
+            later.writes.extend(self.notes_for_sweeps(manifest, shards).await?);
             let token_keys = later.token_keys.clone();
             self.fill(manifest, &dir, founded, later, erase, on_progress)
                 .await
@@ -111,6 +111,22 @@ impl Repository {
         }
     }
 
+    /// What the sweeps of files must know of the former cluster.
+    async fn notes_for_sweeps(&self, manifest: &Manifest, shards: ShardCount) -> Result<Vec<Write>, Error> {
+        let former = manifest.cluster;
+        let former_shards = manifest.shard_count()?;
+        let meta = self.rows_of(&manifest.meta).await?;
+        meta.read(move |rows| {
+            let records = read_records(rows)?;
+            let mut writes = vec![file_place::add_former(&records, former)?];
+            if shards != former_shards {
+                writes.push(file_place::keep_original_shards(&records, former_shards)?);
+            }
+            Ok(writes)
+        })
+        .await
+    }
+
     async fn fill(
         &self,
         manifest: &Manifest,
@@ -121,7 +137,8 @@ impl Repository {
         on_progress: OnProgress<'_>,
     ) -> Result<(), Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let tag = RestoreTag::of(founded.cluster);
+        let former_shards = manifest.shard_count()?;
+        let tag = RestoreTag::of(founded.cluster).after_split(former_shards);
         let stored = self.objects_in(PACKS).await?;
         let mut progress = Progress { total: manifest.parts().count(), ..Progress::default() };
         let mut advance = |done, bytes| {
@@ -130,7 +147,11 @@ impl Repository {
         };
 
         let meta = dir.data().replica(FOUNDER_META).map_err(Error::restore)?;
-        self.load(&self.complete_index(&manifest.meta, &stored).await?, &meta, None, &mut advance).await?;
+        let store = meta.clone();
+        let write_meta = move |rows: Vec<Row>| {
+            write(&store, &Vec::from_iter(rows.into_iter().map(|(key, value)| Write::Put(key, value))))
+        };
+        self.load(&self.complete_index(&manifest.meta, &stored).await?, write_meta, &mut advance).await?;
         let (rows, founder) = (meta.clone(), dir.founder().clone());
         let state = blocking(move || {
             let (state, writes) = refound(&rows, founded, founder, Timestamp(now.as_millis() as u64))
@@ -140,18 +161,27 @@ impl Repository {
         .await?;
 
         let mut shards = Vec::new();
-        for (part, record) in manifest.shards.iter().zip(&state.shards) {
+        // Each shard continues the log of its parent in the backup.
+        for (record, part) in state.shards.iter().zip(manifest.shards.iter().cycle()) {
             let member = record.replicas[0];
             let rows = dir.data().replica(member.replica).map_err(Error::restore)?;
-            self.load(&self.complete_index(part, &stored).await?, &rows, Some(tag), &mut advance).await?;
-            let store = rows.clone();
-            blocking(move || {
-                tag.record_lineages(&store, |writes| write_rows(&store, writes)).map_err(Error::restore)
-            })
-            .await?;
             shards.push((rows, member, beyond(part.at, now)));
         }
         let stores: Vec<_> = shards.iter().map(|(rows, ..)| rows.clone()).collect();
+        for (parent, part) in former_shards.iter().zip(&manifest.shards) {
+            let index = self.complete_index(part, &stored).await?;
+            let plan = move |rows: &Shard| Split::plan(rows, parent, former_shards, founded.shards);
+            let split = match founded.shards == former_shards {
+                true => None,
+                false => Some(self.rows_of(part).await?.read(plan).await?),
+            };
+            let children = former_shards.related_shards(parent, founded.shards);
+            let children = children.map(|child| (child, stores[child.0 as usize].clone())).collect();
+            let writer = Arc::new(ShardWriter { children, split, tag });
+            let loading = writer.clone();
+            self.load(&index, move |rows| loading.write(rows), &mut advance).await?;
+            blocking(move || writer.finish()).await?;
+        }
         blocking(move || settle(&stores, founded.shards, write)).await?;
 
         if !later.erasures.is_empty() {
@@ -159,7 +189,7 @@ impl Repository {
         }
         let now = Timestamp(now.as_millis() as u64);
         for (shard, (rows, _, at)) in founded.shards.iter().zip(shards.clone()) {
-            let tombstones = self.later_tombstones(&later.backups, shard, &rows).await?;
+            let tombstones = self.later_tombstones(&later.backups, (shard, founded.shards), &rows).await?;
             let erasures = later.erasures.clone();
             if erasures.is_empty() && tombstones.is_empty() {
                 continue;
@@ -185,18 +215,17 @@ impl Repository {
         Ok(())
     }
 
-    /// Writes a group's rows. With a `tag`, they are a shard's.
+    /// Gives a group's rows to `write`, which may block.
     async fn load(
         &self,
         index: &Index,
-        store: &ReplicaStore,
-        tag: Option<RestoreTag>,
+        write: impl Fn(Vec<Row>) -> Result<(), Error> + Clone + Send + 'static,
         advance: &mut (impl FnMut(usize, u64) + Send),
     ) -> Result<(), Error> {
         let mut reads = self.chunks(index);
         while let Some(chunks) = reads.try_next().await? {
-            let (store, bytes) = (store.clone(), chunks.iter().map(|chunk| chunk.len() as u64).sum());
-            blocking(move || write(&store, &writes(chunks, tag)?)).await?;
+            let (write, bytes) = (write.clone(), chunks.iter().map(|chunk| chunk.len() as u64).sum());
+            blocking(move || write(rows_in(chunks)?)).await?;
             advance(0, bytes);
         }
         advance(1, 0);
@@ -204,20 +233,58 @@ impl Repository {
     }
 }
 
-fn writes(chunks: Vec<Bytes>, tag: Option<RestoreTag>) -> Result<Vec<Write>, Error> {
-    let mut writes = Vec::new();
+fn rows_in(chunks: Vec<Bytes>) -> Result<Vec<Row>, Error> {
+    let mut rows = Vec::new();
     for chunk in chunks {
-        for (key, value) in chunk::rows(chunk).ok_or_else(|| Error::restore("a chunk is malformed"))? {
-            writes.push(match tag {
-                Some(tag) => tag
-                    .row(key, value)
-                    .map(|(key, value)| Write::Insert(key, value))
-                    .map_err(Error::restore)?,
-                None => Write::Put(key, value),
-            });
-        }
+        rows.extend(chunk::rows(chunk).ok_or_else(|| Error::restore("a chunk is malformed"))?);
     }
-    Ok(writes)
+    Ok(rows)
+}
+
+/// Writes the rows of one shard of a backup into the shards that continue it. Blocks.
+struct ShardWriter {
+    children: Vec<(ShardId, ReplicaStore)>,
+    /// `None`: there is one child.
+    split: Option<Split>,
+    tag: RestoreTag,
+}
+
+impl ShardWriter {
+    fn write(&self, rows: Vec<Row>) -> Result<(), Error> {
+        self.insert(match &self.split {
+            Some(split) => split.distribute(rows).map_err(Error::restore)?,
+            None => Distributed { shared: rows, ..Distributed::default() },
+        })
+    }
+
+    /// Adds the counters and lineages, and ends the read-only mode, once all rows are written.
+    fn finish(&self) -> Result<(), Error> {
+        if let Some(split) = &self.split {
+            self.insert(split.counters())?;
+        }
+        for (_, store) in &self.children {
+            write(store, &[ReadOnlyFence::removal()])?;
+            self.tag.record_lineages(store, |writes| write_rows(store, writes)).map_err(Error::restore)?;
+        }
+        Ok(())
+    }
+
+    fn insert(&self, Distributed { mut own, shared }: Distributed) -> Result<(), Error> {
+        let shared = self.inserts(shared)?;
+        for (child, store) in &self.children {
+            let own = self.inserts(own.remove(child).unwrap_or_default())?;
+            for writes in [&own, &shared].into_iter().filter(|writes| !writes.is_empty()) {
+                write(store, writes)?;
+            }
+        }
+        assert!(own.is_empty(), "rows go only to the children of their shard");
+        Ok(())
+    }
+
+    fn inserts(&self, rows: Vec<Row>) -> Result<Vec<Write>, Error> {
+        let renamed = rows.into_iter().map(|(key, value)| self.tag.row(key, value).map_err(Error::restore));
+        renamed.map(|row| row.map(|(key, value)| Write::Insert(key, value))).collect()
+    }
 }
 
 /// Blocks.

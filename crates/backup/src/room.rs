@@ -14,7 +14,7 @@ use roomkeeper_export::removals::{AsOf, Erased};
 use roomkeeper_export::{Segment, Writer};
 use roomkeeper_objects::FileStore;
 use roomkeeper_room::{Rows, RowsError, Visitor, read};
-use roomkeeper_types::{FileId, RoomName, ShardCount, ShardId};
+use roomkeeper_types::{FileId, RoomName, ShardId};
 use tokio::runtime::Handle;
 
 use crate::chunk;
@@ -66,8 +66,7 @@ impl Repository {
 
     /// The shard that holds the room, or would hold it.
     pub(crate) async fn shard_of(&self, manifest: &Manifest, room: &RoomName) -> Result<Arc<Shard>, Error> {
-        let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
-        let shard = self.shard(manifest, room.hash_shard(shards)).await?;
+        let shard = self.shard(manifest, room.hash_shard(manifest.shard_count()?)).await?;
         let name = room.clone();
         match shard.read(move |rows| read::forward(rows, &name)).await? {
             Some(placed) => self.shard(manifest, placed).await,

@@ -164,6 +164,10 @@ impl Runner {
         if self.node.ready().is_err() || self.node.clock().unconfirmed_ms() != 0 {
             return Ok(READY_POLL);
         }
+        // A backup after the restore of the last one would make the new cluster count as a drill.
+        if self.node.is_read_only() {
+            return Ok(READY_POLL);
+        }
         let of_backup = |error| (JobKind::Backup, error);
         let repository = self.unless_stopped(self.open()).await.map_err(of_backup)?;
         let Inspection { until_due, unchecked } =

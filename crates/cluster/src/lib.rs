@@ -51,7 +51,7 @@ pub use roomkeeper_datadir::{BOOTSTRAP_FILE, DataDirError};
 pub use roomkeeper_detector::{Clock, Pauses, RoundTrip};
 pub use roomkeeper_meta::{
     Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RecordTable, Records, RelayKey,
-    SessionSecret, TooOld, file_place, has_identity, pause, trash,
+    SessionSecret, TooOld, file_place, has_identity, pause, read_only, trash,
 };
 pub use roomkeeper_planner::{Clients, Load};
 pub use roomkeeper_protocol::admin::{

@@ -171,14 +171,16 @@ impl Erasure {
     }
 
     /// An erasure that was running during a backup starts over after a restore: the backup reads the shards before this record.
-    fn in_cluster(self, cluster: ClusterId) -> Self {
+    /// The restore may have added shards.
+    fn in_cluster(self, cluster: ClusterId, shards: ShardCount) -> Self {
         if self.cluster == cluster || self.finished.is_some() {
             return self;
         }
         Self {
             cluster,
+            shards,
             stage: Stage::Rooms,
-            pending: self.shards.iter().collect(),
+            pending: shards.iter().collect(),
             checkpoints: BTreeMap::new(),
             ..self
         }
@@ -197,7 +199,7 @@ impl Erasure {
         };
         let unreadable =
             |why| OperateError::Refused(format!("the record of erasing {user} is unreadable: {why}"));
-        Ok(read.map_err(unreadable)?.in_cluster(node.identity().cluster))
+        Ok(read.map_err(unreadable)?.in_cluster(node.identity().cluster, node.shards()))
     }
 }
 
@@ -346,7 +348,7 @@ mod tests {
         let erasure: Erasure = serde_json::from_slice(&saved.encode().unwrap()[1..]).unwrap();
         assert_eq!(erasure.checkpoint(shard, 0), Some(&checkpoint(9)));
         assert_eq!(erasure.checkpoint(shard, 1), None);
-        assert_eq!(erasure.clone().in_cluster(ClusterId([2; 16])).checkpoint(shard, 0), None);
+        assert_eq!(erasure.clone().in_cluster(ClusterId([2; 16]), erasure.shards).checkpoint(shard, 0), None);
         assert_eq!(erasure.complete(shard, &Counts::default(), Timestamp(9)).checkpoint(shard, 0), None);
     }
 
@@ -360,8 +362,22 @@ mod tests {
     #[test]
     fn restore_restarts_a_running_erasure_and_keeps_a_finished_one() {
         let (running, finished, restored) = (after(&[0, 1, 0]), after(&[0, 1, 0, 1]), ClusterId([2; 16]));
-        assert_eq!(running.clone().in_cluster(CLUSTER), running);
-        assert_eq!(running.in_cluster(restored).percent(), 0);
-        assert_eq!(finished.clone().in_cluster(restored), finished);
+        let shards = running.shards;
+        assert_eq!(running.clone().in_cluster(CLUSTER, shards), running);
+        assert_eq!(running.in_cluster(restored, shards).percent(), 0);
+        assert_eq!(finished.clone().in_cluster(restored, shards), finished);
+    }
+
+    #[test]
+    fn running_erasure_reaches_the_shards_that_a_restore_has_added_in_both_stages() {
+        let shards = ShardCount::new(6).unwrap();
+        let restored = after(&[0, 1, 0]).in_cluster(ClusterId([2; 16]), shards);
+        assert_eq!(restored.pending, shards.iter().collect());
+        let complete = |erasure: Erasure, shard| erasure.complete(shard, &Counts::default(), Timestamp(9));
+        let second_stage = shards.iter().fold(restored, complete);
+        assert_eq!(
+            (second_stage.stage, second_stage.pending),
+            (Stage::PrivateRooms, shards.iter().collect())
+        );
     }
 }

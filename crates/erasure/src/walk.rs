@@ -129,6 +129,7 @@ impl Part {
             | Table::Tombstone
             | Table::Lineage
             | Table::AppFence
+            | Table::ReadOnlyFence
             | Table::PrivateName
             | Table::Stamp => None,
         };

@@ -1,16 +1,17 @@
 //! Sweeps the shards that this node owns, one at a time.
 //!
-//! A folder's name has the shard that holds its row: rooms never change shards, a restore keeps each shard's number, and an import makes
-//! new folders. So a shard's rows alone decide about the folders below its prefix.
+//! A folder's name has the shard that held its row: rooms never change shards within a cluster, and an import makes new folders. So a
+//! shard's rows alone decide about this cluster's folders below its prefix. A restore may have spread the rooms of a former cluster's shard
+//! over several, so all of those decide about adopted folders.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Reads, Route, file_place};
+use roomkeeper_cluster::{Job, JobKind, Node, Ownership, Route, file_place};
 use roomkeeper_objects::{Error, FileStore, Swept};
 use roomkeeper_owner::{Rooms, folder_prefix};
-use roomkeeper_room::read;
+use roomkeeper_types::ShardId;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -24,8 +25,6 @@ const OWNED_MIN: Duration = Duration::from_secs(60);
 /// The range of the pause between two shards.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// Rows that are read in one view.
-const PAGE_FILES: usize = 5_000;
 
 pub(crate) struct Sweeper {
     node: Node,
@@ -51,7 +50,9 @@ impl Sweeper {
                 self.job.remove();
                 continue;
             };
-            if let Some(ownership) = self.choose_due(every) {
+            if !self.node.is_read_only()
+                && let Some(ownership) = self.choose_due(every)
+            {
                 self.sweep_and_record(&store, &ownership).await;
             }
             self.report();
@@ -92,12 +93,7 @@ impl Sweeper {
 
     async fn sweep(&self, store: &FileStore, ownership: &Ownership) -> Result<(), Error> {
         let keep_removed = self.rooms.config().files.keep_removed;
-        let lookup = Lookup {
-            node: self.node.clone(),
-            reads: self.rooms.reads().clone(),
-            ownership: ownership.clone(),
-            adoption: None,
-        };
+        let lookup = Lookup { node: self.node.clone(), shard: ownership.shard(), adoption: None };
         let former = lookup.find_former().await.map_err(Error::Rows)?;
         store.add_former(&self.node.identity().cluster.to_string(), former).await?;
         sweep_cluster(store, lookup.clone(), keep_removed).await?;
@@ -141,11 +137,12 @@ impl Sweeper {
 }
 
 async fn sweep_cluster(store: &FileStore, lookup: Lookup, keep_removed: Duration) -> Result<(), Error> {
-    let shard = lookup.ownership.shard();
+    let shard = lookup.shard;
     let cluster = lookup.adoption.map_or(lookup.node.identity().cluster, |adoption| adoption.cluster);
     let adopted = lookup.adoption.map(Adoption::system_time);
     let prefix = folder_prefix(cluster, shard);
-    let find_named = move |listed: Vec<String>| lookup.clone().find_named(listed);
+    let below = format!("{prefix}/");
+    let find_named = move |listed: Vec<String>| lookup.clone().find_named(below.clone(), listed);
     let Swept { marked, unmarked, deleted, .. } =
         store.sweep(&prefix, keep_removed, adopted, find_named).await?;
     if marked + unmarked + deleted > 0 {
@@ -162,48 +159,64 @@ pub(crate) fn owned_shards(node: &Node) -> Vec<Ownership> {
     owned.collect()
 }
 
-/// Looks for the folders of one cluster in a shard's rows.
+/// Looks for the folders that one cluster has made for a shard.
 #[derive(Clone)]
 struct Lookup {
     node: Node,
-    reads: Reads,
-    ownership: Ownership,
+    shard: ShardId,
     /// `None`: the folders are this cluster's.
     adoption: Option<Adoption>,
 }
 
 impl Lookup {
     /// The listed folders that rows name. The sweep removes all others, so any doubt is an error.
-    async fn find_named(self, listed: Vec<String>) -> Result<HashSet<String>, String> {
+    async fn find_named(self, prefix: String, listed: Vec<String>) -> Result<HashSet<String>, String> {
         let listed: HashSet<String> = listed.into_iter().collect();
-        let named = self.scan(move |folder: String| listed.contains(&folder).then_some(folder)).await?;
+        let mut named = HashSet::new();
+        for shard in self.shards_with_rows()? {
+            named.extend(
+                self.scan(shard, &prefix, |folder| listed.contains(&folder).then_some(folder)).await?,
+            );
+        }
         if let Some(ended) = self.adoption.filter(|it| !adoption::adopted(&self.node).contains(it)) {
             return Err(format!("cluster {} is no longer adopted", ended.cluster));
         }
         Ok(named)
     }
 
-    /// The other clusters whose folders rows name. A restore before format 6 has left no other record of them.
+    /// The shards whose rows may name the folders.
+    fn shards_with_rows(&self) -> Result<Vec<ShardId>, String> {
+        if self.adoption.is_none() {
+            return Ok(vec![self.shard]);
+        }
+        // Records that show the adoption include what the restore wrote.
+        let original = file_place::original_shards(&self.node.records().borrow());
+        let original = original.map_err(|error| error.to_string())?.unwrap_or(self.node.shards());
+        Ok(original.related_shards(self.shard, self.node.shards()).collect())
+    }
+
+    /// The other clusters whose folders the shard's rows name. A restore before format 6 has left no other record of them.
     async fn find_former(&self) -> Result<BTreeSet<String>, String> {
-        let mut clusters = self.scan(|folder: String| folder.split('/').next().map(str::to_owned)).await?;
+        let cluster_of = |folder: String| folder.split('/').next().map(str::to_owned);
+        let mut clusters = self.scan(self.shard, "", cluster_of).await?;
         clusters.remove(&self.node.identity().cluster.to_string());
         Ok(clusters.into_iter().collect())
     }
 
-    /// Collects what `select` returns for the folder of each row.
-    async fn scan(&self, select: impl Fn(String) -> Option<String>) -> Result<HashSet<String>, String> {
-        let store = self.ownership.read().await.map_err(|error| error.to_string())?;
+    /// Collects what `select` returns for each folder with this prefix in a shard's rows.
+    async fn scan(
+        &self,
+        shard: ShardId,
+        prefix: &str,
+        select: impl Fn(String) -> Option<String>,
+    ) -> Result<HashSet<String>, String> {
         let mut selected = HashSet::new();
         let mut next = Some(Vec::new());
-        while let Some(from) = next.take() {
-            let store = store.clone();
-            let read_page = move || read::folders(&store.view().uncached(), &from, PAGE_FILES);
-            let page = self.reads.wait(read_page).await.map_err(|error| error.to_string())?;
+        while let Some(from) = next {
+            let page = self.node.folders(shard, prefix.to_owned(), from).await?;
             selected.extend(page.names.into_iter().filter_map(&select));
             next = page.next;
         }
-        // A node that had lost the shard might have read pages of a replica that is being replaced.
-        self.ownership.read().await.map_err(|error| error.to_string())?;
         Ok(selected)
     }
 }

@@ -3,21 +3,23 @@
 //! ```text
 //! place     `s3://BUCKET/PREFIX`
 //! former    the ids of the clusters that this one was restored from, newest first
+//! shards    the fewest shards that any of them had, once a restore has added shards
 //! ```
 
 use bytes::Bytes;
 use roomkeeper_consensus::versioned;
 use roomkeeper_rows::{RowsError, Write};
-use roomkeeper_types::ClusterId;
+use roomkeeper_types::{ClusterId, ShardCount};
 use serde::de::DeserializeOwned;
 
 use crate::records::{self, RecordTable, Records};
 
-/// The table of both records.
+/// The table of these records.
 pub const TABLE: RecordTable = RecordTable::FilePlace;
 /// The key of the place.
 pub const KEY: &str = "place";
 const FORMER_KEY: &str = "former";
+const SHARDS_KEY: &str = "shards";
 const VERSION: u8 = 1;
 
 /// The record for a place.
@@ -51,6 +53,23 @@ pub fn add_former(records: &Records, cluster: ClusterId) -> Result<Write, RowsEr
     clusters.insert(0, cluster);
     clusters.truncate(RecordTable::Files.records_max());
     Ok(records::write(TABLE, FORMER_KEY, Some(&versioned::encode(VERSION, &clusters))))
+}
+
+/// The number of shards before the first restore that added any. It divides that of every former cluster. `None`: it has never changed.
+///
+/// # Errors
+/// The record is unreadable.
+pub fn original_shards(records: &Records) -> Result<Option<ShardCount>, RowsError> {
+    decode(records, SHARDS_KEY)
+}
+
+/// Notes in restored rows that the restore adds shards to the `former` ones.
+///
+/// # Errors
+/// The record is unreadable.
+pub fn keep_original_shards(records: &Records, former: ShardCount) -> Result<Write, RowsError> {
+    let original = original_shards(records)?.unwrap_or(former);
+    Ok(records::write(TABLE, SHARDS_KEY, Some(&versioned::encode(VERSION, &original))))
 }
 
 fn decode<T: DeserializeOwned>(records: &Records, key: &str) -> Result<Option<T>, RowsError> {

@@ -18,6 +18,7 @@ mod overrides;
 pub mod pause;
 mod plans;
 mod proof_keys;
+pub mod read_only;
 mod records;
 mod recovery;
 mod released;

@@ -96,6 +96,12 @@ impl Published {
         });
     }
 
+    /// The records that this node has applied, also while others stand in for them.
+    pub fn applied_records(&self) -> Arc<Records> {
+        let withheld = self.withheld_records.borrow();
+        withheld.clone().unwrap_or_else(|| self.records.borrow().clone())
+    }
+
     /// Shows a list of revocations, unless a newer one is known.
     pub fn learn_revocations(&self, revocations: Arc<Revocations>) {
         self.revocations.send_if_modified(|known| {

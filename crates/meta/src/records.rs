@@ -55,10 +55,12 @@ pub enum RecordTable {
     ScheduledErasures = 11,
     /// One record, while deleted rooms are kept in the trash.
     Trash = 12,
+    /// See [`read_only`](crate::read_only).
+    ReadOnly = 13,
 }
 
 impl RecordTable {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Webhooks,
         Self::Erasures,
         Self::Services,
@@ -72,6 +74,7 @@ impl RecordTable {
         Self::Verifications,
         Self::ScheduledErasures,
         Self::Trash,
+        Self::ReadOnly,
     ];
 
     /// The first format that has the table.
@@ -80,7 +83,7 @@ impl RecordTable {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
             Self::Limits | Self::TokenKeys | Self::Backups | Self::Checks | Self::Files => Format(5),
             Self::Pause | Self::FilePlace => Format(6),
-            Self::Verifications | Self::ScheduledErasures | Self::Trash => Format(7),
+            Self::Verifications | Self::ScheduledErasures | Self::Trash | Self::ReadOnly => Format(7),
         }
     }
 
@@ -88,8 +91,9 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services | Self::Files => 32,
-            Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause | Self::Trash => 1,
-            Self::FilePlace => 2,
+            Self::TokenKeys | Self::Backups | Self::Checks | Self::Pause | Self::Trash | Self::ReadOnly => 1,
+            // Only a restore of format 7 writes the third, so replicas of format 6 decide alike.
+            Self::FilePlace => 3,
             Self::Limits => 1_000,
             Self::Verifications => ShardCount::MAX as usize,
             Self::Erasures | Self::ScheduledErasures => 10_000,
@@ -112,6 +116,7 @@ impl fmt::Display for RecordTable {
             Self::FilePlace => "places of files",
             Self::Verifications => "verifications of replicas",
             Self::Trash => "settings for deleted rooms",
+            Self::ReadOnly => "changes of the read-only mode",
             Self::Pause => "pauses of outbound requests",
         })
     }

@@ -35,7 +35,8 @@ impl Admitted {
     /// The log has decided.
     pub(crate) fn settle(self, outcome: &Result<Outcome, SubmitError>) {
         let has_effect = match outcome {
-            Ok(Outcome::Refused(_)) | Err(SubmitError::NotProposed | SubmitError::DiskFull) => false,
+            Ok(Outcome::Refused(_))
+            | Err(SubmitError::NotProposed | SubmitError::DiskFull | SubmitError::ReadOnly) => false,
             Ok(Outcome::Published { duplicates, .. }) => duplicates.contains(&false),
             Ok(Outcome::Held { duplicate, .. } | Outcome::Uploaded { duplicate, .. }) => !duplicate,
             Ok(Outcome::Created { existed, .. }) => !existed,

@@ -124,6 +124,7 @@ pub fn unsubmitted(error: &SubmitError) -> Error {
     match error {
         SubmitError::NotProposed => Error::caused_by(Cause::NotOwner, text),
         SubmitError::DiskFull => Error::caused_by(Cause::DiskFull, text),
+        SubmitError::ReadOnly => Error::caused_by(Cause::ReadOnly, text),
         SubmitError::Unknown(_) => Error::new(ErrorCode::Unavailable, text),
     }
 }
@@ -145,6 +146,8 @@ pub enum Outage {
     Disk,
     /// A check of the room has failed.
     Check,
+    /// The cluster is read-only.
+    ReadOnly,
 }
 
 impl Outage {
@@ -153,6 +156,7 @@ impl Outage {
         match error.cause? {
             Cause::DiskFull => Some(Self::Disk),
             Cause::CheckUnavailable => Some(Self::Check),
+            Cause::ReadOnly => Some(Self::ReadOnly),
             _ => None,
         }
     }
@@ -161,6 +165,7 @@ impl Outage {
     pub fn error(self) -> Error {
         match self {
             Self::Disk => disk_full(),
+            Self::ReadOnly => unsubmitted(&SubmitError::ReadOnly),
             Self::Check => Error::caused_by(Cause::CheckUnavailable, "the room's check is unavailable"),
         }
     }
@@ -331,7 +336,12 @@ mod tests {
 
     #[test]
     fn submit_error_of_any_kind_is_unknown() {
-        for error in [SubmitError::NotProposed, SubmitError::DiskFull, SubmitError::Unknown("fatal".into())] {
+        for error in [
+            SubmitError::NotProposed,
+            SubmitError::DiskFull,
+            SubmitError::ReadOnly,
+            SubmitError::Unknown("fatal".into()),
+        ] {
             let error = unsubmitted(&error);
             assert_eq!(error.code, ErrorCode::Unavailable);
             assert!(error.code.is_unknown() && error.retry);

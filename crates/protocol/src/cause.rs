@@ -43,6 +43,8 @@ pub enum Cause {
     UploadStalled,
     /// The token was revoked while the command waited.
     RevokedMeanwhile,
+    /// An operator has made the cluster read-only.
+    ReadOnly,
 }
 
 impl Cause {
@@ -65,6 +67,7 @@ impl Cause {
         Self::TooManyUploads,
         Self::UploadStalled,
         Self::RevokedMeanwhile,
+        Self::ReadOnly,
     ];
 
     /// The name on the wire.
@@ -88,6 +91,7 @@ impl Cause {
             Self::TooManyUploads => "too_many_uploads",
             Self::UploadStalled => "upload_stalled",
             Self::RevokedMeanwhile => "revoked_meanwhile",
+            Self::ReadOnly => "read_only",
         }
     }
 
@@ -113,6 +117,7 @@ impl Cause {
             | Self::FileStorageUnavailable
             | Self::NotOwner
             | Self::TooManyUploads
+            | Self::ReadOnly
             | Self::RevokedMeanwhile => ErrorCode::Unavailable,
         }
     }

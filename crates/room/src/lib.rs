@@ -70,6 +70,7 @@ pub use entry::due::{Due, DueKind, HoldId, PublishId, TellId};
 pub use entry::payload::{PARTS_MAX, STREAM_BYTES_MAX};
 pub use entry::quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use entry::ran::Ran;
+pub use entry::read_only_fence::ReadOnlyFence;
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};
 pub use message_log::{FilterBudget, IdFilter, Tree, TreeHash, leaf};

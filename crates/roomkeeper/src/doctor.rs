@@ -11,7 +11,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
-use crate::{check, files, outbound, settings, token_keys, verify};
+use crate::{check, files, outbound, read_only, settings, token_keys, verify};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -31,19 +31,22 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     let picture = Picture::of(&views);
     // A frozen node accepts connections, so asking it would take a whole timeout.
     let admin = args.admin.except(views.iter().filter_map(|view| view.admin_if_silent(&views)));
-    let (examination, is_paused, of_settings, of_files) = tokio::join!(
+    let (examination, is_paused, of_read_only, of_settings, of_files) = tokio::join!(
         admin.get::<Examination>(&args.connect, ROUTE),
         outbound::is_paused(&admin, &args.connect),
+        read_only::diagnose_at(&admin, &args.connect),
         settings::diagnose_at(&admin, &args.connect),
         files::diagnose_at(&admin, &args.connect)
     );
     let examination = examination?;
-    // The pause has its own finding, and no receiver needs a repair.
+    // Both pauses have their own findings, and no receiver needs a repair.
+    let is_paused = is_paused || of_read_only.is_some();
     let mut findings =
         if is_paused { diagnose(&examination.without_receivers()) } else { diagnose(&examination) };
     for finding in &mut findings {
         explain_frozen(finding, &picture);
     }
+    findings.extend(of_read_only);
     findings.extend(of_settings?);
     findings.extend(of_files);
     findings.extend(check::diagnose_at(&admin, &args.connect).await);

@@ -24,6 +24,7 @@ mod node;
 mod outbound;
 mod prompt;
 mod provider;
+mod read_only;
 mod recover;
 mod replay;
 mod room;
@@ -88,6 +89,9 @@ enum Command {
     /// Create, list, verify and prune backups; `serve --restore` restores one
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Stop or resume all writes, for a last backup before a move to another cluster
+    #[command(subcommand)]
+    ReadOnly(read_only::ReadOnlyCommand),
     /// Recover after permanently losing a majority of nodes
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
@@ -220,6 +224,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Limit(command) => limit::run(command).await,
         Command::Webhook(args) => webhook::run(args).await,
         Command::Service(args) => service::run(args).await,
+        Command::ReadOnly(command) => read_only::run(command).await,
         Command::Outbound(args) => outbound::run(args).await,
         Command::Check(args) => check::run(args).await,
         Command::App(args) => app::run(args).await,

@@ -434,6 +434,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(roomkeeper_services::routes(node.clone()))
         .merge(checks)
         .merge(crate::outbound::routes(node.clone()))
+        .merge(crate::read_only::routes(node.clone()))
         .merge(erasure)
         .merge(files)
         .merge(limits)

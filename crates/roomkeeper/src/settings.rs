@@ -13,7 +13,7 @@ use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Description, Node};
 use roomkeeper_gateway::admin::parse_node;
 use roomkeeper_monitoring::doctor::{Finding, Topic};
-use roomkeeper_types::{ClusterId, NodeId};
+use roomkeeper_types::{ClusterId, NodeId, ShardCount};
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
@@ -60,13 +60,22 @@ pub(crate) fn routes(node: Node) -> Routes {
 }
 
 async fn report(State(node): State<Node>) -> Json<Report> {
+    let shards = node.shards();
     let nodes = node.settings_of_all().await.into_iter().map(|(node, json)| {
         match json.and_then(|json| serde_json::from_slice(&json).map_err(|error| error.to_string())) {
-            Ok(settings) => NodeSettings { node, settings, error: None },
+            Ok(settings) => NodeSettings { node, settings: with_shards(settings, shards), error: None },
             Err(error) => NodeSettings { node, settings: Vec::new(), error: Some(error) },
         }
     });
     Json(Report { cluster: node.identity().cluster, nodes: nodes.collect() })
+}
+
+/// Only a cluster's founding reads `cluster.shards`, so a node that has joined or restored may be set to a number that does not apply.
+fn with_shards(mut settings: Vec<Shown>, shards: ShardCount) -> Vec<Shown> {
+    for shown in settings.iter_mut().filter(|shown| shown.key == "cluster.shards") {
+        shown.value = Some(shards.get().into());
+    }
+    settings
 }
 
 /// Flags of `config show`.

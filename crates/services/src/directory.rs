@@ -51,7 +51,7 @@ impl Services for Directory {
     fn resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             // `self` holds the sender, so the wait cannot fail.
-            drop(self.node.records().wait_for(|records| !pause::is_paused(records)).await);
+            drop(self.node.records().wait_for(|records| pause::reason_to_wait(records).is_none()).await);
         })
     }
 

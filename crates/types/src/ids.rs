@@ -55,7 +55,7 @@ number_id! {
     ReplicaId(u64), "r"
 }
 
-/// Number of shards of a cluster, fixed when it is born: 1 to 4096.
+/// Number of shards of a cluster, fixed when it is founded or restored: 1 to 4096.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "u32", into = "u32")]
 pub struct ShardCount(u32);
@@ -81,6 +81,17 @@ impl ShardCount {
     /// All shards, in order.
     pub fn iter(self) -> impl Iterator<Item = ShardId> {
         (0..self.0).map(ShardId)
+    }
+
+    /// The shards of a cluster with `other` shards that may hold the rooms of `shard`, if restores connect the two clusters. A restore
+    /// multiplies the count, and keeps the remainder of each room's shard.
+    pub fn related_shards(self, shard: ShardId, other: Self) -> impl Iterator<Item = ShardId> {
+        let mut divisor = self.0;
+        let mut rest = other.0;
+        while rest > 0 {
+            (divisor, rest) = (rest, divisor % rest);
+        }
+        (shard.0 % divisor..other.0).step_by(divisor as usize).map(ShardId)
     }
 }
 
@@ -257,6 +268,17 @@ impl FromStr for LifeId {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn related_shards_share_the_remainder_of_the_common_divisor() {
+        let related = |own, shard, other| {
+            Vec::from_iter(ShardCount(own).related_shards(ShardId(shard), ShardCount(other)).map(|it| it.0))
+        };
+        assert_eq!(related(4, 1, 4), [1]);
+        assert_eq!(related(4, 1, 16), [1, 5, 9, 13]);
+        assert_eq!(related(16, 9, 4), [1]);
+        assert_eq!(related(8, 7, 12), [3, 7, 11]);
+    }
 
     #[test]
     fn life_bytes_keep_order_and_round_trip() {

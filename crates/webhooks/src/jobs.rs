@@ -186,7 +186,7 @@ async fn store_position(owned: &Owned, command: Command) -> Result<bool, Failure
         Ok(Ok(Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. }))) => Ok(true),
         Ok(Ok(Outcome::Refused(refusal))) => failed(refusal.to_string()),
         Ok(Ok(_)) => Ok(true),
-        Ok(Err(error @ SubmitError::DiskFull)) => failed(error.to_string()),
+        Ok(Err(error @ (SubmitError::DiskFull | SubmitError::ReadOnly))) => failed(error.to_string()),
         Ok(Err(SubmitError::NotProposed | SubmitError::Unknown(_))) | Err(_) => Ok(false),
     }
 }

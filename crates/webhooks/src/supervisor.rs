@@ -55,8 +55,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
         return;
     }
     let sending = environment(&rooms, client);
-    let paused = Environment { transport: Arc::new(Paused), ..sending.clone() };
-    let mut was_paused = false;
+    let mut former_reason = None;
     let listening = running.clone();
     rooms.hub().listen_to_effects(Box::new(move |shard, effects| {
         for handle in listening.0.read().values() {
@@ -65,12 +64,14 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
     }));
     let status = |name: &str| node.jobs().job(JobKind::Webhook, name);
     let mut tasks: BTreeMap<String, (Bytes, Option<AbortOnDropHandle<()>>)> = BTreeMap::new();
-    let mut changes = node.watch_records(&[RecordTable::Webhooks, RecordTable::Pause]);
+    let mut changes = node.watch_records(&[RecordTable::Webhooks, RecordTable::Pause, RecordTable::ReadOnly]);
     while let Some(present) = changes.next_change().await {
         let wanted = records_of(&present);
-        let is_paused = pause::is_paused(&present);
-        let restarts_all = std::mem::replace(&mut was_paused, is_paused) != is_paused;
-        let environment = if is_paused { &paused } else { &sending };
+        let reason = pause::reason_to_wait(&present);
+        let restarts_all = std::mem::replace(&mut former_reason, reason) != reason;
+        let paused =
+            reason.map(|reason| Environment { transport: Arc::new(Paused(reason)), ..sending.clone() });
+        let environment = paused.as_ref().unwrap_or(&sending);
         let outdated: Vec<_> = tasks
             .extract_if(.., |name, (record, _)| restarts_all || wanted.get(name) != Some(record))
             .collect();

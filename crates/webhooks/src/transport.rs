@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use reqwest::Response;
-use roomkeeper_cluster::pause;
 pub use roomkeeper_outbound::SignedRequest as Request;
 use roomkeeper_outbound::retry::retry_after;
 use roomkeeper_outbound::{Client, Endpoint, describe};
@@ -72,11 +71,11 @@ impl Transport for Client {
 }
 
 /// Sends nothing, so the backlog stays and the webhook's last error says why.
-pub(crate) struct Paused;
+pub(crate) struct Paused(pub(crate) &'static str);
 
 impl Transport for Paused {
     fn post<'a>(&'a self, _: &'a Endpoint, _: Request) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async { Err(Failure::Network(pause::NOTICE.to_owned())) })
+        Box::pin(async { Err(Failure::Network(self.0.to_owned())) })
     }
 }
 

@@ -50,6 +50,7 @@ export type ErrorCause =
   | "too_many_uploads"
   | "upload_stalled"
   | "revoked_meanwhile"
+  | "read_only"
   /** This client has refused a file for its size. */
   | "client_file_too_large";
 

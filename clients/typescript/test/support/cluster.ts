@@ -19,7 +19,7 @@ declare module "vitest" {
  * Raft's timers are the fallback when that fails, so they stay within a test's time limit: a follower campaigns after 5 to 6 s.
  * chaos-tests/src/cluster/timers.rs has the list for the Rust tests.
  */
-const RELAXED_TIMERS = {
+export const RELAXED_TIMERS = {
   ROOMKEEPER_FAILOVER_SUSPECT_AFTER: "60s",
   ROOMKEEPER_FAILOVER_QUORUM_AGE_MAX: "60s",
   ROOMKEEPER_DISK_STALL_MAX: "60s",

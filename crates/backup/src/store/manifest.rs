@@ -14,7 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use roomkeeper_consensus::versioned;
 use roomkeeper_meta::NEWEST_FORMAT;
-use roomkeeper_types::{ClusterId, LogPosition, Timestamp};
+use roomkeeper_types::{ClusterId, LogPosition, ShardCount, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::seal::KeyId;
@@ -127,6 +127,14 @@ pub(crate) struct Chunk {
 }
 
 impl Manifest {
+    /// The number of shards of the cluster that was backed up.
+    ///
+    /// # Errors
+    /// No cluster has that number.
+    pub fn shard_count(&self) -> Result<ShardCount, Error> {
+        ShardCount::try_from(self.shards.len() as u32).map_err(Error::Input)
+    }
+
     /// Bytes of all rows before compression.
     #[must_use]
     pub fn bytes(&self) -> u64 {

@@ -4,6 +4,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use bytes::Bytes;
+use roomkeeper_meta::read_only;
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::NodeId;
 use tokio::net::TcpListener;
@@ -81,9 +82,10 @@ impl Node {
         OutboxPause::new(self.shared.backups.pauses.clone())
     }
 
-    /// Returns when no backup pauses the outbox. An outbox awaits this before each delivery and each sweep.
+    /// Returns when neither the read-only mode nor a backup pauses the outbox. An outbox awaits this before each delivery and each sweep.
     pub async fn outbox_resumed(&self) {
-        // The node holds the sender.
+        // The node holds both senders.
+        drop(self.records().wait_for(|records| !read_only::is_on(records)).await);
         drop(self.shared.backups.pauses.subscribe().wait_for(|pauses| *pauses == 0).await);
     }
 

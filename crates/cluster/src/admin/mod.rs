@@ -3,6 +3,7 @@
 mod backup;
 pub(crate) mod counts;
 pub(crate) mod drain;
+mod folders;
 pub(crate) mod operate;
 pub(crate) mod proofs;
 pub(crate) mod revocations;

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::error::OperateError;
 use crate::meta::{Meta, MetaError};
+use crate::node::fences::Fenced;
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
 
@@ -131,7 +132,7 @@ impl Node {
         if !is_removal || version > AppVersion::default() {
             self.wait_for_all(&app, version).await;
         }
-        if !is_removal && let Err(why) = self.shared.fence_app(&app).await {
+        if !is_removal && let Err(why) = self.shared.fence(Fenced::App(&app)).await {
             if !self.ran_before(&app, version) {
                 return Err(OperateError::Unavailable(format!(
                     "{app} is stored, but {why}, so some rooms may not use it yet: run this again when `roomkeeper status` is healthy"

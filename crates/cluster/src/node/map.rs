@@ -110,6 +110,7 @@ impl Shared {
                 .chain(self.pings.warning())
                 .chain(self.connections.encryption().warnings())
                 .chain(self.placement_warnings())
+                .chain(self.read_only_warning())
                 .collect(),
             shards: state.shards().map(|(shard, record)| self.shard_entry(&state, shard, record)).collect(),
             nodes: state.nodes.iter().map(|(node, record)| self.node_entry(*node, record)).collect(),

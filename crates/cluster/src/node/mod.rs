@@ -1,11 +1,11 @@
 //! A running node: its parts ([`Shared`]), its handle ([`Node`]), and the tasks that need several parts.
 
-mod app_fences;
 pub(crate) mod app_log;
 pub(crate) mod apps;
 pub(crate) mod backups;
 pub(crate) mod balance;
 pub(crate) mod description;
+pub(crate) mod fences;
 pub(crate) mod forward;
 pub(crate) mod gossip;
 pub(crate) mod journals;
@@ -14,6 +14,7 @@ pub(crate) mod meta_replica;
 pub(crate) mod meter;
 pub(crate) mod monitor;
 mod probes;
+mod read_only;
 pub(crate) mod reclaim;
 pub(crate) mod records;
 pub(crate) mod relay_key;

@@ -123,6 +123,10 @@ pub(crate) enum Request {
     ReportDamage { shard: ShardId, replica: ReplicaId, reason: String },
     /// For the node's handler of deleted rooms. From format 7 on.
     Trash(Bytes),
+    /// Store the fence of the read-only mode in those of these shards that you own. From format 7 on.
+    FenceReadOnly { at: LogPosition, shards: BTreeSet<ShardId> },
+    /// Which folders with this prefix do the files from this key on name? For the shard's owner. From format 7 on.
+    Folders { shard: ShardId, prefix: String, from: Vec<u8> },
 }
 
 /// A node that wants in.
@@ -204,10 +208,12 @@ pub(crate) enum Answer {
     StateAndRecords { state: Bytes, records: LeaderRecords },
     /// To `Standings`: of every group that this node has a replica of.
     Standings(Vec<(GroupId, Standing)>),
-    /// To `FenceApp`: the shards that have committed it.
+    /// To `FenceApp` and `FenceReadOnly`: the shards that have committed it.
     Fenced(Vec<ShardId>),
     /// To `HashRows`.
     Hashed(Hashed),
+    /// To `Folders`: one page, and the key of the next one.
+    Folders { names: Vec<String>, next: Option<Vec<u8>> },
 }
 
 impl Request {

@@ -16,6 +16,7 @@ use crate::membership::url_check::{URL_TIMEOUT, visit};
 use crate::meta::MetaError;
 use crate::node::Shared;
 use crate::node::backups::BackupHandler;
+use crate::node::fences::Fenced;
 use crate::peer::message::{Answer, Fact, JoinRequest, Request};
 use crate::peer::records::LeaderRecords;
 
@@ -174,7 +175,17 @@ impl Shared {
                 Ok(reply.map_or_else(|error| self.no_reply(error), |reply| Answer::Reply(reply.encode())))
             }
             Request::FenceApp { app, at, shards } => {
-                Ok(Answer::Fenced(self.fence_owned(&app, at, &shards).await))
+                Ok(Answer::Fenced(self.fence_owned(Fenced::App(&app), at, &shards).await))
+            }
+            Request::FenceReadOnly { at, shards } => {
+                Ok(Answer::Fenced(self.fence_owned(Fenced::ReadOnly, at, &shards).await))
+            }
+            Request::Folders { shard, prefix, from } => {
+                let page = self.read_folders(shard, prefix, from).await;
+                Ok(page.map_or_else(Answer::Later, |page| Answer::Folders {
+                    names: page.names,
+                    next: page.next,
+                }))
             }
             Request::AwaitApp { app, version } => match self.apps.wait_for(&app, version).await {
                 true => Ok(Answer::Done),

@@ -32,6 +32,7 @@ use crate::shard::completion::Completion;
 use crate::shard::cost::Size;
 use crate::shard::erased::ErasedUsers;
 use crate::shard::ownership::SubmitError;
+use crate::shard::read_only::{self, ReadOnlyGate};
 use crate::shard::schedule::{Account, Schedule, Waiting};
 use crate::shard::step_size::{Commit, StepSize};
 use crate::shard::write_path::WritePath;
@@ -235,6 +236,7 @@ pub(crate) struct Batcher {
     path: Arc<WritePath>,
     /// For the cluster's format.
     meta: watch::Receiver<Arc<MetaState>>,
+    read_only: Arc<ReadOnlyGate>,
 }
 
 impl Batcher {
@@ -245,7 +247,7 @@ impl Batcher {
         (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
         path: Arc<WritePath>,
-        meta: watch::Receiver<Arc<MetaState>>,
+        (meta, read_only): (watch::Receiver<Arc<MetaState>>, Arc<ReadOnlyGate>),
         ended: CancellationToken,
     ) -> (Queue, Self) {
         let (sender, jobs) = mpsc::unbounded_channel();
@@ -277,6 +279,7 @@ impl Batcher {
             entry_commands_max: tuning.queue_commands_max,
             path,
             meta,
+            read_only,
         };
         (queue, batcher)
     }
@@ -350,26 +353,30 @@ impl Batcher {
     }
 
     /// The job, unless its user is erased, or it was submitted before a failure was known: then it ends like that. While the disk is full, only what
-    /// makes room is proposed, and at once: behind publishes that are refused all the time, it would never be.
-    fn still_wanted(&self, job: Job) -> Option<Job> {
+    /// makes room is proposed, and at once: behind publishes that are refused all the time, it would never be. The same holds for what
+    /// the read-only mode exempts.
+    fn still_wanted(&self, job: Job, is_read_only: bool) -> Option<Job> {
         if self.is_of_erased_user(&job) {
             job.done.complete(Ok(Outcome::Refused(Refusal::Erased)));
             return None;
         }
         let is_full = self.path.space.is_full();
-        if is_full && makes_room(&job.command) {
+        let outage = if is_read_only && !read_only::is_exempt(&job.command) {
+            Some(SubmitError::ReadOnly)
+        } else if is_full && !makes_room(&job.command) {
+            Some(SubmitError::DiskFull)
+        } else if is_read_only || is_full {
             return Some(job);
+        } else {
+            None
+        };
+        if job.is_current(&self.verdicts) {
+            let Some(outage) = &outage else { return Some(job) };
+            self.verdicts.fail(outage);
         }
-        let is_current = job.is_current(&self.verdicts);
-        if is_current && !is_full {
-            return Some(job);
-        }
-        if is_current {
-            self.verdicts.fail(&SubmitError::DiskFull);
-        }
-        let error = match self.verdicts.of_unproposed(job.generation) {
-            SubmitError::NotProposed if is_full => SubmitError::DiskFull,
-            error => error,
+        let error = match (self.verdicts.of_unproposed(job.generation), outage) {
+            (SubmitError::NotProposed, Some(outage)) => outage,
+            (error, _) => error,
         };
         job.done.complete(Err(error));
         None
@@ -380,6 +387,8 @@ impl Batcher {
         while let Ok(job) = self.jobs.try_recv() {
             self.push(job);
         }
+        // After the jobs are taken, so that nothing follows a fence into the log.
+        let is_read_only = self.read_only.is_closed();
         let bytes_max = self.entry_bytes_max.saturating_sub(Batch::HEADER_LEN);
         let fits = |job: &Job, bytes: usize| bytes == 0 || bytes + job.size.bytes <= bytes_max;
         let mut bytes = 0;
@@ -391,7 +400,7 @@ impl Batcher {
             && self.backlog.front().is_some_and(|job| fits(job, bytes))
             && let Some(job) = self.backlog.pop_front()
         {
-            let Some(job) = self.still_wanted(job) else { continue };
+            let Some(job) = self.still_wanted(job, is_read_only) else { continue };
             bytes += job.size.bytes;
             jobs.push(job);
         }
@@ -402,7 +411,7 @@ impl Batcher {
             && let Some(Waiting { arrival, job, .. }) = self.schedule.pop()
         {
             self.lazy_jobs -= usize::from(job.is_lazy());
-            let Some(job) = self.still_wanted(job) else { continue };
+            let Some(job) = self.still_wanted(job, is_read_only) else { continue };
             if self.backlog.precedes(&job.command) {
                 self.backlog.push_back(job);
             } else {
@@ -501,7 +510,7 @@ impl Batcher {
     }
 }
 
-/// Whether a command leaves less on the disk than there was, or lets a purge do that.
+/// Whether a command leaves less on the disk than there was, lets a purge do that, or stops all growth.
 fn makes_room(command: &Command) -> bool {
     matches!(
         command,
@@ -512,6 +521,7 @@ fn makes_room(command: &Command) -> bool {
             | Command::Trim(_)
             | Command::Rollback(_)
             | Command::Sweep(_)
+            | Command::FenceReadOnly(_)
     ) || matches!(command, Command::Upload(upload) if upload.step == UploadStep::Drop)
 }
 

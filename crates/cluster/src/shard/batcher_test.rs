@@ -62,7 +62,7 @@ impl Bench {
             (stamps, turn),
             &tuning,
             path.clone(),
-            tokio::sync::watch::channel(Arc::default()).1,
+            (tokio::sync::watch::channel(Arc::default()).1, Arc::default()),
             ended.clone(),
         );
         tokio::spawn(batcher.run());
@@ -127,6 +127,7 @@ impl Bench {
             Ok(_) => "ok",
             Err(SubmitError::NotProposed) => "not",
             Err(SubmitError::DiskFull) => "full",
+            Err(SubmitError::ReadOnly) => "read-only",
             Err(SubmitError::Unknown(_)) => "unknown",
         };
         let said = std::mem::take(&mut *self.said.lock());
@@ -398,7 +399,7 @@ async fn command_dropped_with_its_batcher_ends_unknown() {
         Default::default(),
         &tuning,
         WritePath::new(Arc::default(), tuning.quotas),
-        tokio::sync::watch::channel(Arc::default()).1,
+        (tokio::sync::watch::channel(Arc::default()).1, Arc::default()),
         CancellationToken::new(),
     );
     let running = tokio::spawn(batcher.run());

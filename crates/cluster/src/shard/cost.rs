@@ -44,6 +44,7 @@ fn items(command: &Command) -> usize {
         | Command::DeleteAndReport(..)
         | Command::Trash(_)
         | Command::FenceApp(_)
+        | Command::FenceReadOnly(_)
         | Command::SetOptions(_)
         | Command::Grant(_)
         | Command::Commit(_)

@@ -1,20 +1,29 @@
-//! Keeps an owner from treating the rooms of an app as plain ones, while its copy of meta lacks the app.
+//! Keeps an owner from treating the rooms of an app as plain ones, while its copy of meta lacks the app. Also tells the
+//! [`ReadOnlyGate`] of the shard's fence, before any command is queued.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_room::{AppFence, Command};
+use roomkeeper_room::{AppFence, Command, ReadOnlyFence};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{AppName, LogPosition};
 use tokio::sync::OnceCell;
 
 use crate::shard::meta_view::MetaView;
+use crate::shard::read_only::ReadOnlyGate;
 
-/// The shard's [`AppFence`]s that this node may not have passed yet. Read once in an ownership.
-#[derive(Default)]
-pub(super) struct Fences(OnceCell<Mutex<BTreeMap<AppName, LogPosition>>>);
+/// The shard's fences that this node may not have passed yet. Read once in an ownership.
+pub(super) struct Fences {
+    apps: OnceCell<Mutex<BTreeMap<AppName, LogPosition>>>,
+    pub(super) read_only: Arc<ReadOnlyGate>,
+}
 
 impl Fences {
+    pub(super) fn new(read_only: Arc<ReadOnlyGate>) -> Self {
+        Self { apps: OnceCell::new(), read_only }
+    }
+
     /// Returns why a command must be tried again later. Notes the fence that it sets.
     pub(super) async fn admit(
         &self,
@@ -22,11 +31,14 @@ impl Fences {
         store: &ReplicaStore,
         view: &MetaView,
     ) -> Result<(), String> {
-        let ahead = match self.0.get() {
+        let ahead = match self.apps.get() {
             Some(ahead) => ahead,
             // Boxed, so that the future of each command stays small.
-            None => Box::pin(self.0.get_or_try_init(|| load(store, view))).await?,
+            None => Box::pin(self.apps.get_or_try_init(|| load(store, view, &self.read_only))).await?,
         };
+        if let Command::FenceReadOnly(fence) = command {
+            self.read_only.add_fence(*fence);
+        }
         let mut ahead = ahead.lock();
         if let Command::FenceApp(AppFence { app, at }) = command {
             ahead.insert(app.clone(), *at);
@@ -46,7 +58,10 @@ impl Fences {
 async fn load(
     store: &ReplicaStore,
     view: &MetaView,
+    read_only: &ReadOnlyGate,
 ) -> Result<Mutex<BTreeMap<AppName, LogPosition>>, String> {
+    let fence = view.reads.read(store, ReadOnlyFence::stored).await.map_err(|error| error.to_string())?;
+    fence.into_iter().for_each(|fence| read_only.add_fence(fence));
     let stored = view.reads.read(store, AppFence::list).await.map_err(|error| error.to_string())?;
     Ok(Mutex::new(stored.into_iter().map(|fence| (fence.app, fence.at)).collect()))
 }

@@ -13,6 +13,7 @@ pub(crate) mod machine;
 pub(crate) mod meta_view;
 pub(crate) mod orphans;
 pub(crate) mod ownership;
+mod read_only;
 pub(crate) mod reads;
 pub(crate) mod rounds;
 #[cfg(feature = "sabotage")]

@@ -22,6 +22,7 @@ use crate::shard::completion::Completion;
 use crate::shard::fences::Fences;
 use crate::shard::lazy_reads::LazyReads;
 use crate::shard::meta_view::MetaView;
+use crate::shard::read_only::ReadOnlyGate;
 use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
@@ -35,6 +36,9 @@ pub enum SubmitError {
     /// Relaying nodes and the command line recognise this text, so it must not change.
     #[error("the disk is full on the room's owner, or it is out of file descriptors")]
     DiskFull,
+    /// It is definitely not in the log: an operator has made the cluster read-only.
+    #[error("the cluster is read-only for maintenance")]
+    ReadOnly,
     /// It may be in the log: send it again with the same ids.
     #[error("outcome unknown: {0}")]
     Unknown(String),
@@ -90,13 +94,14 @@ impl Ownership {
         (path, meta, view): (Arc<WritePath>, watch::Receiver<Arc<MetaState>>, Arc<MetaView>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
+        let read_only = Arc::new(ReadOnlyGate::new(view.clone()));
         let (queue, batcher) = Batcher::new(
             epoch,
             group.clone(),
             (stamps.clone(), turn),
             tuning,
             path,
-            meta.clone(),
+            (meta.clone(), read_only.clone()),
             ended.clone(),
         );
         let until = Until::new(until);
@@ -118,7 +123,7 @@ impl Ownership {
             lazy_reads: LazyReads::new(tuning.shard.heartbeat),
             meta,
             view,
-            fences: Fences::default(),
+            fences: Fences::new(read_only),
         };
         (Self { inner: Arc::new(inner) }, batcher)
     }
@@ -150,6 +155,11 @@ impl Ownership {
     /// The same for format 5.
     pub(crate) fn has_format_5(&self) -> bool {
         self.inner.meta.borrow().format() >= Format(5)
+    }
+
+    /// Whether it refuses writes because the cluster is read-only.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.inner.fences.read_only.is_closed()
     }
 
     /// When it began.

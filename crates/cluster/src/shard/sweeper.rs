@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::shard::completion::Completion;
 use crate::shard::machine::read_stamp;
-use crate::shard::ownership::{Ownership, SubmitError};
+use crate::shard::ownership::Ownership;
 use roomkeeper_detector::Stamps;
 
 /// How long after a poll that found nothing the next one is, at most.
@@ -119,9 +119,7 @@ async fn sweep(ownership: &Ownership, dues: Vec<Due>) -> Duration {
             BUSY_PAUSE
         }
         // It is due still, or was swept after all.
-        Ok(Err(SubmitError::NotProposed | SubmitError::DiskFull | SubmitError::Unknown(_))) | Err(_) => {
-            IDLE_PAUSE
-        }
+        Ok(Err(_)) | Err(_) => IDLE_PAUSE,
     }
 }
 

@@ -30,6 +30,7 @@ async fn publish_on(nodes: Vec<Node>, room: RoomName, stop: Arc<AtomicBool>, sto
             Ok(other) => panic!("publish came to {other:?}"),
             Err(SubmitError::NotProposed | SubmitError::DiskFull) => tokio::task::yield_now().await,
             Err(SubmitError::Unknown(why)) => panic!("a planned move left a command unknown: {why}"),
+            Err(error @ SubmitError::ReadOnly) => panic!("{error}"),
         }
     }
     count

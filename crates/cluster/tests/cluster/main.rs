@@ -18,6 +18,7 @@ mod membership;
 mod outages;
 mod probes;
 mod quarantine;
+mod read_only;
 mod records;
 mod second_process;
 mod sweeping;

@@ -240,6 +240,11 @@ impl<'r, R: Rows> Applier<'r, R> {
                 self.overlay.run().put(key, value.into());
                 Ok(Outcome::Swept)
             }
+            Command::FenceReadOnly(fence) => {
+                let (key, value) = fence.row();
+                self.overlay.run().put(key, value.into());
+                Ok(Outcome::Swept)
+            }
             Command::Index(life) => self.extend_index(life),
             Command::CreateConversation(create) => self.create_conversation(stamp, &create, effects),
             Command::Describe(describe) => self.set_description(stamp.time, &describe, effects),

@@ -141,7 +141,7 @@ pub enum Outcome {
         /// The shard that it is forwarded to, whichever the command named.
         to: ShardId,
     },
-    /// Of the dues, those that were there and due were carried out. Also the outcome of `Index`, `FenceApp` and `Refuse`.
+    /// Of the dues, those that were there and due were carried out. Also the outcome of `Index`, `Refuse` and the fences.
     Swept,
     /// Nothing was done, because the entry has done enough [work](crate::work). The owner proposes the command again, so its sender never
     /// gets this.

@@ -9,4 +9,5 @@ pub mod due;
 pub(crate) mod payload;
 pub mod quotas;
 pub(crate) mod ran;
+pub(crate) mod read_only_fence;
 pub(crate) mod wire;

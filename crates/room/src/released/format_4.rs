@@ -29,7 +29,11 @@ impl Command {
             | Self::Sweep(_)
             | Self::Index(_) => false,
             // Its sender checks the format.
-            Self::Trim(_) | Self::DeleteAndReport(..) | Self::Trash(_) | Self::FenceApp(_) => false,
+            Self::Trim(_)
+            | Self::DeleteAndReport(..)
+            | Self::Trash(_)
+            | Self::FenceApp(_)
+            | Self::FenceReadOnly(_) => false,
         }
     }
 }

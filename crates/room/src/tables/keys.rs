@@ -42,6 +42,7 @@
 //! deleted   2e │ consumer, 00 │ life (16)                                                see `apply/removal/deletions.rs`
 //! fence     2f │ app                                                                     see `app_fences.rs`
 //! trash     30 │ room name, 00 │ life (16)                                               see `apply/removal/trash.rs`
+//! read-only 31 │ alone                                                                   see `read_only_fence.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing

@@ -1,7 +1,7 @@
 //! The tables of a shard. `keys.rs` draws their keys.
 //!
-//! Deletion (here), export (`transfer/read.rs`), restore (`restore/mod.rs`) and erasure (`walk.rs` in its crate) each match [`Table`]
-//! exhaustively, so a new table does not compile until all four handle it.
+//! Deletion (here), export (`transfer/read.rs`), restore (`restore/mod.rs` and `restore/split.rs`) and erasure (`walk.rs` in its crate) each
+//! match [`Table`] exhaustively, so a new table does not compile until all of them handle it.
 
 use roomkeeper_rows::keys::{ID_TABLE, KeyRange, MESSAGE_TABLE, NAME_TABLE, PIECE_TABLE};
 use roomkeeper_types::{LifeId, Offset};
@@ -102,6 +102,8 @@ tables! {
     AppFence = 0x2f,
     /// Room name and life, for each room in the trash.
     Trash = 0x30,
+    /// Where meta's log last made the cluster read-only.
+    ReadOnlyFence = 0x31,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -177,6 +179,7 @@ impl Table {
             | Self::Refusal
             | Self::Tombstone
             | Self::PrivateName
+            | Self::ReadOnlyFence
             | Self::FileBytes => Deletion::Never,
         }
     }

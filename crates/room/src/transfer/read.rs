@@ -321,6 +321,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Refusal
         | Table::Tombstone
         | Table::AppFence
+        | Table::ReadOnlyFence
         | Table::PrivateName
         | Table::Deleted
         | Table::Trash

@@ -171,7 +171,7 @@ settings! {
         secret: Option<String>,
         /// With bootstrap: number of nodes that must have joined before rooms are served.
         initial_nodes: u32 = 1,
-        /// With bootstrap: number of shards, 1 to 4096. It cannot be changed later.
+        /// With bootstrap: number of shards, 1 to 4096. Only a restore with --shards adds to it later.
         shards: u32 = ShardCount::DEFAULT.get(),
         /// With bootstrap: number of replicas of each shard. Must be odd.
         replicas: u32 = 3,

@@ -11,7 +11,7 @@ use roomkeeper_client::{Client, NewRoom};
 use serde_json::json;
 
 use super::conversation::parse_meta;
-use super::full_disk::unless_full;
+use super::outage::unless_outage;
 use crate::cli::print;
 
 /// Flags of `room create`.
@@ -116,10 +116,10 @@ pub(super) async fn create(client: &Client, args: CreateArgs, json: bool) -> Res
     settings.receipts = receipts;
     let handle = client.room(room.clone());
     let (ok, existed) = if if_missing {
-        let creation = unless_full(&handle, handle.create_if_missing(settings)).await?;
+        let creation = unless_outage(&handle, handle.create_if_missing(settings)).await?;
         (creation.room, creation.existed)
     } else {
-        (unless_full(&handle, handle.create_with(settings)).await?, false)
+        (unless_outage(&handle, handle.create_with(settings)).await?, false)
     };
     if json {
         let mut object =

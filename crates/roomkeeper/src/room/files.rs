@@ -9,7 +9,7 @@ use roomkeeper_client::protocol::PublishOk;
 use roomkeeper_client::types::{Attachment, FILES_MAX, MessageId};
 use roomkeeper_client::{Draft, LogItem, NewFile, Room};
 
-use super::full_disk::unless_full;
+use super::outage::unless_outage;
 
 /// Opens all files before it uploads any, and then publishes the message.
 pub(super) async fn publish_files(
@@ -39,7 +39,7 @@ pub(super) async fn publish_files(
         files.push(file.on_progress(move |sent| bar.set_position(before + sent)));
     }
     bar.set_length(total);
-    unless_full(room, room.publish_with_files(MessageId::generate(), draft, &mut files)).await
+    unless_outage(room, room.publish_with_files(MessageId::generate(), draft, &mut files)).await
 }
 
 /// Counts bytes on standard error, if that is a terminal. It vanishes when its last clone is dropped.

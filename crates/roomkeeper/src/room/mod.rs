@@ -7,10 +7,10 @@ mod create;
 mod deleted;
 mod download;
 mod files;
-mod full_disk;
 mod grants;
 mod inbox;
 mod largest;
+mod outage;
 mod own_rooms;
 mod publish;
 mod read;
@@ -31,7 +31,7 @@ use roomkeeper_client::{Client, LocalCopy, RoomDetails, RoomInfo};
 use serde_json::json;
 
 use self::conversation::{meta_json, title};
-use self::full_disk::unless_full;
+use self::outage::unless_outage;
 use self::own_rooms::Retry;
 use self::tail::{members_json, since};
 use crate::cli::admin::AdminArgs;
@@ -424,10 +424,10 @@ async fn move_cursor(client: &Client, args: CommitArgs, json: bool) -> Result<()
     let CursorArgs { room, consumer, of } = args.cursor;
     let room = client.room(room);
     let committed = match (args.reset, args.offset) {
-        (true, offset) => unless_full(&room, room.reset_cursor(of, consumer.clone(), offset)).await?,
+        (true, offset) => unless_outage(&room, room.reset_cursor(of, consumer.clone(), offset)).await?,
         _ if of.is_some() => bail!("--of: another user's cursor can be set only with --reset"),
         (false, Offset(0)) => bail!("OFFSET: expected 1 or more; with --reset, 0 removes the cursor"),
-        (false, offset) => unless_full(&room, room.commit(consumer.clone(), offset)).await?,
+        (false, offset) => unless_outage(&room, room.commit(consumer.clone(), offset)).await?,
     };
     print_cursor(&consumer, committed, json);
     Ok(())

@@ -13,7 +13,7 @@ use serde::de::IgnoredAny;
 
 use super::caption::read_caption;
 use super::files::publish_files;
-use super::full_disk::unless_full;
+use super::outage::unless_outage;
 use crate::cli::input::{self, Stdin, json_fault};
 
 /// Flags of `room publish`.
@@ -148,7 +148,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
         (Some(text), None) => {
             let draft = audience.address(Draft::message(data_of(&text, args.data)?));
             let ok = if args.files.is_empty() {
-                unless_full(&room, room.submit(alone(draft))).await?
+                unless_outage(&room, room.submit(alone(draft))).await?
             } else {
                 publish_files(&room, draft, &args.files, args.original).await?
             };
@@ -205,7 +205,7 @@ async fn publish_lines(client: &Client, room: &Room, audience: &Audience, is_jso
         let mut last = None;
         while let Some(sent) = tickets.recv().await {
             let (number, ticket) = sent?;
-            let ok = unless_full(room, ticket).await.with_context(|| place(number))?;
+            let ok = unless_outage(room, ticket).await.with_context(|| place(number))?;
             show_stored(&ok.offsets, &ok.answers);
             last = ok.offsets.last().copied();
         }
@@ -223,18 +223,18 @@ async fn publish_stream(room: &Room, audience: &Audience, is_json: bool) -> Resu
     let (number, data) = first.context("there is nothing to stream: standard input has no line")?;
     let id = MessageId::generate();
     let opening = room.submit(vec![(id, audience.address(Draft::stream(data)))]);
-    let ok = unless_full(room, opening).await.with_context(|| place(number))?;
+    let ok = unless_outage(room, opening).await.with_context(|| place(number))?;
     show_stored(&ok.offsets, &ok.answers);
     let rest = async {
         let mut parts = 0;
         while let Some((number, data)) = next_part(&mut lines, is_json).await? {
-            unless_full(room, room.submit(alone(Draft::part(id, data).at_part_index(parts))))
+            unless_outage(room, room.submit(alone(Draft::part(id, data).at_part_index(parts))))
                 .await
                 .with_context(|| place(number))?;
             parts += 1;
         }
         let nothing = data_of(if is_json { "null" } else { "" }, is_json)?;
-        unless_full(room, room.submit(alone(Draft::end(id, nothing).at_part_index(parts)))).await?;
+        unless_outage(room, room.submit(alone(Draft::end(id, nothing).at_part_index(parts)))).await?;
         anyhow::Ok(())
     };
     rest.await.context("the stream is unfinished")
@@ -269,7 +269,7 @@ async fn hold(room: &Room, messages: Vec<NewMessage>, time: Duration) -> Result<
         bail!("there is nothing to hold: standard input has no line");
     }
     let ids: Vec<MessageId> = messages.iter().map(|message| message.id).collect();
-    unless_full(room, room.hold(messages, time)).await?;
+    unless_outage(room, room.hold(messages, time)).await?;
     ids.iter().for_each(|id| println!("{id}"));
     Ok(())
 }
@@ -279,8 +279,8 @@ pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&s
     let room = client.room(target.room);
     let id = find_id(&room, "MESSAGE", &target.message).await?;
     let ok = match text {
-        Some((text, is_json)) => unless_full(&room, room.edit(id, data_of(text, is_json)?)).await?,
-        None => unless_full(&room, room.redact(id)).await?,
+        Some((text, is_json)) => unless_outage(&room, room.edit(id, data_of(text, is_json)?)).await?,
+        None => unless_outage(&room, room.redact(id)).await?,
     };
     show_stored(&ok.offsets, &ok.answers);
     Ok(())
@@ -289,7 +289,7 @@ pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&s
 /// Appends a hold and prints the offsets of its messages.
 pub(super) async fn confirm(client: &Client, HoldArgs { room, ids }: HoldArgs) -> Result<()> {
     let room = client.room(room);
-    show_stored(&unless_full(&room, room.confirm(ids)).await?.offsets, &[]);
+    show_stored(&unless_outage(&room, room.confirm(ids)).await?.offsets, &[]);
     Ok(())
 }
 

@@ -6,9 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use roomkeeper_backup::{BackupId, Error, NewCluster, Place};
+use roomkeeper_backup::{BackupId, Error, NewCluster, Place, WantedShards};
 use roomkeeper_cluster::{NodeConfig, RestoreDir, StartError, has_identity, pause};
 use roomkeeper_datadir::{BOOTSTRAP_FILE, LOCK, LOST_AND_FOUND, UNFINISHED_RESTORE};
+use roomkeeper_types::ShardCount;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -42,11 +43,27 @@ pub(crate) struct RestoreArgs {
     /// With --restore: pause webhooks, calls and checks until `roomkeeper outbound resume`, whatever outbound.pause_after_restore says
     #[arg(long, requires = "restore")]
     drill: bool,
+    /// With --restore: the new cluster's number of shards, which must be a multiple of the backup's [default: the backup's]
+    #[arg(long, value_name = "N", requires = "restore")]
+    shards: Option<u32>,
+    /// With --restore: the least number of shards (for `init --expected-nodes`)
+    #[arg(long, hide = true, value_name = "N", requires = "restore", conflicts_with = "shards")]
+    min_shards: Option<u32>,
 }
 
 impl RestoreArgs {
     pub(crate) fn is_given(&self) -> bool {
         self.restore.is_some()
+    }
+
+    /// Asks a restore for at least this many shards.
+    pub(crate) fn set_min_shards(&mut self, shards: u32) {
+        self.min_shards = self.is_given().then_some(shards);
+    }
+
+    fn wanted_shards(&self) -> WantedShards {
+        let exactly = self.shards.map(WantedShards::Exactly);
+        exactly.or(self.min_shards.map(WantedShards::AtLeast)).unwrap_or(WantedShards::UNCHANGED)
     }
 
     /// The same flags, for another process.
@@ -55,6 +72,8 @@ impl RestoreArgs {
             ("--restore", self.restore.as_ref().map(|place| OsString::from(place.to_string()))),
             ("--backup", self.backup.map(|id| OsString::from(id.to_string()))),
             ("--key-file", self.key_file.clone().map(OsString::from)),
+            ("--shards", self.shards.map(|shards| OsString::from(shards.to_string()))),
+            ("--min-shards", self.min_shards.map(|shards| OsString::from(shards.to_string()))),
         ];
         values
             .into_iter()
@@ -74,15 +93,15 @@ impl RestoreArgs {
     }
 
     /// Restores the backup, if this node founds the cluster. After a failure, a start without these flags founds no empty one.
-    /// Returns the warnings that it has logged.
+    /// `None`: the flags do not apply.
     pub(crate) async fn run(
         &self,
         config: &Config,
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<Vec<String>, Error> {
-        let Some(place) = &self.restore else { return Ok(Vec::new()) };
+    ) -> Result<Option<Restored>, Error> {
+        let Some(place) = &self.restore else { return Ok(None) };
         if !config.cluster.bootstrap {
             let founds = async {
                 Ok::<_, StartError>(!holds_node(&node.data_dir) && is_founding_peer(config, node).await?)
@@ -91,7 +110,7 @@ impl RestoreArgs {
                 tracing::info!(
                     "--restore is ignored: only the first peer restores, and only if no peer has data"
                 );
-                return Ok(Vec::new());
+                return Ok(None);
             }
         }
         let forbid = || {
@@ -115,7 +134,7 @@ impl RestoreArgs {
         node: &NodeConfig,
         peers: &TcpListener,
         stop: &CancellationToken,
-    ) -> Result<Vec<String>, Error> {
+    ) -> Result<Option<Restored>, Error> {
         if let Some(Origin { id, place: from }) = Origin::of(&node.data_dir)
             && from == place.to_string()
             && self.backup.is_none_or(|wanted| wanted.to_string() == id)
@@ -124,28 +143,31 @@ impl RestoreArgs {
                 backup = id,
                 "--restore is ignored: this node was restored before, and keeps its data"
             );
-            return Ok(Vec::new());
+            return Ok(None);
         }
         let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
         let repository = open(place, key_file, config.backup.credentials, false)?;
         let own_keys = token_keys::own_keys(config).map_err(|error| Error::Input(format!("{error:#}")))?;
         let begin = async {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
+            let shards = self.wanted_shards().choose(manifest.shard_count()?)?;
             let pauses = self.drill || config.outbound.pause_after_restore;
             let is_paused = pauses && repository.has_receivers(&manifest).await?;
             Ok::<_, Error>((
                 id,
                 manifest,
+                shards,
                 is_paused,
                 node.begin_restore(peers, format!("{id} {place}\n")).await?,
             ))
         };
-        let (id, manifest, is_paused, dir) =
+        let (id, manifest, shards, is_paused, dir) =
             stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
-        tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
+        tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), shards = shards.get(), "restoring");
         let bar = Bar::default();
         let new = NewCluster {
             dir,
+            shards,
             replicas: config.cluster.replicas,
             initial_nodes: config.cluster.initial_nodes,
             erase: roomkeeper_erasure::replay,
@@ -170,8 +192,16 @@ impl RestoreArgs {
         for warning in &warnings {
             tracing::warn!("{warning}");
         }
-        Ok(warnings)
+        Ok(Some(Restored { shards, warnings }))
     }
+}
+
+/// What a restore tells its operator.
+pub(crate) struct Restored {
+    /// The new cluster's number of shards.
+    pub(crate) shards: ShardCount,
+    /// It has logged them too.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The backup that a data directory was restored from.

@@ -40,9 +40,9 @@ pub(crate) struct InitArgs {
     /// Serve rooms once this many nodes have joined [default: 3, or the number of --peers]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     nodes: Option<u8>,
-    /// How many nodes the cluster may grow to. It gets four shards for each, and at least 32; that number is permanent [default:
-    /// the initial nodes]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_024))]
+    /// How many nodes the cluster may grow to. It gets four shards for each, and at least 32. Only a restore adds shards later:
+    /// it rounds that number up to a multiple of the backup's [default: the initial nodes; with --restore, the backup's shards stay]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_024), conflicts_with = "shards")]
     expected_nodes: Option<u32>,
     /// How many machines may use the join line [default: the other nodes, and 3 more]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), conflicts_with = "peers")]
@@ -74,7 +74,10 @@ pub(crate) struct InitArgs {
 }
 
 /// Runs it. Exit code 1: the files are written, but the node did not start.
-pub(crate) async fn init(args: InitArgs) -> Result<u8> {
+pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
+    if let Some(expected_nodes) = args.expected_nodes {
+        args.restore.set_min_shards(shards_for(expected_nodes.max(args.nodes.map_or(0, u32::from))));
+    }
     let folder = args.machine.open_folder()?;
     // A restore keeps the set-up of the former cluster, or of its own failed attempt.
     let keeps_setup = args.restore.is_given() && args.peers.is_empty() && folder.path(CONFIG).exists();
@@ -214,11 +217,15 @@ fn set_safe_values(settings: &mut Table) -> Result<()> {
 /// Sets the initial nodes, and enough shards that the expected nodes can share the load.
 fn set_size(settings: &mut Table, initial_nodes: u32, expected_nodes: Option<u32>) -> Result<()> {
     set(settings, "cluster.initial_nodes", initial_nodes.into())?;
-    let shards = SHARDS_PER_NODE * initial_nodes.max(expected_nodes.unwrap_or(0));
+    let shards = shards_for(initial_nodes.max(expected_nodes.unwrap_or(0)));
     if shards > ShardCount::DEFAULT.get() {
         set(settings, "cluster.shards", shards.into())?;
     }
     Ok(())
+}
+
+fn shards_for(nodes: u32) -> u32 {
+    (SHARDS_PER_NODE * nodes).max(ShardCount::DEFAULT.get())
 }
 
 fn issue(keys: &Keys, machine: &Machine) -> Result<roomkeeper_tls::Issued> {

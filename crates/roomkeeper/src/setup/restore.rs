@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::serve::restore::{Origin, RestoreArgs, mark_unfinished};
+use crate::serve::restore::{Origin, RestoreArgs, Restored, mark_unfinished};
 
 /// Restores the backup into the existing data directory of a node that is set up. Its owner gets the files.
 pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()> {
@@ -39,12 +39,15 @@ pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()
         give_contents(dir, &owner)
             .with_context(|| format!("cannot give {} to the node's user", dir.display()))?;
     }
-    let warnings = restored.context("nothing was restored, and `init --restore` can be repeated")?;
+    let restored = restored.context("nothing was restored, and `init --restore` can be repeated")?;
     let Origin { id, place } =
         Origin::of(dir).with_context(|| format!("{} does not name the restored backup", dir.display()))?;
     println!("The backup {id} from {place} is restored.");
-    for warning in warnings {
-        eprintln!("warning: {warning}");
+    if let Some(Restored { shards, warnings }) = restored {
+        println!("Shards: {}.", shards.get());
+        for warning in warnings {
+            eprintln!("warning: {warning}");
+        }
     }
     if config.backup.place.is_none() {
         eprintln!(

@@ -175,6 +175,14 @@ impl Opened {
         }
     }
 
+    /// Makes the restore triple the backup's two shards, so the recorded shards of rooms no longer hold.
+    fn add_shards(&mut self) {
+        self.launches[0].args.push("--shards=6".to_owned());
+        for answer in self.stored.reads.iter_mut().filter_map(|read| read.answer.as_object_mut()) {
+            answer.remove("shard");
+        }
+    }
+
     /// Starts all nodes, after a `kill -9` of those that run.
     async fn start(&mut self) {
         self.processes.iter_mut().for_each(|process| process.kill9().unwrap());
@@ -460,8 +468,7 @@ fn ids(sent: &Sent) -> Value {
 }
 
 /// `prepare` runs once the nodes are ready.
-async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Opened)) {
-    let mut opened = Opened::unpack(&archive, clock).await;
+async fn check_opened(mut opened: Opened, prepare: impl AsyncFn(&Opened)) {
     let backend = OptionFuture::from(opened.stored.backend.take().map(backend::Backend::listen)).await;
     opened.start().await;
     prepare(&opened).await;
@@ -517,7 +524,8 @@ fn archives(name: &str) -> Vec<PathBuf> {
 async fn check_releases(name: &str, prepare: impl AsyncFn(&Opened)) {
     let folder = Scratch::new().unwrap();
     let clock = compile_clock(&folder);
-    join_all(archives(name).into_iter().map(|archive| check_archive(archive, &clock, &prepare))).await;
+    let check = async |archive: PathBuf| check_opened(Opened::unpack(&archive, &clock).await, &prepare).await;
+    join_all(archives(name).into_iter().map(check)).await;
 }
 
 #[tokio::test]
@@ -538,6 +546,21 @@ async fn three_nodes_that_applied_different_parts_open_whole() {
 #[tokio::test]
 async fn backup_is_restored_whole() {
     check_releases(BACKUP, async |_| {}).await;
+}
+
+#[tokio::test]
+async fn backup_is_restored_whole_into_more_shards() {
+    let folder = Scratch::new().unwrap();
+    let clock = compile_clock(&folder);
+    let has_more_shards = async |opened: &Opened| {
+        assert_eq!(opened.get("ann", "/v1/cluster").await["shards"].as_array().unwrap().len(), 6);
+    };
+    let check = async |archive: PathBuf| {
+        let mut opened = Opened::unpack(&archive, &clock).await;
+        opened.add_shards();
+        check_opened(opened, &has_more_shards).await;
+    };
+    join_all(archives(BACKUP).into_iter().map(check)).await;
 }
 
 #[tokio::test]

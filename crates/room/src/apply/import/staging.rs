@@ -61,7 +61,7 @@ impl Staging {
         run.writes.put(keys::staging(self.room.life), out.into());
     }
 
-    fn decode(life: LifeId, value: &[u8]) -> Result<Self, RowsError> {
+    pub(crate) fn decode(life: LifeId, value: &[u8]) -> Result<Self, RowsError> {
         let key = keys::staging(life);
         let (touched, records, leaves, holds, timers, row) = read_v1(&key, value, |row| {
             Ok((row.time()?, row.u64()?, row.u64()?, row.u32()?, row.u32()?, row.bytes(row.left())?))

@@ -94,7 +94,7 @@ impl DeletedRoom {
         out.into()
     }
 
-    fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         row::read_v1(key, value, |row| {
             Ok(Self {
                 name: row.room()?,

@@ -37,6 +37,7 @@
 //!           34 │ room │ life? │ count u32 │ consumer …                                      delete and report
 //!           35 │ see `tables/app_fences.rs`                                                  fence an app
 //!           36 │ as 34 │ keep_ms u64                                                         trash
+//!           37 │ see `tables/read_only_fence.rs`                                             fence the read-only mode
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -72,6 +73,7 @@ use crate::entry::digests::Digest;
 use crate::entry::due::{Due, DueKind, PublishId, TellId, TombstoneId};
 use crate::entry::quotas::Quotas;
 use crate::entry::ran::Ran;
+use crate::entry::read_only_fence::ReadOnlyFence;
 use crate::entry::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 
 const V1: u8 = 1;
@@ -112,6 +114,7 @@ const UPLOAD: u8 = 30;
 const DELETE_AND_REPORT: u8 = 34;
 const FENCE_APP: u8 = 35;
 const TRASH: u8 = 36;
+const FENCE_READ_ONLY: u8 = 37;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -262,6 +265,7 @@ impl Command {
             Self::Refuse(refuse) => 4 + REFUSED_LEN * refuse.publishes.len(),
             Self::Forward(_) => 4,
             Self::FenceApp(fence) => fence.encoded_len(),
+            Self::FenceReadOnly(_) => ReadOnlyFence::ENCODED_LEN,
             Self::Index(_) => LifeId::LEN,
             Self::Sweep(dues) => 4 + dues.iter().map(due_len).sum::<usize>(),
         };
@@ -367,6 +371,7 @@ impl Command {
             }),
             Self::Forward(forward) => out.put_u32(forward.to.0),
             Self::FenceApp(fence) => fence.put(out),
+            Self::FenceReadOnly(fence) => fence.put(out),
             Self::Index(life) => out.put_life(*life),
             Self::Sweep(dues) => {
                 out.put_u32(dues.len() as u32);
@@ -402,6 +407,7 @@ impl Command {
             Self::Forward(_) => FORWARD,
             Self::Sweep(_) => SWEEP,
             Self::FenceApp(_) => FENCE_APP,
+            Self::FenceReadOnly(_) => FENCE_READ_ONLY,
             Self::Index(_) => INDEX,
             Self::CreateConversation(_) => CREATE_CONVERSATION,
             Self::Describe(_) => DESCRIBE,
@@ -562,6 +568,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
         FENCE_APP => Ok(Command::FenceApp(AppFence::read(entry)?)),
+        FENCE_READ_ONLY => Ok(Command::FenceReadOnly(ReadOnlyFence::read(entry)?)),
         INDEX => Ok(Command::Index(entry.life()?)),
         CREATE_CONVERSATION => {
             Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?)))

@@ -13,6 +13,7 @@ use crate::entry::app_fence::AppFence;
 use crate::entry::due::{Due, HoldId, PublishId};
 use crate::entry::quotas::Quotas;
 use crate::entry::ran::Ran;
+use crate::entry::read_only_fence::ReadOnlyFence;
 use conversation::{CreateConversation, Describe, Notify, Restrict};
 use file::Upload;
 
@@ -58,6 +59,8 @@ pub enum Command {
     Trash(Trash),
     /// Tell later owners that an app exists. Needs format 6.
     FenceApp(AppFence),
+    /// Tell later owners that the cluster is read-only. Needs format 7.
+    FenceReadOnly(ReadOnlyFence),
     /// Change a room's limits.
     SetOptions(SetOptions),
     /// Trim a room's oldest messages, by one step. Needs format 5.
@@ -116,6 +119,7 @@ impl Command {
             Self::Commit(commit) => Some(&commit.cursor.user),
             Self::Delete(_)
             | Self::FenceApp(_)
+            | Self::FenceReadOnly(_)
             | Self::DeleteAndReport(..)
             | Self::Trash(_)
             | Self::SetOptions(_)
@@ -152,7 +156,7 @@ impl Command {
             Self::Restrict(restrict) => Some(&restrict.room),
             Self::Refuse(refuse) => Some(&refuse.room),
             Self::Upload(upload) => Some(&upload.room),
-            Self::Sweep(_) | Self::FenceApp(_) | Self::Index(_) => None,
+            Self::Sweep(_) | Self::FenceApp(_) | Self::FenceReadOnly(_) | Self::Index(_) => None,
         }
     }
 }

@@ -53,7 +53,7 @@ fn new_upload(size: u64) -> NewUpload {
     NewUpload { size, key, folder: None, limits: LIMITS, create: None, placed: false, app: None }
 }
 
-fn begin(from: &str, number: u32, size: u64) -> Command {
+pub(super) fn begin(from: &str, number: u32, size: u64) -> Command {
     step(from, number, UploadStep::Begin(new_upload(size)))
 }
 
@@ -61,7 +61,7 @@ fn begin_in_folder(number: u32, size: u64, folder: &str) -> Command {
     step("ann", number, UploadStep::Begin(NewUpload { folder: Some(folder.to_owned()), ..new_upload(size) }))
 }
 
-fn append(from: &str, number: u32, position: u64, bytes: &[u8]) -> Command {
+pub(super) fn append(from: &str, number: u32, position: u64, bytes: &[u8]) -> Command {
     let content = PieceContent::Embedded(Bytes::copy_from_slice(bytes));
     step(from, number, UploadStep::Append(Piece { position, content }))
 }
@@ -71,7 +71,7 @@ fn append_object(number: u32, position: u64, name: &str, size: u32) -> Command {
     step("ann", number, UploadStep::Append(Piece { position, content }))
 }
 
-fn attachment(number: u32, size: u64) -> Attachment {
+pub(super) fn attachment(number: u32, size: u64) -> Attachment {
     Attachment {
         id: file_id(number),
         name: NAME.to_owned(),
@@ -87,11 +87,11 @@ fn with_thumbnail(number: u32, thumbnail: u32) -> Attachment {
     Attachment { thumbnail: Some(file_id(thumbnail)), ..attachment(number, SIZE) }
 }
 
-fn send(from: &str, number: u32, files: Vec<Attachment>) -> Command {
+pub(super) fn send(from: &str, number: u32, files: Vec<Attachment>) -> Command {
     publish(from, number, Payload::with(&Attributes::default().with_files(files), json("look")))
 }
 
-fn import(step: Step) -> Command {
+pub(super) fn import(step: Step) -> Command {
     Command::Import(Import { room: room(), placed: false, step: step.encode() })
 }
 

@@ -15,6 +15,7 @@ mod refusals;
 mod removals;
 mod search;
 mod settings;
+mod split;
 mod streams;
 mod trash;
 mod unread;

@@ -375,6 +375,10 @@ fn reported_deletion_and_fence_keep_their_bytes() {
             Command::FenceApp(AppFence { app: "a".parse().unwrap(), at }),
             b"\x23\x01a\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03",
         ),
+        (
+            Command::FenceReadOnly(roomkeeper_room::ReadOnlyFence(at)),
+            b"\x25\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03",
+        ),
     ] {
         let batch = Batch {
             time: Timestamp(1),

@@ -388,6 +388,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::DeleteAndReport(..)
         | Command::Trash(_)
         | Command::FenceApp(_)
+        | Command::FenceReadOnly(_)
         | Command::SetOptions(_)
         | Command::Trim(_)
         | Command::Index(_)

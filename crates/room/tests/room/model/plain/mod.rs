@@ -100,7 +100,7 @@ impl Model {
                 Ok(Outcome::Deleted { life })
             }
             Command::Trash(_) => unreachable!("`chat/trash.rs` tests it"),
-            Command::DeleteAndReport(..) | Command::FenceApp(_) => {
+            Command::DeleteAndReport(..) | Command::FenceApp(_) | Command::FenceReadOnly(_) => {
                 unreachable!("the crate that submits it tests it")
             }
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),

@@ -1,4 +1,5 @@
-//! Writes a deployed app's [`AppFence`] into every shard. Each later owner has that entry, even if it has missed the deploy.
+//! Writes the fence of a deployed app, or of the read-only mode, into every shard. Each later owner has that entry, even if it has missed
+//! the change in meta.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use roomkeeper_room::{AppFence, Command, Outcome};
+use roomkeeper_room::{AppFence, Command, Outcome, ReadOnlyFence};
 use roomkeeper_types::{AppName, LogPosition, NodeId, ShardId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -22,9 +23,32 @@ const COMMIT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// The change in meta that owners must not miss.
+#[derive(Clone, Copy)]
+pub(crate) enum Fenced<'a> {
+    App(&'a AppName),
+    ReadOnly,
+}
+
+impl Fenced<'_> {
+    fn command(self, at: LogPosition) -> Command {
+        match self {
+            Self::App(app) => Command::FenceApp(AppFence { app: app.clone(), at }),
+            Self::ReadOnly => Command::FenceReadOnly(ReadOnlyFence(at)),
+        }
+    }
+
+    fn request(self, at: LogPosition, shards: BTreeSet<ShardId>) -> Request {
+        match self {
+            Self::App(app) => Request::FenceApp { app: app.clone(), at, shards },
+            Self::ReadOnly => Request::FenceReadOnly { at, shards },
+        }
+    }
+}
+
 impl Shared {
-    /// Fences an app that meta has committed. The error says what is missing.
-    pub(super) async fn fence_app(&self, app: &AppName) -> Result<(), String> {
+    /// Fences a change that meta has committed. The error says what is missing.
+    pub(super) async fn fence(&self, change: Fenced<'_>) -> Result<(), String> {
         let deadline = Instant::now() + TIMEOUT;
         let (state, leader) =
             self.meta.fresh_with_records(deadline).await.map_err(|error| error.to_string())?;
@@ -35,7 +59,7 @@ impl Shared {
         let mut left: BTreeSet<ShardId> = served.map(|(shard, _)| shard).collect();
         loop {
             let mut answers: FuturesUnordered<_> =
-                state.nodes.keys().map(|node| self.fence_at(*node, app, at, left.clone())).collect();
+                state.nodes.keys().map(|node| self.fence_at(*node, change, at, left.clone())).collect();
             while !left.is_empty()
                 && let Some(fenced) = answers.next().await
             {
@@ -53,14 +77,14 @@ impl Shared {
     async fn fence_at(
         &self,
         node: NodeId,
-        app: &AppName,
+        change: Fenced<'_>,
         at: LogPosition,
         shards: BTreeSet<ShardId>,
     ) -> Vec<ShardId> {
         if node == self.identity.node {
-            return self.fence_owned(app, at, &shards).await;
+            return self.fence_owned(change, at, &shards).await;
         }
-        let request = Request::FenceApp { app: app.clone(), at, shards }.encode();
+        let request = change.request(at, shards).encode();
         match self.consensus.ask(node, request, ASK_TIMEOUT).await.map(|answer| Answer::decode(&answer)) {
             Ok(Ok(Answer::Fenced(shards))) => shards,
             Ok(_) | Err(_) => Vec::new(),
@@ -70,23 +94,21 @@ impl Shared {
     /// Submits the fence to those of the shards that this node owns. Returns those that have committed it.
     pub(crate) async fn fence_owned(
         &self,
-        app: &AppName,
+        change: Fenced<'_>,
         at: LogPosition,
         shards: &BTreeSet<ShardId>,
     ) -> Vec<ShardId> {
         let mut owned = self.table.held();
         owned.retain(|owned| shards.contains(&owned.shard()));
-        let commits = owned.into_iter().map(|owned| commit(owned, AppFence { app: app.clone(), at }));
+        let commits = owned.into_iter().map(|owned| commit(owned, change.command(at)));
         join_all(commits).await.into_iter().flatten().collect()
     }
 }
 
-async fn commit(owned: Ownership, fence: AppFence) -> Option<ShardId> {
+async fn commit(owned: Ownership, fence: Command) -> Option<ShardId> {
     let (sender, outcome) = oneshot::channel();
     let submitted = async {
-        owned
-            .submit(Command::FenceApp(fence), Completion::new(move |outcome| drop(sender.send(outcome))))
-            .await;
+        owned.submit(fence, Completion::new(move |outcome| drop(sender.send(outcome)))).await;
         outcome.await
     };
     matches!(timeout(COMMIT_TIMEOUT, submitted).await, Ok(Ok(Ok(Outcome::Swept)))).then(|| owned.shard())
