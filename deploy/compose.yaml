@@ -14,6 +14,7 @@ x-node: &node
     ${TOKEN_KEYS:+"--token-keys=${TOKEN_KEYS}"}
     ${RESTORE:+"--restore=${RESTORE}"}
     ${RESTORE_BACKUP:+"--backup=${RESTORE_BACKUP}"}
+    ${RESTORE_SHARDS:+"--shards=${RESTORE_SHARDS}"}
     --serve
   restart: unless-stopped
   stop_grace_period: 60s

@@ -72,6 +72,13 @@ test("the chart renders as a subchart, for IPv6, with a service account and a pa
   expect(lifecycle.preStop.exec.command).toEqual(["sleep", "20"]);
 });
 
+test("the chart asks only a restore for its number of shards", async () => {
+  const argsWith = async (...values: string[]) =>
+    (await render("shards=64", ...values)).find(({ kind }) => kind === "StatefulSet").spec.template.spec.containers[0].args;
+  expect(await argsWith("restore.place=/backups")).toContain("--shards=64");
+  expect(await argsWith()).not.toContain("--shards=64");
+});
+
 test("the chart uses an existing authority instead of creating one", async () => {
   const objects = await render("authority.existingSecret=ours");
   expect(objects.map(({ kind }) => kind).sort()).toEqual(["ConfigMap", "Job", "PodDisruptionBudget", "Service", "Service", "StatefulSet"]);

@@ -9,8 +9,8 @@ imagePullSecrets: []
 # Number of nodes; fewer than three run, but survive no failure.
 # Before you lower it, drain the nodes with the highest ordinals: docs/install.md.
 replicas: 3
-# Number of shards. The first start fixes it permanently, and a restore keeps the backup's. Choose four for each node that the cluster may
-# ever have. 0: four for each initial node, and at least 32.
+# Number of shards. The first start fixes it, and only a restore adds more: docs/more-shards.md. Choose four for each node that the cluster
+# may have. With restore.place, it must be a multiple of the backup's. 0: the backup's, or else four for each initial node, and at least 32.
 shards: 0
 
 # With OnDelete, an upgrade restarts no pod: delete each one yourself, once `roomkeeper status` reports a healthy cluster.

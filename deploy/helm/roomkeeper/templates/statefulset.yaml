@@ -88,6 +88,9 @@ spec:
             {{- with $restore.backup }}
             - {{ printf "--backup=%s" . | quote }}
             {{- end }}
+            {{- if and $restore.place .Values.shards }}
+            - --shards={{ int .Values.shards }}
+            {{- end }}
             - --serve
           {{- with .Values.preStopSeconds }}
           lifecycle:
