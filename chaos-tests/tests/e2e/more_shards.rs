@@ -105,6 +105,7 @@ async fn read_only_cluster_says_so_and_waits_with_its_schedule_and_its_restore_i
     let mut cluster = Cluster::start_with_settings(Setup::plain(1), &ONE_NODE).await.unwrap();
     run(&cluster, &["room", "publish", "lobby", "first"]).await;
     run(&cluster, &["read-only", "on"]).await;
+    run(&cluster, &["user", "erase", "cli", "--yes", "--delay", "1s"]).await;
     cluster.stop(0).await.unwrap();
     cluster.start_unready_with(0, &[("ROOMKEEPER_BACKUP_PLACE", scheduled.to_str().unwrap())]).unwrap();
     cluster.wait_ready().await.unwrap();
@@ -117,7 +118,10 @@ async fn read_only_cluster_says_so_and_waits_with_its_schedule_and_its_restore_i
     let restored = restore(&place, &last, 2).await;
     assert_eq!(run(&restored, &["room", "publish", "lobby", "second"]).await.trim(), "2");
     assert!(!restored.roomkeeper(&["status"]).await.unwrap().1.contains("read-only"));
+    assert!(run(&restored, &["user", "erased", "--scheduled"]).await.contains("suspended"));
 
+    // Its delay has ended by now, but it has not begun.
+    run(&cluster, &["user", "cancel-erasure", "cli"]).await;
     let has_backup = || scheduled.join("backups").read_dir().is_ok_and(|mut names| names.next().is_some());
     assert!(!has_backup());
     run(&cluster, &["read-only", "off"]).await;

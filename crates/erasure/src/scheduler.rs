@@ -46,6 +46,10 @@ async fn step(node: &Node, rooms: &Rooms, scheduled: &[Record]) -> Result<(), St
     if !matches!(node.route(ShardId(0)), Route::Owned(_)) || node.clock().unconfirmed_ms() != 0 {
         return Ok(());
     }
+    // It could remove nothing, and would no longer be cancellable on the way back from a move.
+    if node.is_read_only() {
+        return Ok(());
+    }
     let now = node.clock().now();
     let mut outcome = Ok(());
     for record in scheduled {
