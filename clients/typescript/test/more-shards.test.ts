@@ -23,6 +23,7 @@ import { until } from "./support/until.js";
 
 const RELEASED_SDK = "../../../chaos-tests/tests/releases/32edbe5/npm/client.js";
 const ROOMS = Array.from({ length: 12 }, (_, number) => `team-${number}`);
+const DELETED_ROOMS = ["attic-0", "attic-1", "attic-2"];
 const OWN_ROOM = "~ann:notes";
 const SECRET = "12 Elm Street";
 const SEND_EVERY_MS = 250;
@@ -129,10 +130,10 @@ function sendFile(client: today.Client, room: string, text: string): string {
 }
 
 /** Downloads every file, and returns how many there are. */
-async function checkFiles(): Promise<number> {
+async function checkFiles(rooms = ROOMS): Promise<number> {
   const reader = await connect(today, "ann");
   let count = 0;
-  for (const room of ROOMS) {
+  for (const room of rooms) {
     for (const item of await itemsOf(room)) {
       for (const file of item.files ?? []) {
         expect(await (await reader.room(room).download(file.id)).text()).toBe(item.data);
@@ -172,6 +173,12 @@ it("three nodes with 4 shards become six with 16", { timeout: 900_000 }, async (
     await drained();
     ann.room(room).redact(early);
     bob.room(room).markReadUpTo(2);
+  }
+  await roomkeeper("room", "keep-deleted", "on");
+  for (const room of DELETED_ROOMS) {
+    sendFile(ann, room, `deleted with ${room}`);
+    await drained();
+    await ann.deleteRoom(room);
   }
   ann.room(OWN_ROOM).send("before");
   const readMark = async (room: string, user: string) =>
@@ -213,7 +220,7 @@ it("three nodes with 4 shards become six with 16", { timeout: 900_000 }, async (
   await roomkeeper("backup", "create", join(folder, "backups"));
   expect(await Promise.all(ROOMS.map(itemsOf))).toEqual(frozen);
   const pieces = await formerPieces();
-  expect(pieces).toHaveLength(2 * ROOMS.length);
+  expect(pieces).toHaveLength(2 * ROOMS.length + DELETED_ROOMS.length);
 
   const restore = ["--bootstrap", "--initial-nodes", "6", "--zone", "node1", "--restore", join(folder, "backups"), "--shards", "16"];
   await launch(["serve", "--data-dir", join(folder, "new/node1"), ...listenFlags(port), ...restore], "serving");
@@ -260,10 +267,12 @@ it("three nodes with 4 shards become six with 16", { timeout: 900_000 }, async (
   expect(await formerPieces()).toEqual(pieces);
   expect(await checkFiles()).toBe(2 * ROOMS.length);
 
-  // Every former shard has folders of removed files, so each has been swept once they are gone.
+  // The sweep that deletes the removed files' folders has judged their neighbours too.
   await start("new");
   await expect.poll(() => roomkeeper("files", "adopt", formerId, "--yes"), { ...PATIENCE, interval: 1_000 }).toBeDefined();
-  await expect.poll(async () => (await formerPieces()).length, PATIENCE).toBeLessThanOrEqual(ROOMS.length);
+  await expect.poll(async () => (await formerPieces()).length, PATIENCE).toBeLessThanOrEqual(pieces.length - removable.size);
   expect(await checkFiles()).toBe(ROOMS.length + 2);
   expect(await rings()).toBe(ROOMS.length);
+  for (const room of DELETED_ROOMS) await roomkeeper("room", "undelete", room);
+  expect(await checkFiles(DELETED_ROOMS)).toBe(DELETED_ROOMS.length);
 });
