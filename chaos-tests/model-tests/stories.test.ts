@@ -72,6 +72,8 @@ const STORIES = {
   "deleted rooms of one name outlast a restore, and undo no removal": `plain three-nodes, publish ann, publish bob, keepDeleted on, backUp,
     delete, restoreRoom newest, moderate newest, revoke bob, undelete oldest, delete, erase ann, backUp, restoreCluster newest, scrub,
     undelete oldest, rejoin bob, purge newest, scrub`,
+  "a cluster's restore applies later removals to its deleted rooms": `plain, sendFiles ann small, publish bob, keepDeleted on, delete, backUp,
+    undelete newest, moderate newest, revoke bob, erase ann, backUp, restoreCluster oldest, scrub, undelete newest, scrub`,
   "an undeleted conversation keeps its read marks and settings": `plain group conversation, publish ann, read bob here, publish ann,
     notify eve none muted, restrict bob on, awaitPushes, deleteByMistake, rejoin ann, publish ann, awaitPushes`,
   "an upload continues under another owner": `plain three-nodes, upload ann half, attach ann, stopOwner SIGKILL bob, resumeUpload ann,

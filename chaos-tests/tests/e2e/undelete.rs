@@ -150,6 +150,14 @@ async fn deleted_rooms_of_a_customer_stay_within_its_limit() {
     says(&cluster, "room deleted", 0, &["3 deleted rooms"]).await;
     assert_eq!(deleted_names(&cluster).await, ["acme.4", "acme.5", "other"]);
     says(&cluster, "audit", 0, &["acme.* exceed their limit"]).await;
+
+    // The room that was deleted last stays, even if it is above the limit by itself.
+    run(&cluster, &["room", "publish", "acme.6", &text]).await;
+    line(&cluster, "limit set --prefix acme. --bytes 100").await;
+    says(&cluster, "room publish acme.6 more", 1, &["too_large"]).await;
+    line(&cluster, "room delete acme.6 --yes").await;
+    says(&cluster, "room deleted", 0, &["2 deleted rooms"]).await;
+    line(&cluster, "room undelete acme.6").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

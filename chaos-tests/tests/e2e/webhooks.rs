@@ -115,6 +115,14 @@ async fn webhook_shows_its_backlog_and_delivers_it_after_a_restore() {
     until("the backlog arrives", async || receiver.lock().accepted == [2, 3]).await;
     run(&restored, &["room", "delete", ROOM, "--yes"]).await;
     until("the deletion arrives", async || receiver.lock().accepted[2..] == ["deletion"]).await;
+    run(&restored, &["room", "keep-deleted", "on"]).await;
+    run(&restored, &["room", "publish", ROOM, "--data", "4"]).await;
+    until("the new room's message arrives", async || receiver.lock().accepted[3..] == [4]).await;
+    run(&restored, &["room", "delete", ROOM, "--yes"]).await;
+    until("a kept room's deletion arrives", async || receiver.lock().accepted[4..] == ["deletion"]).await;
+    run(&restored, &["room", "undelete", ROOM]).await;
+    run(&restored, &["room", "publish", ROOM, "--data", "5"]).await;
+    until("delivery continues", async || receiver.lock().accepted.last().is_some_and(|last| last == 5)).await;
     let replace = ["webhook", "add", "search", "--rooms", "chat:*", "--url", &url, "--replace"];
     assert!(run(&restored, &replace).await.contains("former secret no longer signs"));
     let push = ["webhook", "add", "push", "--rooms", "chat:*", "--url", &url, "--notify"];

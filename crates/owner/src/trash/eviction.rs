@@ -32,6 +32,46 @@ const PREFIXES_MAX: usize = 256;
 /// The limit in bytes of each prefix that has lost a room of a shard.
 type Noted = BTreeMap<(ShardId, String), u64>;
 
+/// Why rooms are purged early.
+#[derive(Clone, Copy)]
+enum Pressure {
+    Disk,
+    /// A customer's limit, in bytes.
+    Limit(u64),
+}
+
+impl Pressure {
+    /// How many of these bytes may stay.
+    fn allowed(self, bytes: u64) -> u64 {
+        match self {
+            Self::Disk => bytes - bytes.div_ceil(DISK_PART),
+            Self::Limit(limit) => limit,
+        }
+    }
+
+    /// The oldest rooms without which the others fit into `allowed`, as far as they are listed.
+    fn victims(self, oldest: &Oldest, allowed: u64) -> &[DeletedRoom] {
+        let mut left = oldest.bytes;
+        let victims = oldest.rooms.iter().take_while(|room| {
+            let is_too_much = left > allowed;
+            left = left.saturating_sub(room.bytes);
+            match self {
+                Self::Disk => is_too_much,
+                // The newest room stays, because a full customer's only room may be a little above the limit.
+                Self::Limit(_) => is_too_much && left > 0,
+            }
+        });
+        &oldest.rooms[..victims.count()]
+    }
+
+    fn describe(self, prefix: &str) -> String {
+        match self {
+            Self::Disk => "a disk is nearly full".to_owned(),
+            Self::Limit(_) => format!("the deleted rooms {prefix}* exceed their limit"),
+        }
+    }
+}
+
 impl Trash {
     /// Never returns.
     pub async fn evict(&self) {
@@ -52,8 +92,7 @@ impl Trash {
             if shards.is_empty() {
                 continue;
             }
-            let allowed = |bytes: u64| bytes - bytes.div_ceil(DISK_PART);
-            if let Err(error) = self.purge_oldest(&shards, "", allowed, "a disk is nearly full").await {
+            if let Err(error) = self.purge_oldest(&shards, "", Pressure::Disk).await {
                 tracing::warn!(%error, "cannot purge deleted rooms for a filling disk, will retry");
             }
             paused_until = Instant::now() + DISK_PAUSE;
@@ -118,26 +157,24 @@ impl Trash {
             }
             for ((prefix, limit), sum) in limits.iter().zip(sums) {
                 if sum > *limit {
-                    let reason = format!("the deleted rooms {prefix}* exceed their limit");
-                    self.purge_oldest(&shards, prefix, |_| *limit, &reason).await?;
+                    self.purge_oldest(&shards, prefix, Pressure::Limit(*limit)).await?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Purges the oldest rooms with a prefix. `allowed` gets the bytes of all of them, and returns how many may stay.
+    /// Purges the oldest rooms with a prefix.
     async fn purge_oldest(
         &self,
         shards: &[ShardId],
         prefix: &str,
-        allowed: impl FnOnce(u64) -> u64,
-        reason: &str,
+        pressure: Pressure,
     ) -> Result<(), TrashError> {
         let mut oldest = self.oldest(shards, prefix).await?;
-        let allowed = allowed(oldest.bytes);
+        let allowed = pressure.allowed(oldest.bytes);
         while oldest.bytes > allowed {
-            let evicted = beyond(&oldest, allowed);
+            let evicted = pressure.victims(&oldest, allowed);
             let mut by_shard: BTreeMap<ShardId, Vec<LifeId>> = BTreeMap::new();
             for room in evicted {
                 by_shard.entry(room.life.shard).or_default().push(room.life);
@@ -145,7 +182,7 @@ impl Trash {
             for (shard, lives) in by_shard {
                 let count = lives.len();
                 self.ask::<()>(shard, &Operation::Evict(lives)).await?;
-                self.record_eviction(shard, count, reason);
+                self.record_eviction(shard, count, &pressure.describe(prefix));
             }
             if evicted.len() < oldest.rooms.len() {
                 break;
@@ -176,15 +213,4 @@ impl Trash {
             note: Some(format!("the oldest {count} of shard {shard}, because {reason}")),
         });
     }
-}
-
-/// The oldest rooms without which the others fit into `allowed`, as far as they are listed.
-fn beyond(oldest: &Oldest, allowed: u64) -> &[DeletedRoom] {
-    let mut left = oldest.bytes;
-    let too_much = oldest.rooms.iter().take_while(|room| {
-        let is_too_much = left > allowed;
-        left = left.saturating_sub(room.bytes);
-        is_too_much
-    });
-    &oldest.rooms[..too_much.count()]
 }
