@@ -91,7 +91,9 @@ export function checkDisk(model: Model, url: string, disk: Buffer[]): void {
   const marks = [...model.names, ...model.bodies.map(({ mark }) => mark)];
   const found = marks.filter((mark) => disk.some((file) => fileContains(file, mark)));
   const missing = kept.filter((mark) => !found.includes(mark));
-  const trashed = model.trashed().flatMap(({ files = [], isTrimmed }) => (isTrimmed ? [] : files.flatMap(({ name, body }) => [name, body.mark])));
+  const trashed = model
+    .trashed()
+    .flatMap(({ files = [], isTrimmed }) => (isTrimmed ? [] : files.flatMap(({ name, body }) => [name, body.mark])));
   const surplus = found.filter((mark) => !kept.includes(mark) && !trashed.includes(mark));
   assertSame(missing, [], `a node's disk lacks a file: ${url} lacks`);
   assertSame(surplus, [], `a node's disk keeps a file: ${url} has`);

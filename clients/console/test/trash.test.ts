@@ -29,7 +29,9 @@ test("an operator undeletes one room, under another name if its own is taken, an
   await picture(page, "trash-link");
   await page.getByRole("link", { name: "Deleted rooms" }).click();
   const entry = (name: string) => page.getByRole("listitem").filter({ hasText: name });
-  await entry("trash.orders").getByText(/^2 messages/).waitFor();
+  await entry("trash.orders")
+    .getByText(/^2 messages/)
+    .waitFor();
   await picture(page, "trash");
 
   const dialog = page.getByRole("dialog");
