@@ -147,8 +147,8 @@ async fn deleted_rooms_of_a_customer_stay_within_its_limit() {
     for room in ["other", "acme.1", "acme.2", "acme.3", "acme.4", "acme.5"] {
         write_and_delete(&cluster, room, &text).await;
     }
-    says(&cluster, "room deleted", 0, &["3 deleted rooms"]).await;
-    assert_eq!(deleted_names(&cluster).await, ["acme.4", "acme.5", "other"]);
+    says(&cluster, "room deleted", 0, &["4 deleted rooms"]).await;
+    assert_eq!(deleted_names(&cluster).await, ["acme.3", "acme.4", "acme.5", "other"]);
     says(&cluster, "audit", 0, &["acme.* exceed their limit"]).await;
 
     // The room that was deleted last stays, even if it is above the limit by itself.

@@ -1,6 +1,7 @@
 //! Purges the oldest rooms before they expire: while a disk is filling, and while a customer's deleted rooms exceed its limit.
 //!
-//! The trash does not count against a limit, because a deletion must free the customer's space at once. So it has a bound of the same size.
+//! The trash does not count against a limit, because a deletion must free the customer's space at once. So a room stays only until
+//! the customer's rooms that were deleted after it exceed the limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,16 +50,16 @@ impl Pressure {
         }
     }
 
-    /// The oldest rooms without which the others fit into `allowed`, as far as they are listed.
+    /// The oldest rooms that must go, as far as they are listed.
     fn victims(self, oldest: &Oldest, allowed: u64) -> &[DeletedRoom] {
         let mut left = oldest.bytes;
         let victims = oldest.rooms.iter().take_while(|room| {
-            let is_too_much = left > allowed;
+            let with_room = left;
             left = left.saturating_sub(room.bytes);
             match self {
-                Self::Disk => is_too_much,
-                // The newest room stays, because a full customer's only room may be a little above the limit.
-                Self::Limit(_) => is_too_much && left > 0,
+                Self::Disk => with_room > allowed,
+                // A room as large as the limit must outlast the deletion of a small one that has taken its name.
+                Self::Limit(_) => left > allowed,
             }
         });
         &oldest.rooms[..victims.count()]
@@ -212,5 +213,28 @@ impl Trash {
             status: 200,
             note: Some(format!("the oldest {count} of shard {shard}, because {reason}")),
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn limit_purges_a_room_only_once_the_later_ones_exceed_it() {
+        let room = |&bytes: &u64| DeletedRoom {
+            room: "a".parse().unwrap(),
+            life: LifeId::NONE,
+            deleted: Timestamp(0),
+            expires: Timestamp(0),
+            messages: 1,
+            bytes,
+        };
+        for (sizes, purged) in [(&[110][..], 0), (&[110, 20], 0), (&[5, 50, 50], 0), (&[5, 5, 50, 51], 2)] {
+            let oldest = Oldest { bytes: sizes.iter().sum(), rooms: sizes.iter().map(room).collect() };
+            assert_eq!(Pressure::Limit(100).victims(&oldest, 100).len(), purged, "{sizes:?}");
+        }
     }
 }
