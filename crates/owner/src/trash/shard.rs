@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_cluster::BackupHandler;
 use roomkeeper_room::trash::{self, TrashedRoom};
-use roomkeeper_room::{Rows, RowsError};
+use roomkeeper_room::{Command, Rows, RowsError};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::oneshot;
 
@@ -13,6 +13,7 @@ use super::wire::{self, DeletedRoom, Oldest, Operation, Request, TrashError};
 use crate::errors;
 use crate::host::{Completion, Owned, Route, View};
 use crate::local::current_view;
+use crate::rooms::Rooms;
 
 /// Most rooms of an [`Oldest`], and so of one sweep.
 pub(super) const OLDEST_MAX: usize = 256;
@@ -84,8 +85,21 @@ fn failure(error: TrashError) -> Bytes {
 }
 
 pub(super) async fn submit_purge(owned: &Owned, lives: Vec<LifeId>) -> Result<(), TrashError> {
+    submit(owned, trash::purge(lives)).await
+}
+
+/// Keeps a webhook that is behind from reporting the deletion after the room's return. Its receiver would drop the room.
+pub(super) async fn withdraw_deletion(rooms: &Rooms, owned: &Owned, life: LifeId) -> Result<(), TrashError> {
+    let view = owned.view();
+    match rooms.read_rows(move || roomkeeper_room::DeletedRoom::removal_for_all(&view, life)).await? {
+        Some(removal) => submit(owned, removal).await,
+        None => Ok(()),
+    }
+}
+
+async fn submit(owned: &Owned, command: Command) -> Result<(), TrashError> {
     let (done, outcome) = oneshot::channel();
-    owned.submit(trash::purge(lives), Completion::new(move |result| drop(done.send(result)))).await;
+    owned.submit(command, Completion::new(move |result| drop(done.send(result)))).await;
     let submitted = outcome.await.map_err(|_| errors::no_owner())?;
     submitted.map_err(|error| errors::unsubmitted(&error))?;
     Ok(())

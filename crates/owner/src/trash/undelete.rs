@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::Trash;
-use super::shard::submit_purge;
+use super::shard::{submit_purge, withdraw_deletion};
 use super::wire::{Progress, TrashError, Undeleted};
 use crate::host::Owned;
 use crate::import::Import;
@@ -118,9 +118,14 @@ impl Trash {
     ) -> Job {
         let (sender, end) = watch::channel(None);
         let rooms = self.rooms.clone();
-        let target = name.clone().unwrap_or(own_name);
+        let target = name.clone().unwrap_or_else(|| own_name.clone());
         let copying = async move {
-            let result = copy(rooms, owned, life, target, by).await.map_err(explain);
+            let result = copy(rooms.clone(), owned.clone(), life, target, by).await.map_err(explain);
+            if result.as_ref().is_ok_and(|undeleted| undeleted.room == own_name)
+                && let Err(error) = withdraw_deletion(&rooms, &owned, life).await
+            {
+                tracing::warn!(%life, %error, "webhooks may still report the deletion of an undeleted room");
+            }
             sender.send_replace(Some(End { result, at: Instant::now() }));
         };
         self.rooms.spawn_for_client(self.rooms.stop.clone().run_until_cancelled_owned(copying));

@@ -19,6 +19,7 @@ use crate::entry::wire::{Reader, WriteExt};
 use crate::row::{self, V1};
 use crate::tables::keys;
 use crate::tables::scan::{Order, collect};
+use crate::tables::table::Table;
 use crate::{Rows, RowsError};
 
 /// How long undelivered news is kept: 30 days. Replicas agree on it: never change it.
@@ -78,6 +79,25 @@ impl DeletedRoom {
         Command::Sweep(vec![self.due(webhook, life)])
     }
 
+    /// The command that removes the rows of a life for all webhooks, if any has one. Reads two rows for each webhook that has a backlog.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn removal_for_all<R: Rows>(rows: &R, life: LifeId) -> Result<Option<Command>, RowsError> {
+        let mut rest = Table::Deleted.range();
+        let mut dues = Vec::new();
+        while let Some(webhook) =
+            collect(rows, (rest.start, rest.end.clone()), Order::Forward, 1, |key, _| {
+                webhook_of(key).map(Some)
+            })?
+            .pop()
+        {
+            dues.extend(Self::read(rows, &webhook, life)?.map(|room| room.due(&webhook, life)));
+            rest.start = keys::successor(keys::deleted_prefix(&webhook));
+        }
+        Ok((!dues.is_empty()).then_some(Command::Sweep(dues)))
+    }
+
     fn due(&self, webhook: &ConsumerId, life: LifeId) -> Due {
         Due { time: after(self.time, KEPT_MS), life, what: DueKind::Deleted(webhook.clone()) }
     }
@@ -107,6 +127,12 @@ impl DeletedRoom {
             })
         })
     }
+}
+
+fn webhook_of(key: &[u8]) -> Result<ConsumerId, RowsError> {
+    let name = key[1..].split(|byte| *byte == 0).next().and_then(|name| str::from_utf8(name).ok());
+    let webhook = name.and_then(|name| ConsumerId::from_stored(name).ok());
+    webhook.ok_or_else(|| RowsError::corrupt(key, "its key names no webhook"))
 }
 
 impl<R: Rows> Applier<'_, R> {

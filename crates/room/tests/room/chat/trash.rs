@@ -74,6 +74,22 @@ fn room_in_the_trash_is_gone_for_readers_and_keeps_its_records() {
 }
 
 #[test]
+fn news_of_one_deletion_is_removed_for_all_webhooks() {
+    let (mut shard, earlier) = conversation(RoomOptions::default());
+    shard.ok(to_trash());
+    shard.ok(create(RoomOptions::default()));
+    let life = shard.info().life;
+    let webhooks: Vec<_> = ["hook", "hook-2"].map(|name| name.parse().unwrap()).into();
+    let delete = Delete { room: room(), life: None };
+    shard.ok(Command::Trash(Trash { delete, webhooks: webhooks.clone(), keep_ms: KEEP_MS }));
+
+    shard.ok(DeletedRoom::removal_for_all(&shard.rows, life).unwrap().unwrap());
+    let pending = |webhook| DeletedRoom::list(&shard.rows, webhook, None, 9).unwrap();
+    assert_eq!([pending(&webhooks[0]), pending(&webhooks[1])], [vec![(room(), earlier)], vec![]]);
+    assert!(DeletedRoom::removal_for_all(&shard.rows, life).unwrap().is_none());
+}
+
+#[test]
 fn expiry_leaves_what_a_deletion_leaves_and_tells_no_member_again() {
     let (mut shard, life) = conversation(RoomOptions::default());
     shard.ok(to_trash());
