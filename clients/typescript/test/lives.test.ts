@@ -18,6 +18,7 @@ it.each<[string, Life, Life, object | undefined]>([
   ["an export without lives", PRIVATE, { ...restoredAt(1), lineage: [] }, { from: undefined }],
   ["an import of another room", SUCCESSOR, restoredAt(5), undefined],
   ["a new room", PRIVATE, SUCCESSOR, undefined],
+  ["a new room while its shard's time stands still", PRIVATE, { ...SUCCESSOR, created: PRIVATE.created }, undefined],
 ])("the shared history after %s", (_, former, current, expected) => {
   expect(continuationOf(former, current)).toEqual(expected && { current, ...expected });
 });
@@ -58,6 +59,17 @@ describe("a deleted room", () => {
       await pass();
       expect(room.getSnapshot().status).toBe("live");
     }
+  });
+
+  it("continues when it replaces the room that had taken its name", async () => {
+    server.current = PRIVATE;
+    const { room } = await page();
+    server.replace(SUCCESSOR);
+    await passMinute();
+    expect(room.getSnapshot().status).toBe("deleted");
+    restore(0);
+    await passMinute();
+    expect(room.getSnapshot().status).toBe("live");
   });
 
   it("is not created by a user who waits for a grant", async () => {
@@ -203,6 +215,20 @@ describe("a restored room", () => {
     const next = connect();
     await pass();
     expect([server.items.map(({ id }) => id), unsent(next)]).toEqual([ids, []]);
+  });
+
+  it("continues in the cluster that was backed up, with what was queued meanwhile", async () => {
+    server.current = PRIVATE;
+    server.say("kept");
+    const { client, room } = await page();
+    restore(1);
+    await pass();
+    client.disconnect();
+    room.send("queued");
+    server.replace(PRIVATE, 1);
+    client.connect();
+    await pass();
+    expect([room.getSnapshot().status, shown(room), unsent(client)]).toEqual(["live", ["kept", "queued"], []]);
   });
 
   it("is followed while it is closed, and reports that when it is opened", async () => {

@@ -2,7 +2,7 @@
 
 import { successorOf } from "../base/uuid.js";
 import type { Life, NewMessage } from "../wire/protocol.js";
-import { type Ended, filesOf, type Group, isIdle, isPart, type Signature } from "./group.js";
+import { boundTo, type Ended, filesOf, type Group, isIdle, isPart, type Signature } from "./group.js";
 import type { Transaction } from "./transaction.js";
 
 /** Errors that concern the whole publish, not one of its messages. */
@@ -82,12 +82,12 @@ export function retry(outbox: Transaction, id: string, target: RetryTarget): boo
 
 function requeue(outbox: Transaction, groups: readonly Group[], target: RetryTarget): void {
   if (!groups[0]?.ended) return;
-  const { ended, tried, life, created, privateLife, together, ...first } = groups[0];
+  const { ended, tried, life, created, lineage, privateLife, together, ...first } = groups[0];
   const messages = groups.flatMap((group) => group.messages);
   const needsRoom = life !== undefined || first.needsRoom || ended.state === "uncertain" || target.needsRoom;
   const destination = {
     privateLife: (target.hasRejoined ? undefined : privateLife) ?? target.privateLife,
-    ...(target.life && { life: target.life.life, created: target.life.created }),
+    ...(target.life && boundTo(target.life)),
     ...(needsRoom && { needsRoom }),
   };
   outbox.erase(groups);

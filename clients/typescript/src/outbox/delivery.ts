@@ -3,7 +3,7 @@ import { closed, unsupported } from "../connection/connection.js";
 import type { Connection } from "../connection/connection.js";
 import { RoomkeeperError } from "../types/errors.js";
 import { type Uploader, Uploads, waitForDisk } from "./uploads.js";
-import { endedBy, isPart, NEEDS } from "./group.js";
+import { boundTo, endedBy, isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { Answers } from "./news.js";
 import { isEqual } from "./disk.js";
@@ -446,14 +446,14 @@ export class Delivery {
 
   /** If the error shows that the room was restored, moves the waiting groups to its new life. They keep their ids, which it may know. */
   async #continues(groups: readonly Group[], error: RoomkeeperError): Promise<boolean> {
-    const { room, life, created } = groups.find((group) => group.life !== undefined) ?? groups[0]!;
+    const { room, life, created, lineage } = groups.find((group) => group.life !== undefined) ?? groups[0]!;
     if (life === undefined) return false;
-    const { current } = continuationOf({ life, created }, currentOf(error)) ?? {};
+    const { current } = continuationOf({ life, created, lineage }, currentOf(error)) ?? {};
     if (!current) return false;
     this.host.restored(room, life, current);
     await this.queue.disk.change((outbox) => {
       const bound = outbox.waiting(room).filter((group) => group.life === life);
-      for (const group of bound) outbox.put({ ...group, life: current.life, created: current.created });
+      for (const group of bound) outbox.put({ ...group, ...boundTo(current) });
     });
     await this.host.recover(room);
     return true;

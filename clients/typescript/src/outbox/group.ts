@@ -1,7 +1,7 @@
 /** The outbox's stored format. */
 import type { ErrorCode, LargeFile, RefusedItem, RoomkeeperError } from "../types/errors.js";
 import type { MessageFile } from "../types/files.js";
-import type { Feature, NewMessage } from "../wire/protocol.js";
+import type { Feature, Life, NewMessage } from "../wire/protocol.js";
 
 /** Prefix of the groups' keys. */
 export const OUTBOX = "o";
@@ -37,6 +37,8 @@ export interface Group {
   readonly life?: string;
   /** When that room was created. It identifies the room across restores. */
   readonly created?: number | undefined;
+  /** The lives that it continues. The client may return to a cluster that has one of them. */
+  readonly lineage?: Life["lineage"];
   /** Set if it must not create the room, although it names no life. */
   readonly needsRoom?: true;
   /** Set if it was written for a room that may be private. Without `life`, it must not reach an open successor of this life. */
@@ -156,4 +158,9 @@ export function isGroup(value: unknown): value is Group {
     group.messages.length > 0 &&
     group.messages.every((message) => typeof message?.id === "string" && "data" in message)
   );
+}
+
+/** The fields that bind a group to a life. */
+export function boundTo({ life, created, lineage }: Life): Pick<Group, "life" | "created" | "lineage"> {
+  return { life, created, lineage };
 }

@@ -12,7 +12,7 @@ import { amend } from "./amend.js";
 import type { UnsentBytes } from "./bytes.js";
 import { discard, keepsIds, recordAttempt } from "./changes.js";
 import { Disk } from "./disk.js";
-import { type Ended, type Group, isSameAuthor, type Signature } from "./group.js";
+import { boundTo, type Ended, type Group, isSameAuthor, type Signature } from "./group.js";
 import { RecentIds } from "./local.js";
 import type { QueueNews, Stored } from "./news.js";
 import { inOrder } from "./table.js";
@@ -229,7 +229,7 @@ export class Queue {
       room,
       messages,
       ...this.sign([first.id]),
-      ...(life && { life: life.life, created: life.created }),
+      ...(life && boundTo(life)),
       ...(together && { together }),
       ...(allowGaps && { allowGaps }),
       ...(privateLife !== undefined && { privateLife }),

@@ -284,7 +284,8 @@ export class Subscription<T> {
     } else {
       this.deleted();
       if (this.#mayCreate) this.rejoin();
-      else if (error.code === "not_found") this.#recheckLater();
+      // Also if another room has the name: an undelete or a restore may replace it.
+      else this.#recheckLater();
     }
   }
 

@@ -41,11 +41,11 @@ export function currentOf(error: unknown): Life | undefined {
 
 /** Returns `undefined` if `current` is an unrelated room of the same name. */
 export function continuationOf(former: Life | undefined, current: Life | undefined): Continuation | undefined {
-  if (!former || !current?.lineage || former.life === current.life) return undefined;
+  if (!former || !current || former.life === current.life) return undefined;
   const ends = endsOf(former);
   const shared = [...endsOf(current)].flatMap(([life, next]) => (ends.has(life) ? Math.min(next, ends.get(life)!) : []));
   if (shared.length > 0) return { current, from: Math.max(...shared) };
-  return former.created === current.created ? { current, from: undefined } : undefined;
+  return current.lineage && former.created === current.created ? { current, from: undefined } : undefined;
 }
 
 /** Tells the application which of these rows were lost. */

@@ -201,7 +201,7 @@ export interface Life {
   readonly created?: number | undefined;
   readonly access?: "token" | "granted";
   /** Set if it was restored or imported. Its items below `next` are those of that life. */
-  readonly lineage?: readonly { readonly life: string; readonly next: number }[];
+  readonly lineage?: readonly { readonly life: string; readonly next: number }[] | undefined;
 }
 
 /** The fields of `create` and `describe` that say what a room is. */
