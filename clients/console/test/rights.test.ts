@@ -62,3 +62,28 @@ test("the admin port on loopback needs no token, so it asks for one to show rows
   await signIn(page, sign({ sub: "root", cluster_role: "admin", scopes: [{ rooms: "*", actions: ["history"] }] }));
   await page.getByRole("table", { name: "last" }).getByText("buy milk").waitFor();
 });
+
+test("the admin port on loopback asks for a token to undelete a room", async () => {
+  const admin = sign({ sub: "root", cluster_role: "admin", scopes: [{ rooms: "*", actions: ["publish", "create", "delete"] }] });
+  const headers = { Authorization: `Bearer ${admin}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" };
+  const requests = [
+    { method: "PUT", url: `${adminUrl(node.url)}/v1/deleted-rooms`, body: { keeping: true } },
+    { method: "POST", url: `${node.url}/v1/rooms/mistake/messages`, body: { messages: [{ id: crypto.randomUUID(), data: "hello" }] } },
+    { method: "DELETE", url: `${node.url}/v1/rooms/mistake` },
+  ];
+  for (const { method, url, body } of requests) {
+    const answer = await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) });
+    expect(answer.ok, await answer.text()).toBe(true);
+  }
+
+  const page = await open(`${adminUrl(node.url)}/#/deleted`);
+  const undelete = async () => {
+    await page.getByRole("button", { name: "Undelete …" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Undelete" }).click();
+  };
+  await undelete();
+  await page.getByRole("button", { name: "Sign in …" }).click();
+  await signIn(page, admin);
+  await undelete();
+  await page.getByText("mistake is back, with 1 message.").waitFor();
+});

@@ -1,9 +1,9 @@
 import { type FormEvent, type ReactNode, useCallback, useState } from "react";
 
-import { ApiError, type Endpoint, fetchRooms, hasStatus } from "../api.js";
+import { ApiError, type Endpoint, fetchRooms } from "../api.js";
 import { appOf } from "../rooms/name.js";
 import { toApp } from "../route.js";
-import { session } from "../session.js";
+import { SignInOffer } from "../sign-in-offer.js";
 import { Problem } from "../ui/problem.js";
 import { useAnswer } from "../use-answer.js";
 import { fetchRows } from "./api.js";
@@ -136,13 +136,7 @@ function Refusal({
   return (
     <>
       <Problem error={error} needs={NEEDS} />
-      {isAdminPort && hasStatus(error, 401, 403) && (
-        <p>
-          <button type="button" onClick={() => void session.refused(`Rows and timers need a token with ${NEEDS}.`)}>
-            Sign in …
-          </button>
-        </p>
-      )}
+      {isAdminPort && <SignInOffer error={error} reason={`Rows and timers need a token with ${NEEDS}.`} />}
       {isAdminPort && error !== undefined && !(error instanceof ApiError) && (
         <p className="hint">
           Rooms are served on the client port, which this page cannot reach, or which gateway.allowed_origins closes to it. Try{" "}

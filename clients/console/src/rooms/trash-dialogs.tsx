@@ -1,5 +1,6 @@
 import type { FormEvent, ReactNode } from "react";
 
+import { SignInOffer } from "../sign-in-offer.js";
 import { Dialog } from "../ui/dialog.js";
 import { count } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
@@ -33,7 +34,7 @@ export function UndeleteDialog({ room, onDone, onClose }: TrashDialogProps): Rea
           <input name="name" defaultValue={room.room} required maxLength={128} autoComplete="off" spellCheck={false} />
         </label>
         {isBusy && <p className="hint">Copying the room. That continues if you close this dialog.</p>}
-        <Problem error={error} needs="the role admin" />
+        <Refusal error={error} />
         <div className="dialog-buttons">
           <button type="button" onClick={onClose}>
             {isBusy ? "Close" : "Cancel"}
@@ -58,7 +59,7 @@ export function PurgeDialog({ room, onDone, onClose }: TrashDialogProps): ReactN
   return (
     <Dialog title={`Purge ${room.room}`} onClose={onClose}>
       <p>This removes the deleted room and its {count(room.messages, "message")} for good.</p>
-      <Problem error={error} needs="the role admin" />
+      <Refusal error={error} />
       <div className="dialog-buttons">
         <button type="button" onClick={onClose}>
           Cancel
@@ -68,5 +69,14 @@ export function PurgeDialog({ room, onDone, onClose }: TrashDialogProps): ReactN
         </button>
       </div>
     </Dialog>
+  );
+}
+
+function Refusal({ error }: { readonly error: unknown }): ReactNode {
+  return (
+    <>
+      <Problem error={error} needs="the role admin" />
+      <SignInOffer error={error} reason="Undeleting and purging need a token with the role admin." />
+    </>
   );
 }

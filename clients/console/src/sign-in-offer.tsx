@@ -1,0 +1,24 @@
+import type { ReactNode } from "react";
+
+import { hasStatus } from "./api.js";
+import { session } from "./session.js";
+
+interface SignInOfferProps {
+  readonly error: unknown;
+  /** Shown on the page that asks for the token. */
+  readonly reason: string;
+}
+
+/** Lets a user whom the node has refused sign in. An admin port on loopback shows most pages without a token, so it has asked for none. */
+export function SignInOffer({ error, reason }: SignInOfferProps): ReactNode {
+  if (!hasStatus(error, 401, 403)) {
+    return null;
+  }
+  return (
+    <p>
+      <button type="button" onClick={() => void session.refused(reason)}>
+        Sign in …
+      </button>
+    </p>
+  );
+}
