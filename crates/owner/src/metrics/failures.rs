@@ -178,7 +178,7 @@ fn is_clients_fault(error: &Error, waited: Duration) -> bool {
         ErrorCode::Internal => false,
         ErrorCode::Gone => error.cause != Some(Cause::FileLost),
         ErrorCode::Unavailable => {
-            matches!(error.cause, Some(Cause::TooManyUploads | Cause::RevokedMeanwhile))
+            matches!(error.cause, Some(Cause::TooManyUploads | Cause::RevokedMeanwhile | Cause::ReadOnly))
         }
         ErrorCode::Timeout => error.cause == Some(Cause::UploadStalled) || waited < TIMEOUT_MIN,
         ErrorCode::RateLimited => error.cause != Some(Cause::NodeBusy),
