@@ -56,6 +56,10 @@ impl RestoreArgs {
         self.restore.is_some()
     }
 
+    pub(crate) fn has_key(&self) -> bool {
+        self.key_file.is_some()
+    }
+
     /// Asks a restore for at least this many shards.
     pub(crate) fn set_min_shards(&mut self, shards: u32) {
         self.min_shards = self.is_given().then_some(shards);

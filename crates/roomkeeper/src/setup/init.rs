@@ -161,6 +161,11 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
         None if may_ask && place.is_some() && !args.restore.is_given() => BackupKey::offer().await?,
         None => None,
     };
+    if backup_key.is_none() && place.is_some() && args.restore.has_key() {
+        eprintln!(
+            "warning: the restored backup is encrypted, but new ones will not be: set backup.key_file before the node starts"
+        );
+    }
     if let Some(key) = backup_key {
         key.check_replaces_none(&machine.folder)?;
         files.push(key.install(&machine.folder, &mut settings)?);
