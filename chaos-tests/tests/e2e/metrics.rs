@@ -126,7 +126,11 @@ async fn rules_and_dashboard_ask_for_what_a_node_shows() {
     let limit = ["limit", "set", "--user", "ann", "--messages", "9", "--bytes", "500"];
     let (code, said) = cluster.roomkeeper(&limit).await.unwrap();
     assert_eq!(code, 0, "{said}");
-    let late = ["\nroomkeeper_round_trip_seconds{", "\nroomkeeper_limit_stored_bytes{"];
+    let late = [
+        "\nroomkeeper_round_trip_seconds{",
+        "\nroomkeeper_limit_stored_bytes{",
+        "\nroomkeeper_shard_size_bytes{",
+    ];
     let text = scrape_until(&cluster, |text| late.iter().all(|sample| text.contains(sample))).await;
     let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
     let shown: BTreeSet<&str> = samples.iter().filter_map(|line| line.split(['{', ' ']).next()).collect();
