@@ -166,7 +166,7 @@ impl Sender {
             node.clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
         let (requests, received) = futures::channel::mpsc::unbounded();
         let received =
-            received.map(|request| Ok(Received { request: Ok(request), bytes: 0, is_metered: true }));
+            received.map(|request| Received { request: Ok(request), bytes: 0, is_metered: true }).map(Ok);
         tokio::spawn(connection.serve(received));
         let mut sender = Self { requests, deliveries };
         sender.send(json!({ "id": 1, "join": { "room": "a" } }));
