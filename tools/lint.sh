@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Checks everything but Rust: Biome for TypeScript, JavaScript, CSS and JSON, Ruff and mypy for Python, ShellCheck for shell scripts.
 # It checks the files that git tracks or would add, except those in tools/lint-exempt.txt. `--fix` rewrites what Biome and Ruff can fix.
+# It also runs tools/version.py, which keeps all packages at the version in Cargo.toml.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 case "$*" in
-"") biome_flags=() ruff_check_flags=() ruff_format_flags=(--diff) ;;
---fix) biome_flags=(--write) ruff_check_flags=(--fix) ruff_format_flags=() ;;
+"") biome_flags=() ruff_check_flags=() ruff_format_flags=(--diff) version_flags=(--check) ;;
+--fix) biome_flags=(--write) ruff_check_flags=(--fix) ruff_format_flags=() version_flags=() ;;
 *)
     echo "lint.sh: \"$*\" is not an option; the only one is --fix" >&2
     exit 2
@@ -50,6 +51,7 @@ check() {
     "${@:2}" || failed+=("$1")
 }
 
+check "The check of versions" tools/version.py "${version_flags[@]}"
 tools=$(tools/python.sh)/bin
 if ((${#web[@]})); then
     check Biome tools/npm.sh exec --no -- biome check --error-on-warnings "${biome_flags[@]}" "${web[@]}"

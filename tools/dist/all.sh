@@ -17,10 +17,8 @@ cd "$(dirname "$0")/../.."
 tools/setup.sh dist
 
 read -r _ version _ commit _ < <("$binary" --version)
-for file in clients/*/package.json clients/python/pyproject.toml deploy/helm/roomkeeper/Chart.yaml deploy/compose.yaml; do
-    grep -qF -e "\"version\": \"$version\"" -e "version = \"$version\"" -e "appVersion: \"$version\"" -e "roomkeeper:$version" "$file" ||
-        fail "$file does not name the binary's version, $version"
-done
+grep -qxF "version = \"$version\"" Cargo.toml || fail "$1 has the version $version, unlike Cargo.toml; run \`make build\`"
+tools/version.py --check
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 

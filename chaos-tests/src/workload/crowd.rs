@@ -1,6 +1,6 @@
 //! Many clients that each keep twenty rooms joined, and list rooms after each connect.
 //!
-//! They are as impatient as the TypeScript SDK of release 62b355e: each room retries by itself, and the clients of a dead node all
+//! They are as impatient as the TypeScript SDK of release 0.3: each room retries by itself, and the clients of a dead node all
 //! go to the same address.
 
 use std::collections::BTreeSet;

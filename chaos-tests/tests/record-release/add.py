@@ -215,7 +215,7 @@ def compile_program(folder: Path, name: str, caller: str) -> Path:
     """Compiles a program of npm/ against the release's packages. Returns the path of a script with the code `caller`."""
     (SOURCE / name).write_text(read_program(folder, f"npm/{name}"))
     (SOURCE / "main.js").write_text(caller)
-    # Releases up to 32edbe5 have it at the top.
+    # Releases up to 0.6 have it at the top.
     base = next(path for path in ("./clients/tsconfig.base.json", "./tsconfig.base.json") if (SOURCE / path).exists())
     project = {"extends": base, "compilerOptions": {"types": ["node"]}, "files": [name]}
     (SOURCE / "tsconfig.json").write_text(json.dumps(project))

@@ -37,7 +37,7 @@ async function store(room: Room, outputs: Outputs): Promise<boolean> {
   }
 }
 
-/** Whether the newest answer is from a worker of release c704809, which reads only requests. Its answers have random ids. */
+/** Whether the newest answer is from a worker of release 0.4, which reads only requests. Its answers have random ids. */
 function hasEarlierWorker(turns: readonly Turn[]): boolean {
   const turn = turns.findLast(({ answer }) => answer);
   return turn?.answer !== undefined && !turn.answer.via && turn.answer.id !== idAfter(turn.request.id, "answer");

@@ -97,7 +97,7 @@ export class Device {
     keep(this.#edits, key, text);
   }
 
-  /** Takes over the drafts that the team chat of ef52f7c stored under one key each. */
+  /** Takes over the drafts that the team chat of release 0.5 stored under one key each. */
   migrate(): void {
     const prefix = `team-chat draft ${this.#user} `;
     withStorage((storage) => {

@@ -75,7 +75,7 @@ pub fn path() -> impl TypedValueParser<Value = PathBuf> {
 
 /// The path that a person means: [`bare`], with `~`, `~user` or `$HOME` at its start expanded.
 ///
-/// A path that exists as it is written stays so. Releases up to 89fa779 expanded nothing, and a node's data may be in a folder named `~`.
+/// A path that exists as it is written stays so. Releases up to 0.2 expanded nothing, and a node's data may be in a folder named `~`.
 ///
 /// # Errors
 /// It begins with another variable, or the home folder is unknown.

@@ -40,12 +40,12 @@ pub struct NodeReport {
     /// The cluster as it sees it.
     #[serde(flatten)]
     pub map: ClusterMap,
-    /// What it runs; `None` if it is of a release that does not tell, 89fa779 or older.
+    /// What it runs; `None` if it is of release 0.2 or older, which does not tell.
     #[serde(flatten)]
     pub version: Option<NodeVersion>,
     /// Why it is not ready, if it is not and tells its version.
     pub not_ready: Option<String>,
-    /// Whether the cluster serves nothing until more of its initial nodes have joined. Nodes of 32edbe5 or older do not tell.
+    /// Whether the cluster serves nothing until more of its initial nodes have joined. Nodes of release 0.6 or older do not tell.
     #[serde(default)]
     pub awaits_nodes: bool,
     /// The replicas that catch up with it.
@@ -54,10 +54,10 @@ pub struct NodeReport {
     /// The last move of each shard that was placed for load or disk space.
     #[serde(default)]
     pub moves: Vec<ShardMove>,
-    /// What the cluster would survive; `None` while it is down, and from nodes of c704809 or older.
+    /// What the cluster would survive; `None` while it is down, and from nodes of release 0.4 or older.
     #[serde(default)]
     pub survival: Option<Survival>,
-    /// Each shard's load and size. Empty for tokens without a role, and from nodes of 32edbe5 or older.
+    /// Each shard's load and size. Empty for tokens without a role, and from nodes of release 0.6 or older.
     #[serde(default)]
     pub shard_usage: Vec<ShardUsage>,
 }

@@ -30,7 +30,7 @@ pub struct NodeConfig {
     pub encryption: Encryption,
     /// What to do in a directory that belongs to no node yet.
     pub start: Start,
-    /// The binary, as operators are told: `0.1.0+89fa779`.
+    /// The binary, as operators are told: `VERSION+COMMIT`.
     pub version: String,
     /// Timers and bounds; the defaults suit a local network.
     pub tuning: Tuning,

@@ -20,7 +20,7 @@ impl FromStr for LogFilter {
     }
 }
 
-/// Up to ef52f7c, the owner and the client's node were one crate. A directive for it applies to both.
+/// Up to release 0.5, the owner and the client's node were one crate. A directive for it applies to both.
 fn with_current_targets(filter: &str) -> String {
     let translate = |directive: &str| match directive.trim().strip_prefix("roomkeeper_rooms") {
         Some(rest) => format!("roomkeeper_owner{rest},roomkeeper_client_node{rest}"),

@@ -53,7 +53,7 @@ impl Credentials {
         match (&self.secret, told) {
             _ if key.is_some() || self.are_none() => Ok(()),
             (None, _) => Err("nodes of this cluster show a certificate: set cluster.ca"),
-            // Blanks around a secret do not count. They are still sent, because nodes of 89fa779 compare them.
+            // Blanks around a secret do not count. They are still sent, because nodes of release 0.2 compare them.
             (Some(secret), Some(told)) if secret.trim().as_bytes().ct_eq(told.trim().as_bytes()).into() => {
                 Ok(())
             }

@@ -25,7 +25,7 @@ const FORMER: &str = "former-";
 pub struct Lease {
     /// For how long the cluster counts as running.
     pub length: Duration,
-    /// Whether it can still return to a release without heartbeats, so that their end proves nothing. Only 32edbe5 writes that.
+    /// Whether it can still return to a release without heartbeats, so that their end proves nothing. Only release 0.6 writes that.
     pub is_provisional: bool,
 }
 

@@ -348,7 +348,7 @@ mod tests {
         }
     }
 
-    /// Clients and nodes of 32edbe5 and earlier know these errors only by their messages.
+    /// Clients and nodes of release 0.6 and earlier know these errors only by their messages.
     #[test]
     fn errors_with_a_cause_keep_the_messages_that_releases_match() {
         let restricted = refused(&Refusal::Restricted { until: Timestamp(1_800) });
@@ -371,7 +371,7 @@ mod tests {
         for (error, cause, beginning) in table {
             assert_eq!(error.cause, Some(cause));
             assert!(error.message.starts_with(beginning), "{error}");
-            // As a node of 32edbe5 passes it on.
+            // As a node of release 0.6 passes it on.
             assert_eq!(Error::from_tagged(error.code, &error.message), error);
         }
     }

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeVersion {
-    /// Its binary, such as `0.1.0+89fa779`.
+    /// Its binary, as `VERSION+COMMIT`. Releases up to 0.6 all have the version 0.1.0, so compare formats instead.
     pub version: String,
     /// The format of its data directory. It follows the cluster's.
     pub format: u32,

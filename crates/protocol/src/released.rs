@@ -1,4 +1,4 @@
-//! Finds the cause of an error that a node of 32edbe5 has made or passed on. That release has no field for it.
+//! Finds the cause of an error that a node of release 0.6 has made or passed on. That release has no field for it.
 //!
 //! The decoders call this, so all other code sees only causes. A new cause needs no entry here.
 

@@ -13,7 +13,7 @@ import type { Entry } from "../types/storage.js";
 const NAMES = "u/";
 /** Key of the last user. */
 const LAST = "last";
-/** The rooms of release 89fa779. It put no user into keys; today's keys have a quote there, which sorts before `#`. */
+/** The rooms of release 0.2. It put no user into keys; today's keys have a quote there, which sorts before `#`. */
 const RELEASED_ROOMS = ["r/#", "r/\uffff"] as const;
 
 const UNKNOWN_WRITER: NonNullable<Group["ended"]> = {
@@ -42,7 +42,7 @@ export class Account {
   /** Groups that this client wrote without being sure of the author, and whether `#isAsking` still covers them. */
   readonly #unsure = new Map<string, boolean>();
   readonly #names = new Map<string, string>();
-  /** The user of each room that release 89fa779 has cached. */
+  /** The user of each room that release 0.2 has cached. */
   readonly #released = new Map<string, string>();
   #releasedUsers: readonly string[] = [];
   #last: (Author & { readonly signedOut?: true }) | undefined;
@@ -112,7 +112,7 @@ export class Account {
     const claim = claimOf(token);
     if (!claim) return;
     const user = this.#names.get(claim.login);
-    // Release 89fa779 stored no logins. The profile is better evidence than a subject.
+    // Release 0.2 stored no logins. The profile is better evidence than a subject.
     if (user === undefined && this.#names.size === 0 && this.options.profile !== undefined && this.isKnown) return;
     this.#confirm(user === undefined ? claim : { user });
   }
@@ -160,7 +160,7 @@ export class Account {
     return this.#signature();
   }
 
-  /** Release 89fa779 wrote groups without a user before its first `hello`. They belong to one of the users that it has left traces of. */
+  /** Release 0.2 wrote groups without a user before its first `hello`. They belong to one of the users that it has left traces of. */
   signReleased(group: Group): Group {
     const users = this.#releasedUsers;
     if ((group.user ?? group.login ?? group.candidates) !== undefined || users.length === 0) return group;
@@ -179,7 +179,7 @@ export class Account {
     const named = group.login === undefined ? undefined : this.#names.get(group.login);
     const isProfiles = group.login === this.#profile && [undefined, user].includes(group.user);
     if (group.login !== undefined && named === undefined && (group.login === login || isProfiles)) return group;
-    // Of release 89fa779, in a storage without a trace of any user.
+    // Of release 0.2, in a storage without a trace of any user.
     if (group.login === undefined && group.user === undefined) return this.#hasGreeted ? { ...group, user: user! } : group;
     if (user === undefined || (named ?? group.user) !== user) return undefined;
     return group.user === user ? group : { ...group, user };
@@ -223,7 +223,7 @@ export class Account {
       return key.startsWith(NAMES) ? value !== this.writer : /^[mr]\//.test(key) && !cached.has(key);
     };
     const changes = entries.filter((entry) => !isOthers(entry)).map(([key]): Entry => [key, undefined]);
-    // Without a last user, the storage would open as that of the user whom release 89fa779 has left in it.
+    // Without a last user, the storage would open as that of the user whom release 0.2 has left in it.
     const needsLast = changes.length < entries.length && changes.some(([key]) => key === LAST);
     return needsLast ? [...changes, [LAST, { signedOut: true }]] : changes;
   }
@@ -255,7 +255,7 @@ export class Account {
   /** Takes the profile's user or the last one, as long as no token has named a user. */
   #guess(): void {
     if (!this.#isSure && this.#profile !== undefined && this.#author.login === this.#profile) {
-      // Release 89fa779 stored no logins, and its default storage is the profile's alone.
+      // Release 0.2 stored no logins, and its default storage is the profile's alone.
       const isReleased = !this.options.storage && this.#names.size === 0 && !this.#last?.login;
       const named = this.#names.get(this.#profile) ?? (isReleased ? this.#last?.user : undefined);
       if (named !== undefined) this.#author = { user: named };

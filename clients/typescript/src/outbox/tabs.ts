@@ -9,13 +9,13 @@ import type { News } from "./news.js";
 
 /** Another tab takes over if the sending one does not answer within this time. Phones freeze tabs that hold a lock. */
 const SILENCE_MS = 5_000;
-/** Prefix of a lock that a tab holds while it has or requests the sender's lock. Releases up to ef52f7c do not take it. */
+/** Prefix of a lock that a tab holds while it has or requests the sender's lock. Releases up to 0.5 do not take it. */
 const TRANSACTS = "roomkeeper:transacts/";
 /** How long to wait for the list of locks. */
 const QUERY_MS = 1_000;
 
 interface Broadcast extends News {
-  /** Missing in the broadcasts of releases up to ef52f7c, whose tabs send from their memory. */
+  /** Missing in the broadcasts of releases up to 0.5, whose tabs send from their memory. */
   transacts?: true;
   /** Set by a sending tab that is sure that no tab of such a release sends. */
   excludesReleases?: boolean;

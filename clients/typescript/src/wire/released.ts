@@ -1,4 +1,4 @@
-/** A node of 32edbe5 sends no `cause`. The SDK deletes or repairs data after these three, so it finds them by that release's messages. */
+/** A node of release 0.6 sends no `cause`. The SDK deletes or repairs data after these three, so it finds them by that release's messages. */
 import type { ErrorCause } from "../types/errors.js";
 
 export function releasedCause(code: string, message: string): ErrorCause | undefined {

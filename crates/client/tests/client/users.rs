@@ -154,7 +154,7 @@ async fn message_written_without_a_token_belongs_to_the_user_whom_this_process_l
     assert_eq!(cluster.stored().len(), 1);
 }
 
-/// A folder as release 89fa779 wrote it: one message whose user was known, one written before the first hello, and a copy of the room.
+/// A folder as release 0.2 wrote it: one message whose user was known, one written before the first hello, and a copy of the room.
 fn write_released_folder(folder: &Path) {
     let id = |n: u32| format!("0192f0c1-2345-7abc-8def-{n:012}");
     let put = |n, user| {

@@ -12,7 +12,8 @@ use crate::peer::payload::Version;
 
 /// The format of the previous release.
 pub(crate) const OLDEST_SERVED: Format = Format(6);
-const PREVIOUS_RELEASE: &str = "32edbe5";
+/// With its commit, because its binary calls itself `0.1.0+32edbe5`.
+const PREVIOUS_RELEASE: &str = "release 0.6 (commit 32edbe5)";
 
 /// The version in a node's answer to `Request::Version`. `None`: the node is silent, or still starts.
 pub(crate) fn read_version(answer: Result<bytes::Bytes, PeerError>) -> Option<Version> {

@@ -25,7 +25,7 @@ use crate::origins::check_near;
 /// Header that requests to the admin port need if they change something. Browsers do not send it for pages of other
 /// sites.
 const ADMIN_HEADER: &str = "roomkeeper-admin";
-/// Release 324a01a served these paths without [`ADMIN_HEADER`], so only browsers need it there. They send `Origin` with every
+/// Release 0.1 served these paths without [`ADMIN_HEADER`], so only browsers need it there. They send `Origin` with every
 /// request that changes something.
 const PATHS_BEFORE_ADMIN_HEADER: [&str; 3] =
     ["/v1/nodes/{node}", "/v1/nodes/{node}/drain", "/v1/nodes/{node}/undrain"];

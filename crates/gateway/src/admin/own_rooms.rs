@@ -98,7 +98,7 @@ async fn run(
         let body = to_bytes(Body::new(body), RESPONSE_BYTES).await.map_err(unanswered)?;
         if !head.status.is_success() {
             return match decode_error_json(&body).map_err(unanswered)? {
-                // An owner of 32edbe5 answers so instead of `421`.
+                // An owner of release 0.6 answers so instead of `421`.
                 error if errors::was_not_run(&error) => Err(RelayError::Unsent(error.message)),
                 error => Ok(Err(error)),
             };

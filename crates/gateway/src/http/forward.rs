@@ -171,7 +171,7 @@ impl HttpCall {
     }
 }
 
-/// An owner of 32edbe5 answers `503` instead of `421` if it loses the room before it runs a command that is not repeatable.
+/// An owner of release 0.6 answers `503` instead of `421` if it loses the room before it runs a command that is not repeatable.
 async fn unless_not_run(response: Response) -> Relayed<Response> {
     if response.status() != StatusCode::SERVICE_UNAVAILABLE {
         return Ok(response);

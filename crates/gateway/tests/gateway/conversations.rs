@@ -366,7 +366,7 @@ async fn reply_in_a_thread_counts_everywhere_and_outlasts_a_queued_answer() {
     let line = settled(&mut joined).await;
     assert_eq!(pick(&line["value"], &["unread", "thread_unread", "threads"]), json!([0, 1, threads]));
 
-    // What an SDK of ef52f7c sends when its outbox drains.
+    // What an SDK of release 0.5 sends when its outbox drains.
     bob.ok("publish", message("team", json!({ "ref": root, "thread": true, "sent": 1 }))).await;
     bob.ok("commit", in_team(json!({ "consumer": thread, "offset": 5, "lazy": true }))).await;
     for (consumer, unread) in [("read", 1), (thread.as_str(), 0)] {

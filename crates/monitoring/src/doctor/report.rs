@@ -113,9 +113,9 @@ pub struct Report {
     pub upload_reserve_bytes: u64,
     /// Its schedule of backups, if it has one.
     pub backup: Option<ScheduleState>,
-    /// Whether it has a key for those backups. Nodes of 32edbe5 or older do not tell.
+    /// Whether it has a key for those backups. Nodes of release 0.6 or older do not tell.
     pub has_backup_key: Option<bool>,
-    /// Its part in the shards. Nodes of 32edbe5 or older do not tell.
+    /// Its part in the shards. Nodes of release 0.6 or older do not tell.
     pub shards: Option<Shards>,
     /// Trouble with disk space or certificates, in words.
     pub warnings: Vec<String>,

@@ -102,7 +102,7 @@ impl LocalRoom {
         Ok(Command::Commit(CommitEntry { room: self.name.clone(), life, cursor, offset, reset }))
     }
 
-    /// Whether a lazy commit is the one that an SDK of ef52f7c sends after a queued reply. Later SDKs mark threads without `lazy`.
+    /// Whether a lazy commit is the one that an SDK of release 0.5 sends after a queued reply. Later SDKs mark threads without `lazy`.
     async fn is_automatic_mark(&self, cursor: &CursorId, offset: Offset) -> Result<bool, Error> {
         let Some(ReadMark::Thread(root)) = ReadMark::of(&cursor.consumer) else { return Ok(false) };
         let view = self.owned.view();

@@ -19,7 +19,7 @@ const REPLIES_BYTES_MAX: usize = 4 << 20;
 /// What getting a row costs, and finding a message by its id.
 const GET_BYTES: usize = 4 << 10;
 const LOOKUP_BYTES: usize = 4 * GET_BYTES;
-/// SDKs of ef52f7c commit an own reply within this time: they pause for up to 30 s.
+/// SDKs of release 0.5 commit an own reply within this time: they pause for up to 30 s.
 const AUTOMATIC_MARK_MS_MAX: u64 = 35_000;
 
 /// The users in the thread of one message.
@@ -140,7 +140,7 @@ pub(super) fn replies_to(life: LifeId, root: MessageId) -> Related {
 }
 
 /// Whether this offset has a fresh reply of the user in the thread of `root`, whose writer may not have seen the reply before it.
-/// SDKs of ef52f7c commit every such reply as the thread's read mark.
+/// SDKs of release 0.5 commit every such reply as the thread's read mark.
 ///
 /// # Errors
 /// The rows could not be read.

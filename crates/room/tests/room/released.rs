@@ -9,7 +9,7 @@ use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
 };
 
-/// Random logs of 324a01a's model test, as that release encoded and applied them for shard 1 of 2. An empty line ends a log.
+/// Random logs of release 0.1's model test, as that release encoded and applied them for shard 1 of 2. An empty line ends a log.
 /// Each other line is an entry: its epoch, its index, the [`digest`] of the rows after it, and its payload.
 const LOGS: &str = include_str!("released/format-1.txt");
 

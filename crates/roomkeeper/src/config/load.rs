@@ -84,7 +84,7 @@ pub(crate) fn load_with_origins(
     }
     resolve_paths(&mut table)?;
     let mut config = Config::deserialize_table(table)?;
-    // No node could ever send a secret with these. Blanks stay, because nodes of 89fa779 compare them.
+    // No node could ever send a secret with these. Blanks stay, because nodes of release 0.2 compare them.
     config.cluster.secret =
         config.cluster.secret.map(|secret| secret.trim_matches(['\u{feff}', '\r', '\n']).to_owned());
     match unknown_variables.iter().find(|name| !config.auth.reads_variable(name)) {

@@ -178,7 +178,7 @@ impl Picture {
         transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
         shards.iter_mut().for_each(|shard| shard.note_transfers(&transfers));
         let nodes: Vec<NodeState> = views.iter().map(|view| judge_node(view, &maps, &shards)).collect();
-        // Nodes of 324a01a do not name the leader, but are ready only if there is one.
+        // Nodes of release 0.1 do not name the leader, but are ready only if there is one.
         let meta_has_majority =
             maps.iter().any(|(_, map)| map.meta_leader.is_some()) || nodes.iter().any(|node| node.ready);
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())

@@ -197,7 +197,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     (view, distrust)
 }
 
-/// Nodes of 32edbe5, which read formats up to 6, lack the field. Their sentence never changes.
+/// Nodes of release 0.6, which read formats up to 6, lack the field. Their sentence never changes.
 fn awaits_nodes(report: &NodeReport) -> bool {
     match &report.version {
         Some(version) if version.newest_format > 6 => report.awaits_nodes,

@@ -52,7 +52,7 @@ pub(super) struct RevokeArgs {
     /// How long the revocation lasts. Tokens that it has covered stay revoked afterwards
     #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
     keep: Duration,
-    /// Revoke even if a node is unreachable; needed only by nodes of release 89fa779
+    /// Revoke even if a node is unreachable; needed only by nodes of release 0.2
     #[arg(long, hide = true)]
     force: bool,
     #[command(flatten)]

@@ -29,6 +29,6 @@ spec:
             # The nodes before this upgrade. Argo CD also runs the hook before the installation, when there are none.
             - name: PEERS
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
-            # The chart of release 62b355e has no such ConfigMap.
+            # The chart of release 0.3 has no such ConfigMap.
             - { name: LOOKED_UP_PEERS, value: {{ include "roomkeeper.peers" (dict "root" . "count" $installed) | quote }} }
 {{- end }}
