@@ -1,4 +1,4 @@
-/** Compares a user's summary and inbox with the model. docs/reading.md and docs/sdk.md name the fields. */
+/** Compares a user's summary and inbox with the model. docs/reading.md and docs/sdk-inbox.md name the fields. */
 import type { RoomInfo } from "@roomkeeper/client";
 import type { Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame } from "./assertions.js";

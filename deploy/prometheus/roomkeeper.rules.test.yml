@@ -333,7 +333,7 @@ tests:
           - exp_labels: {severity: ticket, instance: a, limit: connections}
             exp_annotations:
               summary: "a refuses or disconnects clients: connections"
-              description: Too many connections, or clients that send or read nothing. docs/operations.md, "Adjust limits", names the setting for this label.
+              description: Too many connections, or clients that send or read nothing. docs/limits.md, "Adjust limits", names the setting for this label.
 
   - name: shards that keep too few voters raise an alert, a new node that is being filled does not
     interval: 1m

@@ -285,7 +285,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} refuses or disconnects clients: {{ $labels.limit }}"
-          description: Too many connections, or clients that send or read nothing. docs/operations.md, "Adjust limits", names the setting for this label.
+          description: Too many connections, or clients that send or read nothing. docs/limits.md, "Adjust limits", names the setting for this label.
 
       - alert: RoomkeeperConnectionsNearlyAll
         expr: |

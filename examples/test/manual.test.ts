@@ -7,7 +7,7 @@
  *   match any other of their kind. A later command may repeat such an id, and gets the real one.
  * - A command must succeed, unless the output on the page contains "error", or the next command is `echo $?`.
  * - A command that ends in `&` runs until the page ends. The next one starts once the shown lines have appeared.
- * - A block with `title="FILE"` after its language is written to that file.
+ * - A block with `title="FILE"` after its language is written to that file. `<!-- test: files PAGE -->` writes another page's files.
  * - Ports 7700 to 7799 stand for free ports. `<!-- test: dev FLAGS -->` starts a node at 7700 before the first command.
  */
 import { existsSync, readFileSync } from "node:fs";
@@ -79,6 +79,11 @@ describe("the runner", () => {
   test("reports a background job that ends without its output", async () => {
     const reports = await run("$ (echo ready; sleep 600) &", "ready", "$ echo failed &", "ready");
     expect(reports).toEqual([expect.stringContaining("page:4: the output did not appear")]);
+  });
+
+  test("writes the files of another page", async () => {
+    const page = `<!-- test: files docs/sdk.md -->\n${block("console", "$ ls common.mjs", "common.mjs")}`;
+    expect(await runPage("page", page)).toEqual([]);
   });
 
   test("carries files, variables and generated ids to later commands", async () => {

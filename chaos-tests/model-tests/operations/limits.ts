@@ -1,4 +1,4 @@
-/** A customer's limits. "Find and limit one customer" in docs/operations.md has the rules. */
+/** A customer's limits. "Find and limit one customer" in docs/limits.md has the rules. */
 import { assertSame } from "../assertions.js";
 import { check } from "../checks.js";
 import { mayWrite } from "../rules/rights.js";

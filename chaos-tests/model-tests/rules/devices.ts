@@ -1,4 +1,4 @@
-/** What becomes of the clients and their unsent writes after a step. docs/sdk.md has the rules. */
+/** What becomes of the clients and their unsent writes after a step. docs/sdk-outbox.md and docs/sdk-device.md have the rules. */
 import type { Model } from "../model.js";
 import { USERS, type User, type Write } from "../state.js";
 import { mayWrite } from "./rights.js";

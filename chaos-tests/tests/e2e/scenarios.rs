@@ -464,7 +464,7 @@ async fn begin(
     Ok((outbox, timeline))
 }
 
-/// The state names of `docs/sdk.md`.
+/// The state names of `docs/sdk-connection.md`.
 fn name(state: &ConnectionState) -> &'static str {
     match state {
         ConnectionState::Offline => "offline",

@@ -1,4 +1,4 @@
-//! `roomkeeper limit …`: sets, lists and removes the limits of users and prefixes of rooms (`docs/operations.md`).
+//! `roomkeeper limit …`: sets, lists and removes the limits of users and prefixes of rooms (`docs/limits.md`).
 
 use std::num::{NonZeroU32, NonZeroU64};
 

@@ -1,6 +1,6 @@
 /**
  * Decides whose data this client shows and sends, since several users may share one storage. The evidence, weakest first: the storage's
- * last user, the client's options, the token's claims, and the reply to `hello`. docs/sdk.md has the rules.
+ * last user, the client's options, the token's claims, and the reply to `hello`. docs/sdk-device.md has the rules.
  */
 
 import { type Claim, claimOf, type NoToken } from "../connection/token.js";

@@ -1,4 +1,4 @@
-/** The user's unsent messages, as this tab shows them. docs/sdk.md specifies their life cycle. */
+/** The user's unsent messages, as this tab shows them. docs/sdk-outbox.md specifies their life cycle. */
 
 import { Store } from "../base/store.js";
 import { follow, uuid } from "../base/uuid.js";

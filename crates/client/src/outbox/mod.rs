@@ -3,7 +3,7 @@
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
 //! publishes a room's messages while there are any. [`shared`] holds the state of these tasks. [`view`] lists the unsent messages,
 //! and [`receipt`] reports their results. [`identity`] keeps users apart, [`edits`] changes stored messages, and [`amend`] unsent
-//! ones. docs/sdk.md specifies all of it.
+//! ones. docs/sdk-outbox.md specifies all of it.
 
 mod amend;
 mod destination;

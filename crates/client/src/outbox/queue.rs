@@ -1,4 +1,4 @@
-//! The unsent messages: a plain value without files, sockets or a clock. docs/sdk.md specifies their life.
+//! The unsent messages: a plain value without files, sockets or a clock. docs/sdk-outbox.md specifies their life.
 //!
 //! Groups that are sent `together` stay separate until they are published. A single growing group could be in flight when a message
 //! is added, which would then be deleted with it.

@@ -1,4 +1,4 @@
-//! Publishes a room's unsent messages: in order, one publish at a time. docs/sdk.md has the rules.
+//! Publishes a room's unsent messages: in order, one publish at a time. docs/sdk-outbox.md has the rules.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Paces the retries of all rooms and HTTP requests of a client. docs/sdk.md has the rules.
+//! Paces the retries of all rooms and HTTP requests of a client. docs/sdk-connection.md has the rules.
 
 use std::sync::Arc;
 use std::time::Duration;

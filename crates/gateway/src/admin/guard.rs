@@ -34,7 +34,7 @@ const MAP: Route = Route::new(
     Get,
     "/v1/cluster",
     Role::Viewer,
-    "Nodes with `state` and `votes`; shards with `replicas` and `moving_to`; `moves` for load or disk space, with `shard`, `from`, `to`, `at` and `reason`; `shard_usage` with each shard's [load and size](../operations.md#see-each-shards-load-and-size).",
+    "Nodes with `state` and `votes`; shards with `replicas` and `moving_to`; `moves` for load or disk space, with `shard`, `from`, `to`, `at` and `reason`; `shard_usage` with each shard's [load and size](../placement.md#see-each-shards-load-and-size).",
 );
 const ROUTES: Route = Route::new(Get, "/v1/routes", Role::Viewer, "The routes of this table.");
 

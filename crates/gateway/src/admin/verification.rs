@@ -13,7 +13,7 @@ const SHOW: Route = Route::new(
     Get,
     "/v1/verification",
     Role::Viewer,
-    "For each shard, the `pass` that [verifies its replicas](../operations.md#verify-the-replicas) next, and the result of the `last` one.",
+    "For each shard, the `pass` that [verifies its replicas](../disks.md#verify-the-replicas) next, and the result of the `last` one.",
 )
 .with_query(&["shard"]);
 const BEGIN: Route = Route::new(

@@ -1,5 +1,9 @@
 /** Turns a page of the manual into the steps that a reader takes. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
 import { type Block, type Line, splitBlocks } from "../markdown.js";
+import { repository } from "../program.js";
 
 export interface Command {
   kind: "command";
@@ -17,7 +21,15 @@ export function stepsOf(markdown: string): Step[] {
   const steps = blocks.flatMap(stepsOfBlock);
   const firstCommand = steps.findIndex(({ kind }) => kind === "command");
   if (firstCommand < 0) return [];
-  return steps.toSpliced(firstCommand, 0, ...prose.flatMap(startOfDev));
+  return [...prose.flatMap(filesOfOtherPage), ...steps.toSpliced(firstCommand, 0, ...prose.flatMap(startOfDev))];
+}
+
+/** The files that `<!-- test: files PAGE -->` stands for. */
+function filesOfOtherPage({ text }: Line): Step[] {
+  const [, page] = /^<!-- test: files (\S+) -->/.exec(text) ?? [];
+  if (page === undefined) return [];
+  const { blocks } = splitBlocks(readFileSync(join(repository, page), "utf8"));
+  return blocks.flatMap(stepsOfBlock).filter(({ kind }) => kind === "file");
 }
 
 /** The commands that `<!-- test: dev FLAGS -->` stands for. */
