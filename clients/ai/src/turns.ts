@@ -61,7 +61,7 @@ export interface Turn {
   answer?: WindowMessage;
   /** Whether its answer was redacted, or was deleted before it began. */
   isRedacted: boolean;
-  /** Those between this request and the next. They may belong to an earlier answer. */
+  /** The outputs between this request and the next. They may belong to an earlier answer. */
   readonly outputs: Outputs[];
 }
 

@@ -1,6 +1,6 @@
 /** A room, as handlers see it. */
 export interface Room {
-  /** Its whole name, for example `user:ann`. */
+  /** The room's whole name, for example `user:ann`. */
   readonly name: string;
   /** What stands before the first colon: `user`. */
   readonly kind: string;

@@ -16,7 +16,7 @@ export interface NodeEntry {
   readonly alive: boolean;
   /** The `warnings` of its own map, which `merge` copies here. */
   readonly warnings?: readonly string[];
-  /** Likewise its `not_ready`. */
+  /** The `not_ready` of the node's own map, which `merge` copies here. */
   readonly not_ready?: string | undefined;
   readonly load?: {
     readonly messages_per_s: number;

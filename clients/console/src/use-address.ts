@@ -10,7 +10,7 @@ export function useAddress(): string {
   return useConnection().url ?? home();
 }
 
-/** That address with the user's name, for requests about rooms. */
+/** The cluster's current address with the user's name, for requests about rooms. */
 export function useEndpoint(): Endpoint {
   const url = useAddress();
   const session = useSession();

@@ -1,4 +1,4 @@
-/** The same SDK with dynamic imports. They are not in `index.ts`, because they fail a build that has to produce one file. */
+/** The SDK with dynamic imports. They are not in `index.ts`, because they fail a build that has to produce one file. */
 
 import type { Client } from "./api/client.js";
 import { browserPlatform } from "./browser/platform.js";

@@ -1,4 +1,4 @@
-/** The same client in Chromium: tabs, reloads and a storage that fails. Needs `npm run build`. */
+/** The client in Chromium: tabs, reloads and a storage that fails. Needs `npm run build`. */
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { drained, onDisk, Pages, shown, stored } from "./support/browser.js";
 import { Network } from "./support/network.js";

@@ -38,7 +38,7 @@ class Follower:
 
     @property
     def lineage(self) -> str | None:
-        """That life with its history. If you keep your own position, store this with it, and pass it to `follow` as `life`."""
+        """The offsets' life, with its history. If you keep your own position, store this with it and pass it to `follow` as `life`."""
         return self._inner.lineage
 
     def __enter__(self) -> Self:

@@ -82,7 +82,7 @@ class Blocks:
         raise RefusedError({"code": "conflict", "message": f"other calls keep changing the blocks of {user}: try again"})
 
     async def _read(self, user: str) -> tuple[list[str], int]:
-        """Also returns the offset that the next list must get."""
+        """Reads the user's blocks, and the offset that the next list must get."""
         room = own_room(user, "blocks")
         if len(room.encode()) > NAME_BYTES_MAX:
             return [], 1

@@ -64,7 +64,7 @@ class AsyncFollower:
 
     @property
     def lineage(self) -> str | None:
-        """That life with its history. If you keep your own position, store this with it, and pass it to `follow` as `life`."""
+        """The offsets' life, with its history. If you keep your own position, store this with it and pass it to `follow` as `life`."""
         return None if self._life is None else format_lineage(self._life)
 
     async def commit(self) -> bool:

@@ -13,18 +13,35 @@ import type { AppRoom, Room } from "./room.js";
 
 /** A connection to a cluster, and the data stored on this device. */
 export interface Client {
+  /** The status of the connection. */
   readonly connection: Readable<ConnectionSnapshot>;
+  /** The unsent messages of all rooms. */
   readonly outbox: Outbox;
   /** Returns a room; the same object for the same name. The client joins it when something subscribes. */
   readonly room: {
     <A extends TypedApp, T = Json>(name: TypedRoomName<A>, options?: RoomOptions<T>): AppRoom<A, T>;
     <T = Json>(name: string, options?: RoomOptions<T>): Room<T>;
   };
+  /**
+   * The inbox: a live list of the user's private channels, with their unread counts.
+   *
+   * @example
+   * ```ts
+   * client.grantedRooms.subscribe(() => {
+   *   for (const { name, unread } of client.grantedRooms.getSnapshot().rooms) console.log(name, unread);
+   * });
+   * ```
+   */
   readonly grantedRooms: GrantedRooms;
   /**
    * Creates a room; rejects with `already_exists` if there is one, and with `bad_request` for an unknown option.
    * With `access: "granted"`, only users with a grant can use it, and this user gets all actions.
    * Other rooms need no call: the first join or message creates them.
+   *
+   * @example
+   * ```ts
+   * await client.createRoom("group:bicycle", { members: ["ann", "bob"], meta: { title: "Red bicycle" }, ifMissing: true });
+   * ```
    */
   readonly createRoom: {
     (name: string, options: CreateOptions & { readonly ifMissing: true }): Promise<{ readonly existed: boolean }>;

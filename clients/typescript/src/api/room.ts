@@ -34,6 +34,13 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * Sends a message, which appears in the list immediately. It is delivered exactly once: now, or as soon as there is a
    * connection, even after a reload. Returns its id. Throws a `TypeError` if JSON cannot hold `data` or a part of it, such as a
    * `Uint8Array`, a `Map` or `NaN`, and a `RoomkeeperError` with the code `client_closed` after `Client.close`.
+   *
+   * @example
+   * ```ts
+   * const question = room.send("Pizza today?");
+   * room.send("Or soup", { ref: question }); // a reply
+   * room.send("👍", { ref: question, unread: false }); // a reaction
+   * ```
    */
   readonly send: Send<T, string>;
   /** Sends messages as a group: the server stores all of them at consecutive offsets, or none. Returns their ids. */
@@ -44,7 +51,16 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * is `failed` or `signed-out`; the promise does not.
    */
   readonly ask: Send<T, Promise<Json>>;
-  /** Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`. */
+  /**
+   * Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`.
+   *
+   * @example
+   * ```ts
+   * const answer = room.stream({ type: "answer" });
+   * answer.append({ text: "Hello, " });
+   * answer.end({ text: "world" });
+   * ```
+   */
   readonly stream: (data: T, options?: StreamOptions) => StreamWriter;
   /**
    * Stores a message under the UUID `id`, so that the room decides between clients that use the same one. Resolves with false if the room
@@ -57,6 +73,14 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   /**
    * Returns messages as people see them, with their replies counted and their reactions and parts attached: the newest ones, those around
    * a message or a time, or a thread. Equal options return the same object while it is in use.
+   *
+   * @example
+   * ```ts
+   * const channel = room.window({ only: "roots" });
+   * channel.subscribe(() => {
+   *   for (const { data, replies } of channel.getSnapshot().messages) console.log(data, replies);
+   * });
+   * ```
    */
   readonly window: (options?: WindowOptions) => RoomWindow<T>;
   /**
@@ -105,8 +129,16 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   /** Returns a new search in this room. Needs `history`. Messages that fail `parse` are left out. */
   readonly search: (q: string, options?: RoomSearchOptions) => Search<T>;
   /**
-   * Reads the room from a durable cursor of this user: `for await (const item of consumer) { …; await consumer.commit(); }`. Each item
-   * arrives at least once. Consumers cache nothing on the device.
+   * Reads the room from a durable cursor of this user. Each item arrives at least once. Consumers cache nothing on the device.
+   *
+   * @example
+   * ```ts
+   * const consumer = client.room("purchases").consume("mailer");
+   * for await (const item of consumer) {
+   *   if (item.kind === "message") console.log(item.data);
+   *   await consumer.commit();
+   * }
+   * ```
    */
   readonly consume: (name: string, options?: ConsumerOptions) => Consumer<T>;
   /**

@@ -12,7 +12,7 @@ export class Addresses {
   readonly #fetch: Fetch;
   #current: string;
   readonly #all: Set<string>;
-  /** Those that have failed in this round. A round tries each address once. */
+  /** The addresses that have failed in this round. A round tries each address once. */
   readonly #failed = new Set<string>();
   readonly #avoidedUntil = new Map<string, number>();
   #hasLearned = false;

@@ -108,7 +108,7 @@ export class Connection {
     (used) => (this.#isObserved = used),
   );
   limits: HelloOk["limits"] = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
-  /** Those of the last node that answered `hello`. */
+  /** The features of the last node that answered `hello`. */
   #features: readonly string[] = [];
   /** The configured addresses, and those of other nodes that the cluster has named. */
   readonly #addresses: Addresses;

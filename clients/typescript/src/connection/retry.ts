@@ -11,7 +11,7 @@ import { isUnknown } from "../wire/protocol.js";
 const INDEPENDENT_ROOMS_MAX = 4;
 /** The shortest interval between probes doubles from the first to the second. */
 const PROBE_MS = [100, 2_500] as const;
-/** The same for the pause before a list, which costs every shard a quorum. */
+/** The pause before a list is repeated doubles from the first to the second. A list costs every shard a quorum. */
 const LIST_MS = [1_000, 5_000] as const;
 /** Probes may keep hitting rooms without an owner, so a request leaves that queue after this time. */
 const OUTAGE_WAIT_MS = 25_000;

@@ -12,7 +12,7 @@ export type NoToken = "threw" | "unusable" | "signed-out";
 
 /** Whom a token claims to be for. */
 export interface Claim {
-  /** The same for all tokens of one user. It is stored, so it must not be a credential. */
+  /** Equal for all tokens of one user. It is stored, so it must not be a credential. */
   readonly login: string;
   /** The subject. It is the user's name, unless the token is an identity provider's. */
   readonly user?: string;

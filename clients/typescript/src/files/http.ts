@@ -7,7 +7,7 @@ import { type Frame, ServerError, type Target } from "../wire/protocol.js";
 
 /** Time limit until the response begins, and between its chunks. */
 const ANSWER_MS = 60_000;
-/** The same once the connection has found the node silent. A transfer that still advances continues. */
+/** Replaces `ANSWER_MS` once the connection has found the node silent. A transfer that still advances continues. */
 const SILENT_NODE_MS = 1_000;
 /** A piece may be queued for a slow line to S3. Its response gets this long, while the connection lasts and no node freezes. */
 const QUEUED_MS = 600_000;

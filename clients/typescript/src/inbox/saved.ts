@@ -21,7 +21,7 @@ export class SavedValue<T> {
     if (this.account.user !== undefined) this.vault.cache([[this.#key, value]]);
   }
 
-  /** Also removes it from the medium, unless a later `write` comes first. */
+  /** Deletes the value and removes it from the medium, unless a later `write` comes first. */
   erase(): void {
     const writes = this.#writes;
     if (this.account.user !== undefined)

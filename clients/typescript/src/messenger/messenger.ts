@@ -23,7 +23,10 @@ export interface MessengerSnapshot extends Pick<GrantedRoomsSnapshot, "status" |
   readonly canOrganize: boolean;
 }
 
-/** Its functions work while something subscribes, also offline. Their changes reach all devices of the user. */
+/**
+ * A user's inbox, groups and blocks. Its functions work while something subscribes, also offline. Their changes reach all devices of the
+ * user.
+ */
 export interface Messenger extends Readable<MessengerSnapshot> {
   readonly pin: (room: string, isPinned: boolean) => void;
   /** A newer message brings the line back. Archiving also unpins it. */

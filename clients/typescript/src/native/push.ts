@@ -48,7 +48,7 @@ export interface PushOptions {
   user: string;
   /** Sends the device to the backend's `push.register`, and throws if that fails. */
   register(device: object): Promise<unknown>;
-  /** The same for `push.unregister`. */
+  /** Sends the device to the backend's `push.unregister`, and throws if that fails. */
   unregister(device: object): Promise<unknown>;
   /** Called for each tap, also for the one that started the app. */
   onOpen(place: NotificationPlace): void;

@@ -16,6 +16,11 @@ const COMPACT_BYTES_MIN = 1 << 20;
  * the result of a crash before the write was reported as done, and is ignored.
  *
  * Throws if the folder cannot be used, or if another process uses it.
+ *
+ * @example
+ * ```ts
+ * const client = createClient({ url: "http://127.0.0.1:7700", user: "importer", storage: fileStorage("outbox") });
+ * ```
  */
 export function fileStorage(folder: string): Storage {
   mkdirSync(folder, { recursive: true });

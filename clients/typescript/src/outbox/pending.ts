@@ -5,7 +5,7 @@ import { gap, type Row } from "../wire/rows.js";
 
 /** A room's undelivered writes. */
 export interface Undelivered<T> {
-  /** Those that are no edits or redactions, in order. */
+  /** The writes that are not edits or redactions, in order. */
   readonly items: readonly Item<T>[];
   readonly acked: readonly Row[];
   readonly unsent: readonly UnsentMessage[];

@@ -4,7 +4,7 @@ import type { View } from "./view.js";
 const RECENT_MAX = 1_000;
 
 export class Views {
-  /** Those that have subscribers. */
+  /** The views that have subscribers. */
   readonly used = new Set<View>();
   /** Least recently used first. */
   readonly #recent = new Set<View>();

@@ -18,7 +18,7 @@ interface Scope<T> {
 }
 
 export class Searches {
-  /** Those that have subscribers. */
+  /** The searches that have subscribers. */
   readonly used = new Set<RunningSearch<unknown>>();
 
   constructor(

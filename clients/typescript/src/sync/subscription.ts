@@ -376,7 +376,7 @@ export class Subscription<T> {
     clearTimeout(this.#recheckTimer);
   }
 
-  /** Also ignores what that join still delivers. */
+  /** Abandons the current join, and ignores what it still delivers. */
   #end({ isRevoked } = { isRevoked: false }): void {
     this.#interrupt();
     this.#setRevoked(isRevoked);

@@ -49,7 +49,7 @@ export interface SummariesHost {
   value: (room: string, summary: Summary) => void;
   /** Whether a joined room has its last message, and keeps that current. */
   hasLast: (room: string) => boolean;
-  /** Also called for errors that are retried. */
+  /** Called for every error of a room's watch, including those that are retried. */
   failed: (room: string, error: RoomkeeperError) => void;
 }
 

@@ -45,7 +45,7 @@ export interface GrantedRoomsSnapshot {
 
 /** The user's granted rooms, and what is unread in all of them. */
 export interface InboxSnapshot extends GrantedRoomsSnapshot {
-  /** The same object until one of its numbers changes. */
+  /** The unread counts of all rooms together. It remains the same object until one of its numbers changes. */
   readonly badge: Badge;
 }
 

@@ -23,7 +23,7 @@ export interface WindowOptions {
 /** The users who have reacted to a message with the same data. */
 export interface ReactionTotal<T = Json> {
   readonly data: T;
-  /** Their number. Each user counts once. */
+  /** The number of users with this reaction. Each user counts once. */
   readonly users: number;
   /** The ids of this user's reactions. Redact them to take the reaction back. */
   readonly own: readonly string[];

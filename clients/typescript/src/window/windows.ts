@@ -6,7 +6,7 @@ import { LiveWindow, type WindowRoom } from "./window.js";
 const IDLE_MAX = 1_000;
 
 export class Windows<T> {
-  /** Those that have subscribers, or had some a moment ago. */
+  /** The windows that have subscribers, or had some a moment ago. */
   readonly active = new Set<LiveWindow<T>>();
   /** By options, oldest first. */
   readonly #known = new Map<string, LiveWindow<T>>();

@@ -18,7 +18,7 @@ export class Recorder {
     appendFileSync(join(this.folder, "timeline.log"), `${new Date().toISOString()} ${source}: ${text}\n`);
   }
 
-  /** Also prints the line. */
+  /** Adds a line to the timeline, and prints it. */
   announce(text: string): void {
     this.note("run", text);
     process.stdout.write(`${text}\n`);

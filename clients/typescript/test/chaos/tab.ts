@@ -46,7 +46,7 @@ export class Tab {
     this.#page = undefined;
   }
 
-  /** Also moves the page's sightings into the history. */
+  /** Reads what the tab shows, and moves the page's sightings into the history. */
   async observe(): Promise<View> {
     const { view, sightings } = await this.chat.report();
     this.recorder.history.sightings.push(...sightings);

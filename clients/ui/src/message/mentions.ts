@@ -56,7 +56,7 @@ export const typedName = (text: string): string | undefined => /(?<![\w./-])[@ï¼
 /** Puts a space before each word, also within `Mary-Jo` or `O'Neil`. Phones type a curly apostrophe. */
 const spaceWords = (name: string): string => ` ${fold(name).replace(/(?<=\p{L})['â€™-]/gu, " ")}`;
 
-/** Those with a word that starts with `typed`. A name that is typed in full needs no suggestion, so Enter sends. */
+/** The candidates with a word that starts with `typed`. A name that is typed in full needs no suggestion, so Enter sends. */
 export function suggest(typed: string, candidates: readonly Candidate[]): Candidate[] {
   const start = spaceWords(typed);
   const isTyped = ({ name }: Candidate) => name.toLowerCase() === typed.trimEnd().toLowerCase();

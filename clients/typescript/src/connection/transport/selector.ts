@@ -26,7 +26,7 @@ export class TransportSelector {
   readonly #allowed: readonly Transport[];
   /** Where the next attempt starts. */
   #preferred: Transport = "websocket";
-  /** That of the last connection. */
+  /** The transport of the last connection. */
   #current: Transport = "websocket";
   #webSocketAttempts = 0;
   #cuts = 0;
